@@ -54,9 +54,10 @@ func (a *admin) flags(cmd *cobra.Command) {
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return a.chooseCluster(cmd) }
 }
 
-// places returns the directories in which a master on this machine may have its data: --data-dir
-// and, if that has its default value, the directory in the settings of the master's service.
-func (a *admin) places() []string {
+// listMasterDirs returns the directories in which a master on this machine may have its data:
+// --data-dir and, if that has its default value, the directory in the settings of the master's
+// service.
+func (a *admin) listMasterDirs() []string {
 	dirs := []string{a.dataDir, filepath.Join(a.dataDir, "master")}
 	if a.dataDir != defaultDataDir() {
 		return dirs
@@ -88,7 +89,7 @@ func (a *admin) local() (wire.AdminClient, func(), error) {
 	if a.notLocal != nil {
 		return nil, nil, a.notLocal
 	}
-	for _, dir := range a.places() {
+	for _, dir := range a.listMasterDirs() {
 		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
 		// a killed master leaves its socket behind
 		if probe, err := net.Dial("unix", socket); errors.Is(err, os.ErrPermission) {
@@ -104,19 +105,19 @@ func (a *admin) local() (wire.AdminClient, func(), error) {
 		}
 		return wire.NewAdminClient(conn), func() { conn.Close() }, nil
 	}
-	return nil, nil, a.none()
+	return nil, nil, a.noMasterError()
 }
 
-// none returns the error for a data directory in which no master runs. The error says where to find
-// a master.
-func (a *admin) none() error {
+// noMasterError returns the error for a data directory in which no master runs. The error says
+// where to find a master.
+func (a *admin) noMasterError() error {
 	f := &failure{what: "find a master", why: "no master runs on this machine, in " + a.dataDir, status: exitFailure,
 		cause: lcfs.NotFound, remedy: "run this on a master, as root or with its --data-dir"}
 	if embedded.Exists(a.dataDir) {
 		f.why, f.remedy = "the cluster in "+a.dataDir+" does not run", "mount it, or start its master if that is a service"
 		return f
 	}
-	for _, dir := range a.places() {
+	for _, dir := range a.listMasterDirs() {
 		if master.Exists(dir) {
 			f.why, f.remedy = "the master in "+dir+" does not run", "start it, or run this on another master"
 			return f
@@ -127,7 +128,7 @@ func (a *admin) none() error {
 		return f
 	}
 	var hosts []string
-	for _, addr := range slices.Concat(joinedElsewhere(a.identities())...) {
+	for _, addr := range slices.Concat(joinedElsewhere(a.identitiesDir())...) {
 		host, _, _ := net.SplitHostPort(addr)
 		hosts = append(hosts, host)
 	}
@@ -137,9 +138,9 @@ func (a *admin) none() error {
 	return f
 }
 
-// identities returns the directory of this machine's identities, also for commands without
+// identitiesDir returns the directory of this machine's identities, also for commands without
 // --state-dir.
-func (a *admin) identities() string {
+func (a *admin) identitiesDir() string {
 	return cmp.Or(a.stateDir, os.Getenv("LCFS_STATE_DIR"), defaultStateDir())
 }
 
@@ -153,12 +154,12 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 			defer done()
 			return wire.FromStatus(call(ctx, c))
 		}
-		joined := joinedElsewhere(a.identities())
+		joined := joinedElsewhere(a.identitiesDir())
 		if !errors.Is(err, lcfs.NotFound) {
 			return err
 		}
 		if len(joined) == 0 {
-			return a.asChunkserver(ctx, err, call)
+			return a.callAsChunkserver(ctx, err, call)
 		}
 		if len(joined) > 1 {
 			return fail("find a master", fmt.Errorf("this machine has joined %d clusters", len(joined)),
@@ -167,23 +168,23 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 		masters, missing = joined[0], err
 	}
 	masters = answering(ctx, masters)
-	m, err := findMember(ctx, a.identities(), masters)
+	m, err := findMember(ctx, a.identitiesDir(), masters)
 	if errors.Is(err, lcfs.NotFound) {
-		return a.asChunkserver(ctx, err, call)
+		return a.callAsChunkserver(ctx, err, call)
 	}
 	if err != nil {
 		return err
 	}
-	if missing != nil && a.elsewhere(m.identity.CID) {
+	if missing != nil && a.isOtherCluster(m.identity.CID) {
 		return missing
 	}
 	return m.call(ctx, masters, call)
 }
 
-// asChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
+// callAsChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
 // that has no identity for mounts. It returns otherwise if there is no chunkserver, or if the
 // machine has a stopped master and no other answers.
-func (a *admin) asChunkserver(ctx context.Context, otherwise error,
+func (a *admin) callAsChunkserver(ctx context.Context, otherwise error,
 	call func(context.Context, wire.AdminClient) error) error {
 	masterDir, disk := serverDirs(a.cmd)
 	identity, err := pki.Load(disk)
@@ -201,12 +202,12 @@ func (a *admin) asChunkserver(ctx context.Context, otherwise error,
 	return err
 }
 
-// elsewhere reports whether the given data directory belongs to a cluster other than joined.
-func (a *admin) elsewhere(joined lcfs.ClusterID) bool {
+// isOtherCluster reports whether the given data directory belongs to a cluster other than joined.
+func (a *admin) isOtherCluster(joined lcfs.ClusterID) bool {
 	if a.dataDir == defaultDataDir() {
 		return false
 	}
-	for _, dir := range a.places() {
+	for _, dir := range a.listMasterDirs() {
 		if identity, err := pki.Load(dir); err == nil && master.Exists(dir) {
 			return identity.CID != joined
 		}

@@ -16,11 +16,11 @@ import (
 
 func authorityCommand() *cobra.Command {
 	cmd := group("authority", "Manage the authority that issues the cluster's certificates")
-	cmd.AddCommand(replaceCommand())
+	cmd.AddCommand(authorityReplaceCommand())
 	return cmd
 }
 
-func replaceCommand() *cobra.Command {
+func authorityReplaceCommand() *cobra.Command {
 	a := &admin{}
 	var force, asJSON bool
 	cmd := &cobra.Command{

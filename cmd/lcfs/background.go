@@ -29,7 +29,7 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 	if os.Getpid() == 1 {
 		return misused(cmd, "the container would end with this command, and the mount with it: add -f")
 	}
-	if o.embedded() {
+	if o.hasOwnCluster() {
 		if done, err := o.attach(cmd.Context()); done {
 			return err
 		}

@@ -41,7 +41,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 				c.Dir = cmp.Or(serviceDir(cmd), c.Dir)
 			}
 			what := "restore " + args[0]
-			owners, seen, err := owners(cmd.Context(), stateDir, key)
+			owners, seen, err := loadOwnerKeys(cmd.Context(), stateDir, key)
 			if err != nil {
 				return err
 			}
@@ -86,8 +86,8 @@ not delete it. Make sure that none of the old masters still runs.`,
 	return cmd
 }
 
-// loadOwner reads a volume.key, or opens a recovery copy.
-func loadOwner(ctx context.Context, path string) (*keys.Identity, error) {
+// loadOwnerKey reads a volume.key, or opens a recovery copy.
+func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
 	const limit = 1 << 20 // far more than a copy with a letter around it
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
 		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
@@ -99,16 +99,16 @@ func loadOwner(ctx context.Context, path string) (*keys.Identity, error) {
 	return keys.LoadIdentity(path)
 }
 
-// owners reads the keys that may open a backup. For each key it also returns the last keyring that
-// this machine saw, or nil.
-func owners(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
+// loadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
+// keyring that this machine saw, or nil.
+func loadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
 	paths := []string{key}
 	if key == "" {
 		// the pattern is well-formed
 		paths, _ = filepath.Glob(filepath.Join(stateDir, "*", keyFile))
 	}
 	for _, path := range paths {
-		id, err := loadOwner(ctx, path)
+		id, err := loadOwnerKey(ctx, path)
 		if err != nil {
 			return nil, nil, fail("read the volume's key", err, "")
 		}

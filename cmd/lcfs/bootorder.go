@@ -17,8 +17,8 @@ import (
 // see systemd.generator(7).
 const generatorName = "lcfs-fstab-generator"
 
-// generate writes a drop-in into dir for the mount unit of each line of lcfs.
-func generate(newRoot func() *cobra.Command, dir string) (err error) {
+// writeDropIns writes a drop-in into dir for the mount unit of each line of lcfs.
+func writeDropIns(newRoot func() *cobra.Command, dir string) (err error) {
 	for _, line := range fstabLines() {
 		m := systemd.Mount{Point: line.Point, Dirs: dirsOf(newRoot(), line), Network: line.Network()}
 		dropIns := filepath.Join(dir, m.Unit()+".d")
@@ -58,17 +58,17 @@ func (o *mountOptions) orderShutdown(cmd *cobra.Command) (scope []string, mounte
 		return nil, func() {}
 	}
 	m := systemd.Mount{Point: o.point, Dirs: []string{o.stateDir}, Network: o.netdev}
-	if o.embedded() {
+	if o.hasOwnCluster() {
 		m.Dirs = append(m.Dirs, o.dataDir)
 	}
 	lines := fstabLines()
 	if i := slices.IndexFunc(lines, func(l systemd.Line) bool { return l.Point == o.point }); i >= 0 {
 		m.Network = lines[i].Network()
-		if !m.Network && !o.embedded() {
+		if !m.Network && !o.hasOwnCluster() {
 			cmd.PrintErrf("lcfs: the line for %s in /etc/fstab mounts a cluster without the option _netdev, so the "+
 				"next boot can fail; add _netdev to the line, then run 'systemctl daemon-reload'\n", o.point)
 		}
-	} else if caller == systemd.Session && !o.embedded() {
+	} else if caller == systemd.Session && !o.hasOwnCluster() {
 		m.Network = true
 	}
 	warn := func(err error) {
@@ -91,5 +91,5 @@ func runGenerator(newRoot func() *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return fmt.Errorf("%s: expected a directory; systemd calls this program, see mount.lcfs(8)", generatorName)
 	}
-	return generate(newRoot, args[0])
+	return writeDropIns(newRoot, args[0])
 }

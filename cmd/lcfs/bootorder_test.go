@@ -22,7 +22,7 @@ func TestDirsOf(t *testing.T) {
 		{Source: "lcfs", Options: "master=a:9400"}:          {"/keys"},
 		{Source: "a:/", Options: "_netdev"}:                 {"/keys"},
 	} {
-		if got := dirsOf(root(), line); !slices.Equal(got, want) {
+		if got := dirsOf(newRootCommand(), line); !slices.Equal(got, want) {
 			t.Errorf("%v needs %v, want %v", line, got, want)
 		}
 	}

@@ -31,14 +31,14 @@ the unfinished copy stays until the next 'lcfs clone' to NEW removes it.`,
 		Example: "  lcfs clone /mnt/data/project /mnt/data/try\n  lcfs clone /mnt/data/project/.snapshots/latest /mnt/data/project-before",
 		Args:    exactly(2, "a DIR and a NEW place"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return clone(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args[0], args[1])
+			return cloneTree(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args[0], args[1])
 		},
 	}
 }
 
-func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
+func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	what := "clone " + src
-	from, into, err := within(src, dst)
+	from, into, err := resolveClonePaths(src, dst)
 	if abs, _ := filepath.Abs(src); errors.Is(err, os.ErrNotExist) && strings.Contains(abs, "/.snapshots/") {
 		err = orNoSnapshots(ctx, what, src, fail(what, err, "'ls' of .snapshots shows the snapshots; a mount with --snapshots=off has none"))
 	}
@@ -61,13 +61,13 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	})
 	switch {
 	case errors.Is(err, unix.EEXIST):
-		return isThere(dst)
+		return existsError(dst)
 	case interrupted(err):
 		return fail(what, errors.New("interrupted"), "")
 	case err != nil:
 		return fail("make "+dst, withoutPath(err), "")
 	}
-	c, finish := copier(ctx, warn)
+	c, finish := newCopier(ctx, warn)
 	told := c.Failed
 	c.Failed = func(err error) { told(errors.New(strings.ReplaceAll(err.Error(), draft.Name, name))) }
 	if err = c.Copy(ctx, source, filepath.Base(from), target, draft.Name); err == nil {
@@ -78,24 +78,24 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	}
 	failed := finish()
 	if err != nil {
-		return undo(draft, warn, c, what, dst, err)
+		return discardClone(draft, warn, c, what, dst, err)
 	}
 	if failed > 0 {
 		return fail(what, fmt.Errorf("%d files were not copied, or not with all attributes", failed),
 			"see above; the other files are in "+dst)
 	}
-	_, err = fmt.Fprintln(out, copied(c))
+	_, err = fmt.Fprintln(out, describeCopied(c))
 	return err
 }
 
-func isThere(dst string) error {
+func existsError(dst string) error {
 	return fail("make "+dst, errors.New("it is there already"), "choose another name")
 }
 
-// undo removes the part of the copy that was made before err.
-func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst string, err error) error {
+// discardClone removes the part of the copy that was made before err.
+func discardClone(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst string, err error) error {
 	if interrupted(err) {
-		fmt.Fprintf(warn, "lcfs: interrupted: removes what it has copied, %s\n", copied(c))
+		fmt.Fprintf(warn, "lcfs: interrupted: removes what it has copied, %s\n", describeCopied(c))
 	}
 	if e := draft.Discard(); e != nil {
 		fmt.Fprintf(warn, "lcfs: %s; the next 'lcfs clone' to %s tries it again\n", oneLine(e), plain(dst))
@@ -104,14 +104,14 @@ func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst s
 	case interrupted(err):
 		return fail(what, fmt.Errorf("interrupted, and %s was not made", dst), "run it again")
 	case errors.Is(err, unix.EEXIST):
-		return isThere(dst)
+		return existsError(dst)
 	}
 	return fail(what, err, "")
 }
 
-// within resolves src and dst to real paths. Both must be in one mount, and dst must not be inside
-// src.
-func within(src, dst string) (from, into string, err error) {
+// resolveClonePaths resolves src and dst to real paths. Both must be in one mount, and dst must not
+// be inside src.
+func resolveClonePaths(src, dst string) (from, into string, err error) {
 	if from, err = filepath.EvalSymlinks(src); err == nil {
 		from, err = filepath.Abs(from)
 	}
@@ -138,9 +138,9 @@ func within(src, dst string) (from, into string, err error) {
 	return from, into, nil
 }
 
-// copier returns a Copier that prints its failures, and shows its progress on a terminal. finish
+// newCopier returns a Copier that prints its failures, and shows its progress on a terminal. finish
 // ends the progress display and returns the number of failed files.
-func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish func() int) {
+func newCopier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish func() int) {
 	unix.Umask(0)
 	failed := 0
 	c = treecopy.NewCopier(func(err error) {
@@ -148,7 +148,7 @@ func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish fun
 			fmt.Fprintln(warn, "lcfs: "+oneLine(err))
 		}
 	})
-	end := showProgress(ctx, warn, func() string { return copied(c) })
+	end := showProgress(ctx, warn, func() string { return describeCopied(c) })
 	return c, func() int {
 		end()
 		return failed
@@ -179,6 +179,6 @@ func showProgress(ctx context.Context, warn io.Writer, line func() string) (end 
 	}
 }
 
-func copied(c *treecopy.Copier) string {
+func describeCopied(c *treecopy.Copier) string {
 	return fmt.Sprintf("%d files and directories, %s", c.Files.Load(), size(uint64(c.Bytes.Load())))
 }

@@ -27,11 +27,11 @@ func clusterCommand(newRoot func() *cobra.Command) *cobra.Command {
 	cmd := group("cluster", "Make this machine a part of a cluster")
 	// These commands read the settings of the services, and have none of their own.
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
-	cmd.AddCommand(clusterCreate(newRoot), clusterJoin())
+	cmd.AddCommand(clusterCreateCommand(newRoot), clusterJoinCommand())
 	return cmd
 }
 
-func clusterCreate(newRoot func() *cobra.Command) *cobra.Command {
+func clusterCreateCommand(newRoot func() *cobra.Command) *cobra.Command {
 	p := &machinePlan{newRoot: newRoot}
 	var uses uint32
 	var ttl time.Duration
@@ -49,15 +49,15 @@ new token.`,
 			if err := pki.CheckTokenLimits(ttl, int(uses)); err != nil {
 				return misused(cmd, "%s", reason(err))
 			}
-			unlock, err := p.begin(cmd)
+			unlock, err := p.readAndLock(cmd)
 			if err != nil {
 				return err
 			}
 			defer unlock()
-			return resumable(p.create(cmd.Context(), ttl, uses))
+			return suggestResume(p.createCluster(cmd.Context(), ttl, uses))
 		},
 	}
-	p.flags(cmd)
+	p.declareFlags(cmd)
 	cmd.Flags().Uint32Var(&uses, "uses", defaultUses, "how many machines can join with the token")
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
 	cmd.Flags().BoolVar(&p.keepVolume, "keep-volume", false,
@@ -65,7 +65,7 @@ new token.`,
 	return cmd
 }
 
-func clusterJoin() *cobra.Command {
+func clusterJoinCommand() *cobra.Command {
 	p := &machinePlan{}
 	var file string
 	cmd := &cobra.Command{
@@ -90,7 +90,7 @@ it again. It reads the token from the terminal, a pipe or a file, because every 
 			return misused(cmd, "expected no arguments: the token names the cluster")
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			unlock, err := p.begin(cmd)
+			unlock, err := p.readAndLock(cmd)
 			if err != nil {
 				return err
 			}
@@ -103,17 +103,17 @@ it again. It reads the token from the terminal, a pipe or a file, because every 
 			if err != nil {
 				return err
 			}
-			return resumable(p.join(cmd.Context(), token))
+			return suggestResume(p.joinCluster(cmd.Context(), token))
 		},
 	}
-	p.flags(cmd)
+	p.declareFlags(cmd)
 	cmd.Flags().StringVar(&file, "token-file", "", "read the token from this file")
 	cmd.Flags().BoolVar(&p.force, "force", false, "join although the clocks differ, or a port cannot be reached")
 	return cmd
 }
 
-// resumable adds the remedy to the error of an interrupted command.
-func resumable(err error) error {
+// suggestResume adds the remedy to the error of an interrupted command.
+func suggestResume(err error) error {
 	var f *failure
 	if errors.As(err, &f) && interrupted(f.cause) {
 		f.remedy = "run the command again: it goes on from here"
@@ -121,8 +121,8 @@ func resumable(err error) error {
 	return err
 }
 
-// create makes this machine the first of a cluster, and prints a token for the next ones.
-func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32) error {
+// createCluster makes this machine the first of a cluster, and prints a token for the next ones.
+func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses uint32) error {
 	if !p.roles[lcfs.RoleMaster] {
 		return misused(p.cmd, "this machine's roles lack master, and the first machine needs one")
 	}
@@ -130,7 +130,7 @@ func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32
 	if err := p.checkCreate(ctx); err != nil {
 		return err
 	}
-	if err := p.prepare(); err != nil {
+	if err := p.savePlan(); err != nil {
 		return err
 	}
 	if !master.Exists(p.master.Dir) {
@@ -168,19 +168,19 @@ func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32
 	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
 		return fail("print the token", err, "make another with 'lcfs token create'")
 	}
-	p.sayMount(own)
+	p.sayHowToMount(own)
 	return nil
 }
 
-// join adds this machine to the token's cluster.
-func (p *machinePlan) join(ctx context.Context, token pki.Token) error {
+// joinCluster adds this machine to the token's cluster.
+func (p *machinePlan) joinCluster(ctx context.Context, token pki.Token) error {
 	if err := p.chooseRoles(token); err != nil {
 		return err
 	}
 	if err := p.checkJoin(ctx, &token); err != nil {
 		return err
 	}
-	if err := p.prepare(); err != nil {
+	if err := p.savePlan(); err != nil {
 		return err
 	}
 	if err := p.enrolAndStart(ctx, token, lcfs.RoleMaster, lcfs.RoleChunkserver, lcfs.RoleClient); err != nil {
@@ -198,12 +198,12 @@ func (p *machinePlan) join(ctx context.Context, token pki.Token) error {
 			p.say("- %s: %s", plain(r.What), plain(r.Remedy))
 		}
 	}
-	p.sayMount(token)
+	p.sayHowToMount(token)
 	return nil
 }
 
-// sayMount says how this machine mounts the volume, if it can.
-func (p *machinePlan) sayMount(t pki.Token) {
+// sayHowToMount says how this machine mounts the volume, if it can.
+func (p *machinePlan) sayHowToMount(t pki.Token) {
 	m, err := loadMember(p.memberDir(t.CID))
 	if err != nil {
 		return

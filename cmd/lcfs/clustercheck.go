@@ -38,11 +38,11 @@ func (p *machinePlan) checkCreate(ctx context.Context) error {
 	if err := p.checkOwnVolume(ctx); err != nil {
 		return fail(what, err, "")
 	}
-	if err := p.checkOwners(cid); err != nil {
+	if err := p.refuseOtherCluster(cid); err != nil {
 		return err
 	}
 	p.chooseAddress(nil)
-	name, _, _ := net.SplitHostPort(p.ports(lcfs.RoleMaster, nil)[0].public)
+	name, _, _ := net.SplitHostPort(p.portsOf(lcfs.RoleMaster, nil)[0].public)
 	if net.ParseIP(name).IsLoopback() && p.given.address == "" {
 		return fail(what, errors.New("this machine has no address that other machines can reach"),
 			"connect it to the network, or give --address")
@@ -62,7 +62,7 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 	switch {
 	case p.keepVolume && !master.Exists(p.master.Dir):
 		return fmt.Errorf("%s has no volume to keep; give --master-dir DATA-DIR/master, or leave out --keep-volume", data)
-	case !p.ownVolume():
+	case !p.hasOwnVolume():
 		return nil
 	case !p.keepVolume:
 		return fmt.Errorf("this machine has a volume of its own in %s; "+
@@ -83,10 +83,10 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 	return err
 }
 
-// checkOwners refuses a machine whose servers belong to a cluster other than cid.
-func (p *machinePlan) checkOwners(cid lcfs.ClusterID) error {
+// refuseOtherCluster refuses a machine whose servers belong to a cluster other than cid.
+func (p *machinePlan) refuseOtherCluster(cid lcfs.ClusterID) error {
 	for _, role := range serverRoles {
-		dir := p.dirs(role)[0]
+		dir := p.dirsOf(role)[0]
 		if !p.roles[role] || !master.Exists(dir) && !chunkserver.Exists(dir) {
 			continue
 		}
@@ -95,7 +95,7 @@ func (p *machinePlan) checkOwners(cid lcfs.ClusterID) error {
 		case err != nil:
 			return fail("read the identity in "+dir, err, "")
 		case identity.CID == cid && identity.Role == role:
-		case role == lcfs.RoleMaster && p.ownVolume():
+		case role == lcfs.RoleMaster && p.hasOwnVolume():
 			return fail("join the cluster", fmt.Errorf("this machine has a volume of its own in %s", filepath.Dir(dir)),
 				"give the master another place with --master-dir DIR, or join with --roles chunkserver,client")
 		case cid == (lcfs.ClusterID{}):
@@ -121,7 +121,7 @@ func (p *machinePlan) checkMachine(ctx context.Context) error {
 		if err := p.checkPorts(ctx, role); err != nil {
 			return err
 		}
-		for _, dir := range p.dirs(role) {
+		for _, dir := range p.dirsOf(role) {
 			isNew := role == lcfs.RoleMaster && !master.Exists(dir) || role == lcfs.RoleChunkserver && p.isNewDisk(dir)
 			d, err := host.CheckDisk(dir)
 			if isNew {
@@ -148,13 +148,13 @@ func (p *machinePlan) checkPorts(ctx context.Context, role lcfs.Role) error {
 	if systemd.Running(ctx, unitOf(role)) {
 		return nil
 	}
-	b := beginMaster(p.master)
+	b := masterPreflight(p.master)
 	if b.ports["gossip"] = p.master.Gossip; role == lcfs.RoleChunkserver {
-		b = beginChunkserver(p.chunks)
+		b = chunkserverPreflight(p.chunks)
 		b.ports["gossip"] = p.chunks.Gossip
 	}
 	b.inFile = true
-	if err := b.ready("start a " + role.String()); err != nil {
+	if err := b.checkNewServer("start a " + role.String()); err != nil {
 		return err
 	}
 	p.say("Checked: the ports of the %s are free.", role)
@@ -189,14 +189,14 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	answered := time.Now()
 	if err == nil && len(r.Masters) > 0 {
 		t.Masters = r.Masters // the master that has answered comes first
-		if err := p.checkMembers(ctx, *t); err != nil {
+		if err := p.checkRemovedIdentities(ctx, *t); err != nil {
 			return err
 		}
 	}
-	needed := p.lacks(lcfs.RoleChunkserver, t.CID) || p.lacks(lcfs.RoleClient, t.CID) ||
-		p.lacks(lcfs.RoleMaster, t.CID) && !optional
+	needed := p.mustEnrolAs(lcfs.RoleChunkserver, t.CID) || p.mustEnrolAs(lcfs.RoleClient, t.CID) ||
+		p.mustEnrolAs(lcfs.RoleMaster, t.CID) && !optional
 	if err != nil && (needed || interrupted(err)) {
-		return unjoinable(*t, err)
+		return explainRefusedToken(*t, err)
 	}
 	if !r.GetTakesMaster() && p.roles[lcfs.RoleMaster] && !p.hasMasterOf(t.CID) {
 		if !optional {
@@ -207,15 +207,15 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 			p.say("The cluster has three masters, so this machine gets none.")
 		}
 	}
-	if err := p.checkOwners(t.CID); err != nil {
+	if err := p.refuseOtherCluster(t.CID); err != nil {
 		return err
 	}
 	p.chooseAddress(t.Masters)
-	if err := p.checkMachine(ctx); err != nil || !needed && !p.lacks(lcfs.RoleMaster, t.CID) {
+	if err := p.checkMachine(ctx); err != nil || !needed && !p.mustEnrolAs(lcfs.RoleMaster, t.CID) {
 		return err
 	}
-	problems := slices.Concat(p.checkClock(answered, r), p.checkReach(ctx, r))
-	unreached, err := p.checkReached(ctx, *t)
+	problems := slices.Concat(p.checkClock(answered, r), p.checkOutgoing(ctx, r))
+	unreached, err := p.checkIncoming(ctx, *t)
 	if err != nil {
 		return err
 	}
@@ -229,9 +229,9 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	return nil
 }
 
-// checkMembers finds the identities of this machine that the cluster has taken out. A client simply
-// joins again, but a server's directory must be emptied by the operator.
-func (p *machinePlan) checkMembers(ctx context.Context, t pki.Token) error {
+// checkRemovedIdentities finds the identities of this machine that the cluster has taken out. A
+// client simply joins again, but a server's directory must be emptied by the operator.
+func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) error {
 	out := func(dir string) (name string) {
 		identity, err := pki.Load(dir)
 		if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint || identity.Usable(time.Now()) != nil ||
@@ -242,8 +242,8 @@ func (p *machinePlan) checkMembers(ctx context.Context, t pki.Token) error {
 	}
 	var names, dirs []string
 	for _, role := range serverRoles {
-		if name := out(p.dirs(role)[0]); name != "" && p.roles[role] {
-			names, dirs = append(names, name), append(dirs, p.dirs(role)...)
+		if name := out(p.dirsOf(role)[0]); name != "" && p.roles[role] {
+			names, dirs = append(names, name), append(dirs, p.dirsOf(role)...)
 		}
 	}
 	if len(names) > 0 {
@@ -261,8 +261,8 @@ func (p *machinePlan) hasMasterOf(cid lcfs.ClusterID) bool {
 	return err == nil && identity.CID == cid && master.Exists(p.master.Dir)
 }
 
-// unjoinable explains why no master has accepted the token.
-func unjoinable(t pki.Token, err error) error {
+// explainRefusedToken explains why no master has accepted the token.
+func explainRefusedToken(t pki.Token, err error) error {
 	remedy := ""
 	switch lcfs.KindOf(err) {
 	case lcfs.Unavailable:

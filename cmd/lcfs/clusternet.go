@@ -36,9 +36,9 @@ func (p *machinePlan) checkClock(answered time.Time, r *wire.PrecheckReply) (pro
 	return nil
 }
 
-// checkReach connects to the cluster's servers. A closed gossip port only delays the news of a
+// checkOutgoing connects to the cluster's servers. A closed gossip port only delays the news of a
 // failure, so it gets a note.
-func (p *machinePlan) checkReach(ctx context.Context, r *wire.PrecheckReply) (problems []string) {
+func (p *machinePlan) checkOutgoing(ctx context.Context, r *wire.PrecheckReply) (problems []string) {
 	serves := p.roles[lcfs.RoleMaster] || p.roles[lcfs.RoleChunkserver]
 	closed, noGossip := make([]string, len(r.Servers)), make([]string, len(r.Servers))
 	var probes sync.WaitGroup
@@ -73,16 +73,16 @@ func (p *machinePlan) checkReach(ctx context.Context, r *wire.PrecheckReply) (pr
 	return problems
 }
 
-// checkReached listens on the ports of the new servers, and has a master connect to them.
-func (p *machinePlan) checkReached(ctx context.Context, t pki.Token) (problems []string, err error) {
+// checkIncoming listens on the ports of the new servers, and has a master connect to them.
+func (p *machinePlan) checkIncoming(ctx context.Context, t pki.Token) (problems []string, err error) {
 	var ports []port
 	var listeners []*net.TCPListener
 	var probe []string
 	for _, role := range serverRoles {
-		if !p.lacks(role, t.CID) {
+		if !p.mustEnrolAs(role, t.CID) {
 			continue
 		}
-		for _, at := range p.ports(role, t.Masters) {
+		for _, at := range p.portsOf(role, t.Masters) {
 			l, err := net.Listen("tcp", at.listen)
 			if err != nil {
 				return nil, fail("listen at "+at.listen, err, "stop the process that has the port")
@@ -97,7 +97,7 @@ func (p *machinePlan) checkReached(ctx context.Context, t pki.Token) (problems [
 	}
 	r, err := client.Network{}.Precheck(ctx, t, probe)
 	if err != nil {
-		return nil, unjoinable(t, err)
+		return nil, explainRefusedToken(t, err)
 	}
 	for i, at := range ports {
 		_, number, _ := net.SplitHostPort(at.public)
@@ -108,7 +108,7 @@ func (p *machinePlan) checkReached(ctx context.Context, t pki.Token) (problems [
 			p.say("Note: %s, for TCP and UDP.", closed)
 		case slices.Contains(r.Unreachable, at.public):
 			problems = append(problems, closed+", or give the right --address")
-		case !at.gossip && !accepted(listeners[i]):
+		case !at.gossip && !hasAcceptedConnection(listeners[i]):
 			problems = append(problems, fmt.Sprintf("%s reaches another machine at %s: give the right --address",
 				plain(r.Master), at.public))
 		}
@@ -120,8 +120,8 @@ func (p *machinePlan) checkReached(ctx context.Context, t pki.Token) (problems [
 	return problems, nil
 }
 
-// accepted reports whether a connection has arrived at l.
-func accepted(l *net.TCPListener) bool {
+// hasAcceptedConnection reports whether a connection has arrived at l.
+func hasAcceptedConnection(l *net.TCPListener) bool {
 	_ = l.SetDeadline(time.Now().Add(time.Second)) // fails only on a closed listener
 	conn, err := l.Accept()
 	if err == nil {

@@ -24,7 +24,7 @@ func TestCheckClock(t *testing.T) {
 
 func TestCheckReach(t *testing.T) {
 	closed := cluster.FreeAddress()
-	got := (&machinePlan{}).checkReach(t.Context(),
+	got := (&machinePlan{}).checkOutgoing(t.Context(),
 		&wire.PrecheckReply{Servers: []*wire.ServerPorts{{Id: "chunkserver-2", Addr: closed}}})
 	if len(got) != 1 || !strings.Contains(got[0], "cannot connect to chunkserver-2 at "+closed+": open port") {
 		t.Errorf("%q", got)

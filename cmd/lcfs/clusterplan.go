@@ -53,7 +53,7 @@ type machinePlan struct {
 	clientIsOut bool
 }
 
-func (p *machinePlan) flags(cmd *cobra.Command) {
+func (p *machinePlan) declareFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&p.given.roles, "roles", nil, "only these of master, chunkserver and client (may mount)")
 	f.StringSliceVar(&p.given.disks, "disk", nil,
@@ -89,8 +89,9 @@ func (p *machinePlan) keepRoles() {
 	}
 }
 
-// begin reads the flags and the settings, and keeps other 'lcfs cluster' commands out until unlock.
-func (p *machinePlan) begin(cmd *cobra.Command) (unlock func(), err error) {
+// readAndLock reads the flags and the settings, and keeps other 'lcfs cluster' commands out until
+// unlock.
+func (p *machinePlan) readAndLock(cmd *cobra.Command) (unlock func(), err error) {
 	p.cmd = cmd
 	what := strings.TrimPrefix(cmd.CommandPath(), "lcfs ")
 	if err := p.readFlags(); err != nil {
@@ -204,14 +205,14 @@ func (p *machinePlan) readSettings() error {
 	}
 
 	if dir := p.given.masterDir; dir != "" && dir != p.master.Dir {
-		if master.Exists(p.master.Dir) && !p.ownVolume() {
+		if master.Exists(p.master.Dir) && !p.hasOwnVolume() {
 			return misused(p.cmd, "--master-dir is %s, but this machine's master is in %s", dir, p.master.Dir)
 		}
 		p.master.Dir = dir
-		p.set(lcfs.RoleMaster, "data-dir", dir)
+		p.addSetting(lcfs.RoleMaster, "data-dir", dir)
 	}
 	disks := p.given.disks
-	if p.keepVolume && p.ownVolume() {
+	if p.keepVolume && p.hasOwnVolume() {
 		disks = append([]string{embedded.Disk(filepath.Dir(p.master.Dir))}, disks...)
 	} else if chunkserver.Exists(p.chunks.Disks[0]) { // further disks: the first ones hold replicas
 		disks = append(slices.Clone(p.chunks.Disks), disks...)
@@ -223,20 +224,20 @@ func (p *machinePlan) readSettings() error {
 	})
 	if len(disks) > 0 && !slices.Equal(disks, p.chunks.Disks) {
 		p.chunks.Disks = disks
-		p.set(lcfs.RoleChunkserver, "disk", disks)
+		p.addSetting(lcfs.RoleChunkserver, "disk", disks)
 	}
 	if zone := p.given.zone; zone != "" && zone != c("zone") {
-		p.set(lcfs.RoleChunkserver, "zone", zone)
+		p.addSetting(lcfs.RoleChunkserver, "zone", zone)
 	}
 	return fail(settingsPath(), cmp.Or(p.master.Validate(), p.chunks.Validate()), "correct it")
 }
 
-func (p *machinePlan) set(role lcfs.Role, key string, value any) {
+func (p *machinePlan) addSetting(role lcfs.Role, key string, value any) {
 	p.settings = append(p.settings, host.Setting{Section: unitOf(role), Key: key, Value: value})
 }
 
-// ownVolume reports whether the master's directory belongs to a mount's own cluster.
-func (p *machinePlan) ownVolume() bool {
+// hasOwnVolume reports whether the master's directory belongs to a mount's own cluster.
+func (p *machinePlan) hasOwnVolume() bool {
 	return filepath.Base(p.master.Dir) == "master" && embedded.Exists(filepath.Dir(p.master.Dir))
 }
 
@@ -268,22 +269,22 @@ func (p *machinePlan) chooseAddress(masters []string) {
 	address := p.given.address
 	if address != "" && address != p.chunks.Advertise {
 		p.chunks.Advertise = address
-		p.set(lcfs.RoleChunkserver, "advertise", address)
+		p.addSetting(lcfs.RoleChunkserver, "advertise", address)
 	}
 	if address == "" && len(masters) > 0 && p.master.Advertise == "" && !master.Exists(p.master.Dir) {
-		if toward := ownaddr.Toward(masters); toward != ownaddr.Default() && unspecified(p.master.Listen) {
+		if toward := ownaddr.Toward(masters); toward != ownaddr.Default() && listensEverywhere(p.master.Listen) {
 			address = toward
 		}
 	}
 	if _, port, _ := net.SplitHostPort(p.master.Listen); address != "" {
 		if at := net.JoinHostPort(address, port); at != p.master.Advertise {
 			p.master.Advertise = at
-			p.set(lcfs.RoleMaster, "advertise", at)
+			p.addSetting(lcfs.RoleMaster, "advertise", at)
 		}
 	}
 }
 
-func unspecified(addr string) bool {
+func listensEverywhere(addr string) bool {
 	name, _, _ := net.SplitHostPort(addr)
 	return name == "" || net.ParseIP(name).IsUnspecified()
 }
@@ -295,14 +296,14 @@ type port struct {
 	gossip bool
 }
 
-// ports returns the ports of a server, its main port first.
-func (p *machinePlan) ports(role lcfs.Role, masters []string) []port {
+// portsOf returns the ports of a server, its main port first.
+func (p *machinePlan) portsOf(role lcfs.Role, masters []string) []port {
 	listen, gossip, public, name := p.master.Listen, p.master.Gossip, p.master.Advertise, ownaddr.Default()
 	if role == lcfs.RoleChunkserver {
 		listen, gossip, public, name = p.chunks.Listen, p.chunks.Gossip, p.chunks.Advertise, ownaddr.Toward(masters)
 	}
 	own, number, _ := net.SplitHostPort(listen)
-	if !unspecified(listen) {
+	if !listensEverywhere(listen) {
 		name = own
 	}
 	if h, n, err := net.SplitHostPort(public); err == nil {
@@ -317,8 +318,8 @@ func (p *machinePlan) ports(role lcfs.Role, masters []string) []port {
 	return all
 }
 
-// dirs returns the directories of a server; the first one holds its identity.
-func (p *machinePlan) dirs(role lcfs.Role) []string {
+// dirsOf returns the directories of a server; the first one holds its identity.
+func (p *machinePlan) dirsOf(role lcfs.Role) []string {
 	if role == lcfs.RoleMaster {
 		return []string{p.master.Dir}
 	}
@@ -329,9 +330,9 @@ func (p *machinePlan) memberDir(cid lcfs.ClusterID) string {
 	return filepath.Join(p.stateDir, cid.String())
 }
 
-// has reports whether this machine has enrolled in a role. checkOwners has made sure that a server
-// belongs to the cluster.
-func (p *machinePlan) has(role lcfs.Role, cid lcfs.ClusterID) bool {
+// isEnrolledAs reports whether this machine has enrolled in a role. refuseOtherCluster has made
+// sure that a server belongs to the cluster.
+func (p *machinePlan) isEnrolledAs(role lcfs.Role, cid lcfs.ClusterID) bool {
 	switch role {
 	case lcfs.RoleMaster:
 		return master.Exists(p.master.Dir)
@@ -342,9 +343,9 @@ func (p *machinePlan) has(role lcfs.Role, cid lcfs.ClusterID) bool {
 	return is && !p.clientIsOut
 }
 
-// lacks reports whether the plan has a role in which this machine has yet to enrol.
-func (p *machinePlan) lacks(role lcfs.Role, cid lcfs.ClusterID) bool {
-	return p.roles[role] && !p.has(role, cid)
+// mustEnrolAs reports whether the plan has a role in which this machine has yet to enrol.
+func (p *machinePlan) mustEnrolAs(role lcfs.Role, cid lcfs.ClusterID) bool {
+	return p.roles[role] && !p.isEnrolledAs(role, cid)
 }
 
 // isNewDisk reports whether the chunkserver is to get dir now. Any other empty directory in the

@@ -34,8 +34,8 @@ func readSeat() (seat [16]byte) {
 	return seat
 }
 
-// prepare makes the first changes: it saves the seat, the roles and the settings.
-func (p *machinePlan) prepare() error {
+// savePlan makes the first changes: it saves the seat, the roles and the settings.
+func (p *machinePlan) savePlan() error {
 	if p.seat = readSeat(); p.seat == [16]byte{} {
 		p.seat = pki.NewTokenSecret()
 		if err := disk.Replace(seatPath(), p.seat[:]); err != nil {
@@ -56,7 +56,7 @@ func (p *machinePlan) prepare() error {
 	})
 	for _, role := range serverRoles {
 		if p.roles[role] {
-			if err := (&handover{to: host.User}).makeWay(true, p.dirs(role)...); err != nil {
+			if err := (&ownerChange{to: host.User}).createParentDirs(true, p.dirsOf(role)...); err != nil {
 				return err
 			}
 		}
@@ -76,7 +76,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 	for _, role := range roles {
 		var err error
 		switch {
-		case !p.lacks(role, t.CID):
+		case !p.mustEnrolAs(role, t.CID):
 		case role == lcfs.RoleMaster:
 			err = master.Join(ctx, p.master, t.String())
 			if lcfs.KindOf(err) == lcfs.Limit && len(p.given.roles) == 0 { // other machines were quicker
@@ -119,14 +119,14 @@ func (p *machinePlan) setUpDisks(masters []string) error {
 	if err != nil {
 		return err
 	}
-	p.set(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service
+	p.addSetting(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service
 	return chunkserver.Setup(c, identity, masters)
 }
 
 // startServer enables and starts a server's service. The unit gives the data to its user.
 func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 	unit := unitOf(role)
-	identity, err := pki.Load(p.dirs(role)[0])
+	identity, err := pki.Load(p.dirsOf(role)[0])
 	if err != nil {
 		return fail("start "+unit, err, "")
 	}
@@ -169,16 +169,16 @@ func (p *machinePlan) makeVolume(ctx context.Context, t pki.Token) error {
 
 // adoptVolume turns a mount's own cluster into this machine's servers. It rewrites no data.
 func (p *machinePlan) adoptVolume() error {
-	if !p.ownVolume() {
+	if !p.hasOwnVolume() {
 		return nil
 	}
-	data, masters := filepath.Dir(p.master.Dir), []string{p.ports(lcfs.RoleMaster, nil)[0].public}
+	data, masters := filepath.Dir(p.master.Dir), []string{p.portsOf(lcfs.RoleMaster, nil)[0].public}
 	p.say("The volume in %s becomes the cluster's volume.", data)
 	identity, err := pki.Load(p.chunks.Disks[0])
 	if err == nil {
 		err = chunkserver.Setup(p.chunks, identity, masters)
 	}
-	if err == nil && p.has(lcfs.RoleClient, identity.CID) {
+	if err == nil && p.isEnrolledAs(lcfs.RoleClient, identity.CID) {
 		m := &membership{dir: p.memberDir(identity.CID)}
 		err = errors.Join(m.saveMasters(masters), m.markJoined())
 	}
@@ -195,7 +195,7 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 	ofClient, _ := pki.Load(p.memberDir(t.CID))
 	m := &membership{identity: ofClient} // any identity may ask for the status
 	for _, role := range serverRoles {
-		if identity, err := pki.Load(p.dirs(role)[0]); err == nil && p.roles[role] {
+		if identity, err := pki.Load(p.dirsOf(role)[0]); err == nil && p.roles[role] {
 			m.identity, own = identity, append(own, lcfs.ServerID(identity.ID))
 		}
 	}
@@ -214,7 +214,7 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 		})
 		awaited := "the masters answer"
 		if err == nil {
-			if awaited = unready(&s, own); awaited == "" {
+			if awaited = describeUnreadyServer(&s, own); awaited == "" {
 				return &s, nil
 			}
 		} else if lcfs.KindOf(err) == lcfs.AccessDenied && ofClient != nil && m.identity != ofClient {
@@ -233,8 +233,9 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 	}
 }
 
-// unready says what one of the servers has yet to do, or returns "" if the cluster counts on all.
-func unready(s *status.Cluster, servers []lcfs.ServerID) string {
+// describeUnreadyServer says what one of the servers has yet to do, or returns "" if the cluster
+// counts on all.
+func describeUnreadyServer(s *status.Cluster, servers []lcfs.ServerID) string {
 	for _, c := range s.Chunkservers {
 		if slices.Contains(servers, c.ID) && c.State != status.Alive && c.State != status.Draining {
 			return string(c.ID) + " serves"

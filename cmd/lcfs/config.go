@@ -46,9 +46,9 @@ func configure(cmd *cobra.Command) error {
 		}
 		name := "LCFS_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		if value := os.Getenv(name); value != "" {
-			err = set(cmd, f, value, name)
+			err = applySetting(cmd, f, value, name)
 		} else if value, ok := file[f.Name]; ok {
-			err, fileOf[f.Name] = set(cmd, f, text(value), path), path
+			err, fileOf[f.Name] = applySetting(cmd, f, text(value), path), path
 		}
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func onCommandLine(cmd *cobra.Command, name string) bool {
 	return f != nil && f.Changed && f.Annotations[configured] == nil
 }
 
-func set(cmd *cobra.Command, f *pflag.Flag, value, source string) error {
+func applySetting(cmd *cobra.Command, f *pflag.Flag, value, source string) error {
 	if err := cmd.Flags().Set(f.Name, value); err != nil {
 		return &failure{what: source, why: fmt.Sprintf("%s cannot be %q: %s", f.Name, value, wanted(f, err)),
 			remedy: fmt.Sprintf("correct it; '%s --help' has the meaning", cmd.CommandPath()), status: exitFailure}
@@ -121,7 +121,7 @@ func readConfig(cmd *cobra.Command) (map[string]any, string, error) {
 		}
 		i := slices.IndexFunc(commands, func(c *cobra.Command) bool { return page(c) == key })
 		if i < 0 {
-			return nil, path, unknownSection(path, key, commands)
+			return nil, path, unknownSectionError(path, key, commands)
 		}
 		if err := checkSettings(path, " in ["+key+"]", section, commands[i:i+1]); err != nil {
 			return nil, path, err
@@ -138,7 +138,7 @@ func readConfig(cmd *cobra.Command) (map[string]any, string, error) {
 	return values, path, nil
 }
 
-func unknownSection(path, key string, commands []*cobra.Command) error {
+func unknownSectionError(path, key string, commands []*cobra.Command) error {
 	f := &failure{what: path, why: fmt.Sprintf("there is no command for the section [%s]", key),
 		remedy: "name the section after a command, such as [lcfs-master], or remove that line", status: exitFailure}
 	for _, c := range commands {

@@ -29,7 +29,7 @@ verbose = true
 		{"status", "master", masters}, {"mount", "master", masters}, {"chunkserver", "master", masters},
 		{"chunkserver", "verbose", "true"},
 	} {
-		cmd, _, err := root().Find([]string{c.command})
+		cmd, _, err := newRootCommand().Find([]string{c.command})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func TestSectionOfNothing(t *testing.T) {
 		if err := os.WriteFile(path, []byte("["+section+"]\nmaster = 'a:9400'\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		cmd, _, _ := root().Find([]string{"status"})
+		cmd, _, _ := newRootCommand().Find([]string{"status"})
 		if err := cmd.ParseFlags([]string{"--config", path}); err != nil {
 			t.Fatal(err)
 		}
@@ -74,11 +74,11 @@ func TestMasterElsewhere(t *testing.T) {
 	service := &cobra.Command{Use: "master"}
 	service.Flags().String("data-dir", "", "")
 	all.AddCommand(cmd, service)
-	if got, own := a.places(), defaultDataDir(); !slices.Equal(got, []string{own, own + "/master", "/srv/m"}) {
+	if got, own := a.listMasterDirs(), defaultDataDir(); !slices.Equal(got, []string{own, own + "/master", "/srv/m"}) {
 		t.Errorf("it looks in %q", got)
 	}
 	a.dataDir = "/given"
-	if got := a.places(); !slices.Equal(got, []string{"/given", "/given/master"}) {
+	if got := a.listMasterDirs(); !slices.Equal(got, []string{"/given", "/given/master"}) {
 		t.Errorf("with --data-dir it looks in %q", got)
 	}
 }

@@ -54,11 +54,11 @@ and snapshots, with the values of 'lcfs project set'.`,
 var driverName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,61}[A-Za-z0-9])?$`)
 
 func (o *csiOptions) serve(cmd *cobra.Command, dir string) error {
-	socket, err := o.socket(cmd)
+	socket, err := o.socketPath(cmd)
 	if err != nil {
 		return err
 	}
-	c, err := o.config(cmd, dir)
+	c, err := o.buildConfig(cmd, dir)
 	if err != nil {
 		return err
 	}
@@ -88,9 +88,9 @@ func hasSysAdmin() bool {
 	return err == nil && caps[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
 }
 
-// socket returns the path of the endpoint. CSI has no authentication, so the driver listens only at
-// a file, which has permissions.
-func (o *csiOptions) socket(cmd *cobra.Command) (string, error) {
+// socketPath returns the path of the endpoint. CSI has no authentication, so the driver listens
+// only at a file, which has permissions.
+func (o *csiOptions) socketPath(cmd *cobra.Command) (string, error) {
 	const longest = 107 // sun_path
 	if o.endpoint == "" {
 		o.endpoint = os.Getenv("CSI_ENDPOINT")
@@ -107,7 +107,7 @@ func (o *csiOptions) socket(cmd *cobra.Command) (string, error) {
 	}
 }
 
-func (o *csiOptions) config(cmd *cobra.Command, dir string) (c csi.Config, err error) {
+func (o *csiOptions) buildConfig(cmd *cobra.Command, dir string) (c csi.Config, err error) {
 	const longestNodeID = 256
 	only := strings.ToLower(o.only)
 	switch {
@@ -137,7 +137,7 @@ func (o *csiOptions) config(cmd *cobra.Command, dir string) (c csi.Config, err e
 func parseVolumeRules(parameters map[string]string) (rules fs.ProjectChange, err error) {
 	known := []string{"files", "replicas", "snapshots"}
 	options := &cobra.Command{}
-	ruleFlags(options, &rules)
+	declareRuleFlags(options, &rules)
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
 		name := strings.ToLower(strings.TrimSpace(key))
 		if !slices.Contains(known, name) {

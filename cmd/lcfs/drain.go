@@ -30,7 +30,7 @@ with a new token, an empty directory and another name. Run this on a master.`,
 			defer done()
 			stream, err := c.Drain(cmd.Context(), &wire.DrainRequest{Server: args[0]})
 			if err != nil {
-				return notDrained(args[0], wire.FromStatus(err))
+				return explainDrainFailure(args[0], wire.FromStatus(err))
 			}
 			terminal := term.IsTerminal(int(os.Stderr.Fd()))
 			for {
@@ -39,7 +39,7 @@ with a new token, an empty directory and another name. Run this on a master.`,
 					fmt.Fprint(cmd.ErrOrStderr(), "\r\x1b[K")
 				}
 				if err != nil {
-					return notDrained(args[0], wire.FromStatus(err))
+					return explainDrainFailure(args[0], wire.FromStatus(err))
 				}
 				if p.Done {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s has left the cluster: stop it, as a service with 'systemctl disable --now', and remove its data\n", args[0])
@@ -55,7 +55,7 @@ with a new token, an empty directory and another name. Run this on a master.`,
 	return cmd
 }
 
-func notDrained(server string, err error) error {
+func explainDrainFailure(server string, err error) error {
 	const again = "run the command again to resume"
 	switch {
 	case interrupted(err):

@@ -57,7 +57,7 @@ which cover a month or more. Times are in this machine's time zone.`,
 			return printEvents(cmd, a, q, follow, show)
 		},
 	}
-	snapshotFlags(cmd, a, &asJSON)
+	declareClientFlags(cmd, a, &asJSON)
 	cmd.Flags().StringVar(&since, "since", "", "show all events since this time: 2h, yesterday, 2026-12-20, '2026-12-20 18:30'")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep running, and show new events")
 	return cmd

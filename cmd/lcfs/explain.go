@@ -69,7 +69,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 			"docs/TROUBLE.md; this machine's keyring is "+filepath.Join(m.dir, keyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
-		if !o.embedded() && o.memberDir == "" {
+		if !o.hasOwnCluster() && o.memberDir == "" {
 			again = "mount here with " + formatMountFlags(o.stateDir, f.Masters)
 		}
 		return fail(what, errors.New("this machine has no key for it"),

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handover implements --hand-to: instead of running, the server gives its directories to the user
-// of a service. The service then finds no files that only root can use.
-type handover struct {
+// ownerChange implements --hand-to: instead of running, the server gives its directories to the
+// user of a service. The service then finds no files that only root can use.
+type ownerChange struct {
 	to   string
 	used func(dir string) bool // reports whether dir holds a server's data
 	// known reports whether the user owned the directories when a server last ran there. If so,
@@ -27,13 +27,13 @@ type handover struct {
 	known func(dirs []string, uid int) bool
 }
 
-func (h *handover) flag(cmd *cobra.Command) {
+func (h *ownerChange) declareFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&h.to, "hand-to", "",
 		"give the data directories to this user and exit, so that a service can run the server as this user")
 }
 
-// user looks up the user who receives the data.
-func (h *handover) user() (uid, gid int, err error) {
+// lookUpUser looks up the user who receives the data.
+func (h *ownerChange) lookUpUser() (uid, gid int, err error) {
 	to, err := user.Lookup(h.to)
 	if err != nil {
 		return 0, 0, fail("give the data to "+h.to, err, "name a user of this machine")
@@ -43,11 +43,11 @@ func (h *handover) user() (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// makeWay creates the missing parents of a new server's directories, readable by all users. It runs
-// before any other step, and refuses a user who does not exist.
-func (h *handover) makeWay(begun bool, dirs ...string) error {
+// createParentDirs creates the missing parents of a new server's directories, readable by all
+// users. It runs before any other step, and refuses a user who does not exist.
+func (h *ownerChange) createParentDirs(begun bool, dirs ...string) error {
 	if h.to != "" {
-		if _, _, err := h.user(); err != nil {
+		if _, _, err := h.lookUpUser(); err != nil {
 			return err
 		}
 	}
@@ -63,20 +63,20 @@ func (h *handover) makeWay(begun bool, dirs ...string) error {
 	return nil
 }
 
-// run gives the user each directory that holds a server's data or is a new disk. For a new server
-// it also prints the next steps.
-func (h *handover) run(cmd *cobra.Command, begun bool, dirs ...string) error {
-	uid, gid, err := h.user()
+// chownDirs gives the user each directory that holds a server's data or is a new disk. For a new
+// server it also prints the next steps.
+func (h *ownerChange) chownDirs(cmd *cobra.Command, begun bool, dirs ...string) error {
+	uid, gid, err := h.lookUpUser()
 	if err != nil {
 		return err
 	}
 	given := false
 	known := h.known != nil && h.known(dirs, uid)
 	for _, dir := range slices.Backward(dirs) { // known checks the first directory, so give that one last
-		if !h.used(dir) && !newDisk(dir) {
+		if !h.used(dir) && !isEmptyDisk(dir) {
 			continue // the server will report the problem with this directory
 		}
-		if err := give(dir, uid, gid, known); err != nil {
+		if err := chownTree(dir, uid, gid, known); err != nil {
 			return fail("give the data to "+h.to, err, "run this as root")
 		}
 		given = true
@@ -85,16 +85,16 @@ func (h *handover) run(cmd *cobra.Command, begun bool, dirs ...string) error {
 		cmd.PrintErrf("Nothing was given to %s: no data of a %s is in %s\n", h.to, cmd.Name(), strings.Join(dirs, ", "))
 	}
 	if begun {
-		h.next(cmd)
+		h.printNextSteps(cmd)
 	}
 	return nil
 }
 
 const lostFound = "lost+found" // root keeps it, for fsck
 
-// newDisk reports whether an empty disk is mounted at dir. Any other empty directory may be the
+// isEmptyDisk reports whether an empty disk is mounted at dir. Any other empty directory may be the
 // mount point of a missing disk, and a chunkserver creates nothing there.
-func newDisk(dir string) bool {
+func isEmptyDisk(dir string) bool {
 	var its, above syscall.Stat_t
 	if errors.Join(syscall.Stat(dir, &its), syscall.Stat(filepath.Dir(dir), &above)) != nil || its.Dev == above.Dev {
 		return false
@@ -103,10 +103,10 @@ func newDisk(dir string) bool {
 	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lostFound })
 }
 
-// give changes the owner of everything in dir. The new owner may have had access before, so give
-// follows no symbolic link and skips files with several hard links: they could lead outside dir. If
-// known is set, give skips the content of chunk folders that the user already owns.
-func give(dir string, uid, gid int, known bool) error {
+// chownTree changes the owner of everything in dir. The new owner may have had access before, so
+// give follows no symbolic link and skips files with several hard links: they could lead outside
+// dir. If known is set, give skips the content of chunk folders that the user already owns.
+func chownTree(dir string, uid, gid int, known bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -143,9 +143,9 @@ func give(dir string, uid, gid int, known bool) error {
 	})
 }
 
-// next prints how to start the service, and the flags of this command that the service needs in the
-// configuration file.
-func (h *handover) next(cmd *cobra.Command) {
+// printNextSteps prints how to start the service, and the flags of this command that the service
+// needs in the configuration file.
+func (h *ownerChange) printNextSteps(cmd *cobra.Command) {
 	file, path, _ := readConfig(cmd) // configure has already refused a broken file
 	var settings string
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -153,7 +153,7 @@ func (h *handover) next(cmd *cobra.Command) {
 		if f.Value.Type() == "stringSlice" {
 			value = strings.TrimSuffix(strings.TrimPrefix(value, "["), "]")
 		}
-		if !notSettings[f.Name] && !slices.Contains(fixed, f.Name) && text(file[f.Name]) != value {
+		if !notSettings[f.Name] && !slices.Contains(firstStartFlags, f.Name) && text(file[f.Name]) != value {
 			settings += fmt.Sprintf("  lcfs-%s.%s = %q\n", cmd.Name(), f.Name, value)
 		}
 	})
@@ -163,5 +163,5 @@ func (h *handover) next(cmd *cobra.Command) {
 	cmd.PrintErrf("All is ready, and belongs to %s. Start the service:\n  systemctl enable --now lcfs-%s\n", h.to, cmd.Name())
 }
 
-// fixed lists the flags that only the first start needs.
-var fixed = []string{"join", "id", "replicas", "min-replicas"}
+// firstStartFlags lists the flags that only the first start needs.
+var firstStartFlags = []string{"join", "id", "replicas", "min-replicas"}

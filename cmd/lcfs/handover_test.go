@@ -27,7 +27,7 @@ func TestGive(t *testing.T) {
 		os.WriteFile(dir+"/chunks/00/a", nil, 0o600),
 		os.WriteFile(top+"/linked", nil, 0o600), os.WriteFile(top+"/pointed-at", nil, 0o600),
 		os.Link(top+"/linked", dir+"/link"), os.Symlink("../pointed-at", dir+"/pointer"), os.Symlink("..", dir+"/out"),
-		give(dir, uid, gid, false),
+		chownTree(dir, uid, gid, false),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -50,9 +50,9 @@ func TestGiveAgain(t *testing.T) {
 	const uid, gid = 4711, 4712
 	dir := t.TempDir()
 	for _, err := range []error{
-		os.MkdirAll(dir+"/chunks/00", 0o700), os.MkdirAll(dir+"/chunks/01", 0o700), give(dir, uid, gid, false),
+		os.MkdirAll(dir+"/chunks/00", 0o700), os.MkdirAll(dir+"/chunks/01", 0o700), chownTree(dir, uid, gid, false),
 		os.WriteFile(dir+"/chunks/00/a", nil, 0o600), os.WriteFile(dir+"/chunks/01/a", nil, 0o600),
-		os.WriteFile(dir+"/a", nil, 0o600), os.Chown(dir+"/chunks/01", 0, 0), give(dir, uid, gid, true),
+		os.WriteFile(dir+"/a", nil, 0o600), os.Chown(dir+"/chunks/01", 0, 0), chownTree(dir, uid, gid, true),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -76,8 +76,8 @@ func TestHandOver(t *testing.T) {
 	if err := os.WriteFile(others+"/letter", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h := handover{to: "nobody", used: func(dir string) bool { return dir == server }}
-	if err := h.run(nil, false, server, empty, others, missing); err != nil {
+	h := ownerChange{to: "nobody", used: func(dir string) bool { return dir == server }}
+	if err := h.chownDirs(nil, false, server, empty, others, missing); err != nil {
 		t.Fatal(err)
 	}
 	for dir, given := range map[string]bool{server: true, empty: false, others: false, others + "/letter": false} {
@@ -89,7 +89,7 @@ func TestHandOver(t *testing.T) {
 	cmd, said := &cobra.Command{Use: "master"}, &strings.Builder{}
 	cmd.SetErr(said)
 	want := "Nothing was given to nobody: no data of a master is in " + missing + "\n"
-	if err := h.run(cmd, false, missing); err != nil || said.String() != want {
+	if err := h.chownDirs(cmd, false, missing); err != nil || said.String() != want {
 		t.Errorf("without data: %v, and it says %q", err, said)
 	}
 	if _, err := os.Stat(missing); !errors.Is(err, os.ErrNotExist) {
@@ -108,7 +108,7 @@ func TestServiceSettings(t *testing.T) {
 	if err := cmd.ParseFlags([]string{"--listen=[::]:9510", "--disk=/one,/two", "--master=[::1]", "--zone=one"}); err != nil {
 		t.Fatal(err)
 	}
-	(&handover{to: "lcfs"}).next(cmd)
+	(&ownerChange{to: "lcfs"}).printNextSteps(cmd)
 	const want = `
   lcfs-chunkserver.disk = "/one,/two"
   lcfs-chunkserver.listen = "[::]:9510"
@@ -132,7 +132,7 @@ func TestServiceElsewhere(t *testing.T) {
 	if err := os.WriteFile("empty.toml", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := root()
+	cmd := newRootCommand()
 	cmd.SetErr(said)
 	cmd.SetArgs([]string{"master", "--init", "--data-dir=m", "--listen=127.0.0.1:0", "--gossip=", "--http=",
 		"--hand-to=" + me.Username})

@@ -11,9 +11,9 @@ import (
 // printHeadline prints the health with its reason, a line for each problem, and the replicas of the
 // chunks. The replicas stand in the first line if nothing is wrong.
 func (s *statusReport) printHeadline(w io.Writer) {
-	why, chunks := s.Headline(), s.chunks()
+	why, chunks := s.Headline(), s.describeChunks()
 	if s.Chunks.Unknown {
-		chunks = s.unknownChunks()
+		chunks = s.describeUnknownChunks()
 	}
 	if why == "" {
 		fmt.Fprintf(w, "%s: %s\n", s.Health, chunks)
@@ -28,8 +28,8 @@ func (s *statusReport) printHeadline(w io.Writer) {
 	}
 }
 
-// unknownChunks says why the replicas cannot be counted.
-func (s *statusReport) unknownChunks() string {
+// describeUnknownChunks says why the replicas cannot be counted.
+func (s *statusReport) describeUnknownChunks() string {
 	l := s.Leaderless
 	if l == nil {
 		return "the copies of chunks are not known until all chunkservers have reported"

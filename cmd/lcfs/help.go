@@ -18,14 +18,14 @@ var groups = []struct{ title, commands string }{
 	{"The cluster:", ""},
 }
 
-// arrange fits the help texts of all commands to the terminal, and groups the commands.
-func arrange(root *cobra.Command) {
+// arrangeHelp fits the help texts of all commands to the terminal, and groups the commands.
+func arrangeHelp(root *cobra.Command) {
 	columns := widest
 	if n, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && n > 0 {
 		columns = min(max(n, 40), widest)
 	}
 	cobra.AddTemplateFuncs(map[string]any{"columns": func() int { return columns },
-		"fill": func(text string) string { return fill(text, columns) }})
+		"fill": func(text string) string { return wrapParagraphs(text, columns) }})
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", ".FlagUsagesWrapped columns "))
 	root.SetHelpTemplate(strings.Replace(root.HelpTemplate(), "(or .Long .Short)", "(or .Long .Short) | fill", 1))
 	for _, g := range groups {
@@ -42,8 +42,8 @@ func arrange(root *cobra.Command) {
 	root.SetCompletionCommandGroupID(groups[len(groups)-1].title)
 }
 
-// fill rewraps each paragraph. Indented lines stay as they are.
-func fill(text string, columns int) string {
+// wrapParagraphs rewraps each paragraph. Indented lines stay as they are.
+func wrapParagraphs(text string, columns int) string {
 	var out strings.Builder
 	at := 0 // column
 	for line := range strings.Lines(text) {

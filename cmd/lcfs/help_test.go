@@ -34,7 +34,7 @@ func TestHelp(t *testing.T) {
 			}
 		}
 	}
-	all(root())
+	all(newRootCommand())
 }
 
 func tryExample(t *testing.T, line string) {
@@ -45,7 +45,7 @@ func tryExample(t *testing.T, line string) {
 	if len(words) == 0 || words[0] != "lcfs" {
 		return
 	}
-	c, args, err := root().Find(words[1:])
+	c, args, err := newRootCommand().Find(words[1:])
 	if err == nil {
 		err = c.ParseFlags(args)
 	}

@@ -21,8 +21,8 @@ import (
 // helpers maps the names under which mount(8) and umount(8) call this program, through links in
 // /sbin, to functions that translate their arguments into those of lcfs. Nothing else differs.
 var helpers = map[string]func(args []string) ([]string, error){
-	"mount.lcfs": mountArgs, "mount.fuse.lcfs": mountArgs,
-	"umount.lcfs": umountArgs, "umount.fuse.lcfs": umountArgs,
+	"mount.lcfs": translateMountArgs, "mount.fuse.lcfs": translateMountArgs,
+	"umount.lcfs": translateUmountArgs, "umount.fuse.lcfs": translateUmountArgs,
 }
 
 // Exit statuses of mount(8), which passes on the status of its helper.
@@ -74,14 +74,14 @@ func completeEnvironment() {
 	}
 }
 
-// mountArgs translates SPEC DIR [-sfnvrw] [-N NAMESPACE] [-t TYPE] [-o OPTIONS].
-func mountArgs(args []string) ([]string, error) {
+// translateMountArgs translates SPEC DIR [-sfnvrw] [-N NAMESPACE] [-t TYPE] [-o OPTIONS].
+func translateMountArgs(args []string) ([]string, error) {
 	f := pflag.NewFlagSet("mount", pflag.ContinueOnError)
 	sloppy, fake := f.BoolP("sloppy", "s", false, ""), f.BoolP("fake", "f", false, "")
 	readOnly := f.BoolP("read-only", "r", false, "")
 	f.BoolP("rw", "w", false, "")
 	options := f.StringArrayP("options", "o", nil, "")
-	rest, verbose, err := common(f, args)
+	rest, verbose, err := parseHelperArgs(f, args)
 	if err != nil {
 		return nil, err
 	}
@@ -110,13 +110,13 @@ func mountArgs(args []string) ([]string, error) {
 	return append(all, "--", rest[1]), nil
 }
 
-// umountArgs translates DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. An unmount that must not wait for
-// the servers, which may be gone, is handed back to umount(8).
-func umountArgs(args []string) ([]string, error) {
+// translateUmountArgs translates DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. An unmount that must not
+// wait for the servers, which may be gone, is handed back to umount(8).
+func translateUmountArgs(args []string) ([]string, error) {
 	f := pflag.NewFlagSet("umount", pflag.ContinueOnError)
 	force, lazy := f.BoolP("force", "f", false, ""), f.BoolP("lazy", "l", false, "")
 	readOnly := f.BoolP("read-only", "r", false, "")
-	rest, verbose, err := common(f, args)
+	rest, verbose, err := parseHelperArgs(f, args)
 	if err != nil {
 		return nil, err
 	}
@@ -124,15 +124,15 @@ func umountArgs(args []string) ([]string, error) {
 		return nil, errors.New("expected one mount point")
 	}
 	if *force || *lazy || *readOnly || daemon.Bound(context.Background(), rest[0]) {
-		return nil, become("umount", append([]string{"--internal-only"}, args...)...)
+		return nil, execProgram("umount", append([]string{"--internal-only"}, args...)...)
 	}
 	return []string{"umount", fmt.Sprint("--verbose=", verbose), "--", rest[0]}, nil
 }
 
-// common parses the arguments, including the flags that all helpers get. With -N it runs this
-// program again through nsenter, because the kernel lets only a single-threaded process enter a
-// mount namespace.
-func common(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err error) {
+// parseHelperArgs parses the arguments, including the flags that all helpers get. With -N it runs
+// this program again through nsenter, because the kernel lets only a single-threaded process enter
+// a mount namespace.
+func parseHelperArgs(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err error) {
 	f.BoolP("no-mtab", "n", false, "")
 	f.StringP("type", "t", "", "")
 	f.BoolVarP(&verbose, "verbose", "v", false, "")
@@ -149,13 +149,13 @@ func common(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err e
 				others = append(others, args[i])
 			}
 		}
-		return nil, false, become("nsenter", append([]string{"--mount=" + *namespace, "--", os.Args[0]}, others...)...)
+		return nil, false, execProgram("nsenter", append([]string{"--mount=" + *namespace, "--", os.Args[0]}, others...)...)
 	}
 	return f.Args(), verbose, nil
 }
 
-// become replaces this process with another program. It returns only on failure.
-func become(name string, args ...string) error {
+// execProgram replaces this process with another program. It returns only on failure.
+func execProgram(name string, args ...string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return err

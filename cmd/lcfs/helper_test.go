@@ -38,7 +38,7 @@ func TestTableOptions(t *testing.T) {
 	set := func(args ...string) (*mountOptions, error) {
 		o, cmd := &mountOptions{}, mountCommand()
 		cmd.ResetFlags()
-		o.flags(cmd)
+		o.declareFlags(cmd)
 		return o, cmd.ParseFlags(args)
 	}
 	o, err := set("-o", `defaults,_netdev,nofail,user=joe,x-systemd.automount,X-mount.mkdir,comment=a,ro,noexec,noatime,`+

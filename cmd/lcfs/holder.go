@@ -35,7 +35,7 @@ const holderName = "lcfs-holder"
 func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	holder.SetName(holderName)
 	liftLimits(io.Discard) // the worker warns
-	cfg := holder.Config{Command: commandWith(holderFlag), Background: o.readyFD > 0, Log: newLog(cmd),
+	cfg := holder.Config{Command: counterpartCommand(holderFlag), Background: o.readyFD > 0, Log: newLog(cmd),
 		Room: processRoom,
 		Started: func() {
 			if o.readyFD > 0 {
@@ -56,12 +56,12 @@ func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	if err != nil {
 		return fail("hold the mount", err, "see the log, then mount again")
 	}
-	exitAs(status)
+	exitWithStatus(status)
 	return nil
 }
 
-// exitAs ends this process with the status of another.
-func exitAs(status syscall.WaitStatus) {
+// exitWithStatus ends this process with the status of another.
+func exitWithStatus(status syscall.WaitStatus) {
 	const signalled = 128
 	if !status.Signaled() {
 		os.Exit(status.ExitStatus())
@@ -77,8 +77,8 @@ func exitAs(status syscall.WaitStatus) {
 	os.Exit(signalled + int(sig))
 }
 
-// commandWith returns a function that makes the command line of this process's counterpart.
-func commandWith(flag string) func(fd int) []string {
+// counterpartCommand returns a function that makes the command line of this process's counterpart.
+func counterpartCommand(flag string) func(fd int) []string {
 	args := slices.DeleteFunc(slices.Clone(os.Args), func(arg string) bool {
 		return strings.HasPrefix(arg, "--"+holderFlag+"=") || strings.HasPrefix(arg, "--"+workerFlag+"=")
 	})
@@ -99,7 +99,7 @@ func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 	defer context.AfterFunc(ctx, o.link.Stopping)()
 	cmd.SetContext(ctx)
 	if o.link.Greeting.Background {
-		go o.link.KeepHeld(commandWith(workerFlag), newLog(cmd))
+		go o.link.KeepHeld(counterpartCommand(workerFlag), newLog(cmd))
 	}
 	if o.link.Greeting.Takeover == nil {
 		err := o.start(cmd, point)

@@ -71,7 +71,7 @@ filesystems like this one; fsync(2) of a file works as usual.`,
 			path := append(args, ".")[0]
 			p, q, err := daemon.Serving(cmd.Context(), path)
 			if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
-				return syncOthers(path, q.Mount)
+				return syncOtherUsersMount(path, q.Mount)
 			}
 			if err != nil {
 				return notServed(path, q, err)
@@ -81,9 +81,9 @@ filesystems like this one; fsync(2) of a file works as usual.`,
 	}
 }
 
-// syncOthers syncs another user's mount. It sends the request through the filesystem, as the
-// control socket is closed to this user.
-func syncOthers(path, mount string) error {
+// syncOtherUsersMount syncs another user's mount. It sends the request through the filesystem, as
+// the control socket is closed to this user.
+func syncOtherUsersMount(path, mount string) error {
 	err := fs.SyncAll(path)
 	switch {
 	case errors.Is(err, unix.ENOTCONN):
@@ -171,7 +171,7 @@ Exit status 0: all replicas are intact; 3: fewer replicas than wanted can be rea
 is damaged, or some bytes have no replica left.`,
 		Example: "  lcfs verify /mnt/data/film.mkv\n  lcfs verify /mnt/data\n  lcfs verify /mnt/data/.snapshots/latest", Args: exactly(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			v, unread, err := verify(cmd.Context(), args[0])
+			v, unread, err := verifyPath(cmd.Context(), args[0])
 			if err != nil {
 				return fail("verify "+args[0], err, "")
 			}

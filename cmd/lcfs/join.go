@@ -67,19 +67,19 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 // readToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and
 // anything else is the token itself.
 func readToken(ctx context.Context, arg string) (string, error) {
-	return tokenText(ctx, arg, "use '--join -' and paste it, or '--join @FILE'")
+	return readTokenText(ctx, arg, "use '--join -' and paste it, or '--join @FILE'")
 }
 
 // askToken is readToken with another remedy for missing input, and parses the token.
 func askToken(ctx context.Context, arg, remedy string) (pki.Token, error) {
-	text, err := tokenText(ctx, arg, remedy)
+	text, err := readTokenText(ctx, arg, remedy)
 	if err != nil {
 		return pki.Token{}, err
 	}
 	return pki.ParseToken(text)
 }
 
-func tokenText(ctx context.Context, arg, remedy string) (token string, err error) {
+func readTokenText(ctx context.Context, arg, remedy string) (token string, err error) {
 	name, isFile := strings.CutPrefix(arg, "@")
 	switch {
 	case arg == "-":
@@ -88,7 +88,7 @@ func tokenText(ctx context.Context, arg, remedy string) (token string, err error
 		}
 		token, err = untilInterrupted(ctx, func() (string, error) { return scanToken(os.Stdin) })
 	case isFile:
-		token, err = tokenFile(name)
+		token, err = readTokenFile(name)
 	default:
 		token = strings.TrimSpace(arg)
 	}
@@ -115,7 +115,7 @@ func scanToken(r io.Reader) (token string, err error) {
 	return token, lines.Err()
 }
 
-func tokenFile(name string) (string, error) {
+func readTokenFile(name string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, withoutPath(err))

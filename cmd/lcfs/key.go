@@ -60,8 +60,9 @@ func formatCommand() *cobra.Command {
 func keyCommand() *cobra.Command {
 	cmd := group("key", "Show, copy and share the keys of the volume")
 	var stateDir string
-	cmd.AddCommand(keyShow(&stateDir), keyRecovery(&stateDir), keyRestore(&stateDir), keyAdd(), keyList(), keyRemove(),
-		keyRotate(), keyCreate())
+	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
+		keyAddCommand(), keyListCommand(), keyRemoveCommand(),
+		keyRotateCommand(), keyCreateCommand())
 	for _, c := range cmd.Commands()[:] {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount
@@ -71,14 +72,14 @@ func keyCommand() *cobra.Command {
 	return cmd
 }
 
-func keyShow(stateDir *string) *cobra.Command {
+func keyShowCommand(stateDir *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "show", Short: "Show this machine's keys, without their secrets",
 		Long: `Shows, for each cluster that this machine has joined, where this machine's key is, and the key's
 public half. The holder of the volume's root key needs the public half to let this machine in.`,
 		Example: "  lcfs key show", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := joined(*stateDir, "")
+			all, err := listMemberships(*stateDir, "")
 			if err != nil {
 				return err
 			}
@@ -102,9 +103,9 @@ public half. The holder of the volume's root key needs the public half to let th
 	}
 }
 
-// joined lists this machine's memberships whose volume id begins with prefix. It returns an error
-// rather than an empty list.
-func joined(stateDir, prefix string) ([]*membership, error) {
+// listMemberships lists this machine's memberships whose volume id begins with prefix. It returns
+// an error rather than an empty list.
+func listMemberships(stateDir, prefix string) ([]*membership, error) {
 	if _, err := os.ReadDir(stateDir); errors.Is(err, os.ErrPermission) {
 		return nil, fail("look for the key in "+stateDir, errors.New("this user may not read it"),
 			"run the command as the user that mounts")
@@ -126,7 +127,7 @@ func joined(stateDir, prefix string) ([]*membership, error) {
 	return all, nil
 }
 
-func keyRecovery(stateDir *string) *cobra.Command {
+func keyRecoveryCommand(stateDir *string) *cobra.Command {
 	var bare bool
 	cmd := &cobra.Command{
 		Use: "recovery [VOLUME]", Short: "Print a copy of the key, locked with a passphrase",
@@ -136,7 +137,7 @@ the copy. 'lcfs key restore' reads the copy back. If this machine
 has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'lcfs key show' lists the ids.`,
 		Example: "  lcfs key recovery > lcfs-recovery.txt", Args: between(0, 1, "at most one VOLUME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := joined(*stateDir, append(args, "")[0])
+			all, err := listMemberships(*stateDir, append(args, "")[0])
 			if err != nil {
 				return err
 			}
@@ -163,7 +164,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 	return cmd
 }
 
-func keyRestore(stateDir *string) *cobra.Command {
+func keyRestoreCommand(stateDir *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "restore FILE", Short: "Put a key back from its recovery copy",
 		Long: `Reads a recovery copy and installs its key for the cluster that this machine has joined. A new machine
@@ -178,7 +179,7 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return err
 			}
-			path, err := keyPlace(*stateDir, id)
+			path, err := findKeyFile(*stateDir, id)
 			if err != nil {
 				return err
 			}
@@ -211,9 +212,9 @@ func openRecovery(ctx context.Context, text []byte) (*keys.Identity, error) {
 	return id, fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
 }
 
-// keyPlace finds the file in which the key id belongs: the key file of the cluster with id's volume
-// or, failing that, of the cluster whose volume is unknown because its key is lost.
-func keyPlace(stateDir string, id *keys.Identity) (string, error) {
+// findKeyFile finds the file in which the key id belongs: the key file of the cluster with id's
+// volume or, failing that, of the cluster whose volume is unknown because its key is lost.
+func findKeyFile(stateDir string, id *keys.Identity) (string, error) {
 	var same, unknown []string
 	for _, dir := range members(stateDir) {
 		path := filepath.Join(dir, keyFile)
@@ -235,7 +236,7 @@ func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 	return same[0], nil
 }
 
-func keyAdd() *cobra.Command {
+func keyAddCommand() *cobra.Command {
 	var label string
 	var mount keyMount
 	var reads bool
@@ -266,7 +267,7 @@ and change or delete only those that its key has created.`,
 			switch {
 			case reads:
 				call = "key-add-reader"
-				if err := mountsSayWhose(cmd.Context(), p, q, "add the key"); err != nil {
+				if err := refuseFirstReleaseMounts(cmd.Context(), p, q, "add the key"); err != nil {
 					return err
 				}
 			case projects != "":

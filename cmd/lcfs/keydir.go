@@ -19,7 +19,7 @@ import (
 // A key directory has the files of one membership, for machines that get them from a store of
 // secrets. 'lcfs key create' writes the directory; 'lcfs mount --keys-from' only reads it.
 
-func keyCreate() *cobra.Command {
+func keyCreateCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "create DIR", Short: "Make a certificate and a key for machines that cannot join by themselves",
 		Long: `Joins the cluster with a token from standard input, and writes a certificate and a new key to DIR. It prints

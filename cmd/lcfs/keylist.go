@@ -12,7 +12,7 @@ import (
 	"lcfs/fs"
 )
 
-func keyList() *cobra.Command {
+func keyListCommand() *cobra.Command {
 	var mount keyMount
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -51,7 +51,7 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 				if s.ReadOnly {
 					notes = append(notes, "(may only read)")
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plain(s.Label), s.Kind, s.Recipient, since, whereabouts(s),
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plain(s.Label), s.Kind, s.Recipient, since, describeMountsOf(s),
 					strings.Join(notes, " "))
 			}
 			return w.Flush()
@@ -63,17 +63,17 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 	return cmd
 }
 
-func where(p fs.Place) string { return plain(p.Host + ":" + p.Mount) }
+func describePlace(p fs.Place) string { return plain(p.Host + ":" + p.Mount) }
 
-// whereabouts returns where the holder of a slot has mounted the volume, or mounted it last.
-func whereabouts(s fs.Slot) string {
+// describeMountsOf returns where the holder of a slot has mounted the volume, or mounted it last.
+func describeMountsOf(s fs.Slot) string {
 	switch {
 	case len(s.Mounts) > 1:
-		return fmt.Sprintf("%s and %d more", where(s.Mounts[0]), len(s.Mounts)-1)
+		return fmt.Sprintf("%s and %d more", describePlace(s.Mounts[0]), len(s.Mounts)-1)
 	case len(s.Mounts) == 1:
-		return where(s.Mounts[0])
+		return describePlace(s.Mounts[0])
 	case s.Last != nil:
-		return "last on " + s.Last.Since.Format(time.DateOnly) + " " + where(*s.Last)
+		return "last on " + s.Last.Since.Format(time.DateOnly) + " " + describePlace(*s.Last)
 	}
 	return ""
 }

@@ -76,7 +76,7 @@ const keyGrace = 5 * time.Second
 // so if the result stays unknown.
 func changeKeyring(ctx context.Context, what string, send func(context.Context) error) error {
 	if ctx.Err() != nil {
-		return keysUnchanged(what)
+		return keysUnchangedError(what)
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -90,8 +90,9 @@ func changeKeyring(ctx context.Context, what string, send func(context.Context) 
 	return err
 }
 
-// keysUnchanged returns the error for a command that was interrupted before it sent its change.
-func keysUnchanged(what string) error {
+// keysUnchangedError returns the error for a command that was interrupted before it sent its
+// change.
+func keysUnchangedError(what string) error {
 	return &failure{what: what, why: "interrupted before the change, so the keys are as they were",
 		status: exitFailure, cause: context.Canceled}
 }

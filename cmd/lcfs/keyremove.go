@@ -19,7 +19,7 @@ type rotation struct {
 	force, asJSON bool
 }
 
-func (r *rotation) flags(cmd *cobra.Command) {
+func (r *rotation) declareFlags(cmd *cobra.Command) {
 	r.mount.flags(cmd)
 	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of the first release of lcfs")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
@@ -31,7 +31,7 @@ From then on all mounts seal new data with a new key. Existing names and attribu
 'lcfs status' shows the progress. The content of a file keeps its old key until it is rewritten. Run this on the machine
 that made the volume, with the volume mounted.`
 
-func keyRemove() *cobra.Command {
+func keyRemoveCommand() *cobra.Command {
 	r := &rotation{}
 	cmd := &cobra.Command{
 		Use: "remove LABEL...", Short: "Revoke a member's access to the volume, at once",
@@ -61,7 +61,7 @@ earlier.` + rotationText,
 					gone, q.Recipients = append(gone, s), append(q.Recipients, s.Recipient)
 				}
 			}
-			if err := r.change(cmd.Context(), p, q, "remove "+strings.Join(args, ", ")); err != nil {
+			if err := r.changeKey(cmd.Context(), p, q, "remove "+strings.Join(args, ", ")); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -69,29 +69,29 @@ earlier.` + rotationText,
 			}
 			for _, s := range gone {
 				if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is out%s\n", plain(s.Label),
-					ended(s.Mounts)); err != nil {
+					describeEndedMounts(s.Mounts)); err != nil {
 					return err
 				}
 			}
 			return nil
 		},
 	}
-	r.flags(cmd)
+	r.declareFlags(cmd)
 	return cmd
 }
 
-func ended(mounts []fs.Place) string {
+func describeEndedMounts(mounts []fs.Place) string {
 	if len(mounts) == 0 {
 		return ""
 	}
 	var at []string
 	for _, m := range mounts {
-		at = append(at, where(m))
+		at = append(at, describePlace(m))
 	}
 	return "; this ends " + strings.Join(at, ", ")
 }
 
-func keyRotate() *cobra.Command {
+func keyRotateCommand() *cobra.Command {
 	r := &rotation{}
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Change the key of the volume",
@@ -102,7 +102,7 @@ func keyRotate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.change(cmd.Context(), p, q, "change the key"); err != nil {
+			if err := r.changeKey(cmd.Context(), p, q, "change the key"); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -112,15 +112,15 @@ func keyRotate() *cobra.Command {
 			return err
 		},
 	}
-	r.flags(cmd)
+	r.declareFlags(cmd)
 	return cmd
 }
 
-// change asks the process behind a mount to change the key. Without --force it refuses if the
+// changeKey asks the process behind a mount to change the key. Without --force it refuses if the
 // change would end mounts of the first release.
-func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
+func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
 	if !r.force {
-		if err := mountsSayWhose(ctx, p, q, what); err != nil {
+		if err := refuseFirstReleaseMounts(ctx, p, q, what); err != nil {
 			return err
 		}
 	}
@@ -128,12 +128,12 @@ func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Reques
 	return fail(what, err, "run this on the machine that made the volume, and see 'lcfs key list'")
 }
 
-// mountsSayWhose returns an error if the first release has mounts of the volume. They do not say
-// which member they belong to, so the change would end them.
-func mountsSayWhose(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
+// refuseFirstReleaseMounts returns an error if the first release has mounts of the volume. They do
+// not say which member they belong to, so the change would end them.
+func refuseFirstReleaseMounts(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
 	var old []fs.Place
 	if err := post(ctx, p, "key-nameless", q, &old); ctx.Err() != nil {
-		return keysUnchanged(what)
+		return keysUnchangedError(what)
 	} else if err != nil {
 		return fail(what, err, "")
 	}
@@ -141,7 +141,7 @@ func mountsSayWhose(ctx context.Context, p *daemon.Client, q daemon.Request, wha
 		return nil
 	}
 	return fail(what, fmt.Errorf("this would end mounts of the first release of lcfs: %d, the first at %s",
-		len(old), where(old[0])),
+		len(old), describePlace(old[0])),
 		"install this release there and mount again, or end them with 'lcfs key rotate --force'")
 }
 

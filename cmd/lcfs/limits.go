@@ -19,15 +19,15 @@ const leastFileSize = 1 << 30
 // Limits on memory and threads stay, as they protect the machine. Go itself raises the limit on
 // open files.
 func liftLimits(w io.Writer) {
-	lift(unix.RLIMIT_FSIZE)
-	if limit := lift(unix.RLIMIT_CPU); limit != unix.RLIM_INFINITY {
+	raiseLimit(unix.RLIMIT_FSIZE)
+	if limit := raiseLimit(unix.RLIMIT_CPU); limit != unix.RLIM_INFINITY {
 		fmt.Fprintf(w, "lcfs: the system kills this process after %v of processor time (ulimit -t); start it where there "+
 			"is no such limit\n", time.Duration(limit)*time.Second)
 	}
 }
 
-// lift raises a limit as far as allowed, and returns the limit that remains.
-func lift(resource int) uint64 {
+// raiseLimit raises a limit as far as allowed, and returns the limit that remains.
+func raiseLimit(resource int) uint64 {
 	limit := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	if unix.Setrlimit(resource, &limit) != nil && unix.Getrlimit(resource, &limit) == nil {
 		limit.Cur = limit.Max

@@ -20,7 +20,7 @@ func main() {
 	withoutCoreDumps()
 	limitMemory()
 	if filepath.Base(os.Args[0]) == generatorName {
-		os.Exit(report(os.Stderr, runGenerator(root, os.Args[1:])))
+		os.Exit(report(os.Stderr, runGenerator(newRootCommand, os.Args[1:])))
 	}
 	exit := asHelper()
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
@@ -29,7 +29,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ends...)
 	defer stop()
-	cmd, err := root().ExecuteContextC(ctx)
+	cmd, err := newRootCommand().ExecuteContextC(ctx)
 	if err != nil && slices.Contains(services, cmd.Name()) {
 		managerOf().failed(err)
 	}
@@ -53,7 +53,7 @@ func withoutCoreDumps() {
 	_ = unix.Setrlimit(unix.RLIMIT_CORE, &limit) // always allowed up to Max
 }
 
-func root() *cobra.Command {
+func newRootCommand() *cobra.Command {
 	c := group("lcfs", "An encrypted distributed filesystem")
 	c.Long = `lcfs mounts an encrypted, replicated directory. Servers keep ciphertext and never a key.
 
@@ -70,11 +70,11 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.PersistentFlags().BoolP("verbose", "v", false, "log more details")
 	c.SetFlagErrorFunc(badFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return configure(cmd) }
-	c.AddCommand(slices.Concat(mountCommands(), serverCommands(root), adminCommands(), projectCommands(),
+	c.AddCommand(slices.Concat(mountCommands(), serverCommands(newRootCommand), adminCommands(), projectCommands(),
 		fileCommands(),
 		keyCommands())...)
 	c.AddCommand(manualCommand(), versionCommand())
-	arrange(c)
+	arrangeHelp(c)
 	return c
 }
 
@@ -99,7 +99,7 @@ func group(name, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: name, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return unknownCommand(cmd, args[0])
+				return unknownCommandError(cmd, args[0])
 			}
 			return nil
 		},

@@ -15,7 +15,7 @@ func TestUnknownCommand(t *testing.T) {
 		"statsu --json":         "unknown command: statsu; did you mean 'lcfs status'?",
 		"--quota":               "command line: there is no option --quota; see 'lcfs --help'",
 	} {
-		cmd := root()
+		cmd := newRootCommand()
 		cmd.SetArgs(strings.Fields(line))
 		cmd.SetOut(io.Discard)
 		var said strings.Builder

@@ -23,7 +23,7 @@ func manualCommand() *cobra.Command {
 			if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
 				day = time.Unix(s, 0) // the same tree gives the same pages
 			}
-			for name, text := range manual(cmd.Root(), day.UTC().Format(time.DateOnly)) {
+			for name, text := range buildManualPages(cmd.Root(), day.UTC().Format(time.DateOnly)) {
 				if err := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644); err != nil {
 					return fail("write "+name, withoutPath(err), "make the directory, or choose another")
 				}
@@ -32,25 +32,25 @@ func manualCommand() *cobra.Command {
 		}}
 }
 
-// manual returns a page for the program and one for each of its commands, by file name.
-func manual(root *cobra.Command, day string) map[string]string {
+// buildManualPages returns a page for the program and one for each of its commands, by file name.
+func buildManualPages(root *cobra.Command, day string) map[string]string {
 	pages := map[string]string{}
 	write := func(cmd *cobra.Command, more func(*page)) {
 		name := strings.ReplaceAll(cmd.CommandPath(), " ", "-")
 		p := &page{}
-		p.line(".TH %s 1 %s %s", quoted(strings.ToUpper(name)), day, quoted("lcfs "+buildVersion()))
-		p.line(".SH NAME\n%s \\- %s", escape(name), escape(strings.ToLower(cmd.Short[:1])+cmd.Short[1:]))
-		p.line(".SH SYNOPSIS")
-		p.synopsis(cmd)
-		p.line(".SH DESCRIPTION")
-		p.text(cmp.Or(cmd.Long, cmd.Short+"."))
+		p.writeLine(".TH %s 1 %s %s", quoteRoff(strings.ToUpper(name)), day, quoteRoff("lcfs "+buildVersion()))
+		p.writeLine(".SH NAME\n%s \\- %s", escapeRoff(name), escapeRoff(strings.ToLower(cmd.Short[:1])+cmd.Short[1:]))
+		p.writeLine(".SH SYNOPSIS")
+		p.writeSynopsis(cmd)
+		p.writeLine(".SH DESCRIPTION")
+		p.writeParagraphs(cmp.Or(cmd.Long, cmd.Short+"."))
 		more(p)
 		pages[name+".1"] = p.String()
 	}
-	write(root, func(p *page) { p.overview(root) })
+	write(root, func(p *page) { p.writeOverview(root) })
 	for _, cmd := range root.Commands() {
 		if cmd.IsAvailableCommand() {
-			write(cmd, func(p *page) { p.command(cmd) })
+			write(cmd, func(p *page) { p.writeCommand(cmd) })
 		}
 	}
 	return pages
@@ -59,90 +59,90 @@ func manual(root *cobra.Command, day string) map[string]string {
 // page is text for man(7).
 type page struct{ strings.Builder }
 
-func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
+func (p *page) writeLine(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
 
-// overview writes the sections of lcfs(1) that follow the description.
-func (p *page) overview(root *cobra.Command) {
-	p.line(".SH COMMANDS")
+// writeOverview writes the sections of lcfs(1) that follow the description.
+func (p *page) writeOverview(root *cobra.Command) {
+	p.writeLine(".SH COMMANDS")
 	for _, cmd := range root.Commands() {
 		if cmd.IsAvailableCommand() {
-			p.line(".TP\n.BR lcfs\\-%s (1)\n%s", escape(cmd.Name()), escape(cmd.Short))
+			p.writeLine(".TP\n.BR lcfs\\-%s (1)\n%s", escapeRoff(cmd.Name()), escapeRoff(cmd.Short))
 		}
 	}
-	p.line(".SH OPTIONS")
-	p.options(root.PersistentFlags())
-	p.line(".SH FILES")
+	p.writeLine(".SH OPTIONS")
+	p.writeOptions(root.PersistentFlags())
+	p.writeLine(".SH FILES")
 	for _, file := range [][2]string{
 		{"/etc/lcfs/lcfs.toml", "settings of the machine"},
 		{"/etc/lcfs/keys/", "keys of the volumes, without which nobody can read them"},
 		{"/var/lib/lcfs/", "data of servers on this machine"},
 		{"/var/log/lcfs/", "logs of mounts"},
 	} {
-		p.line(".TP\n.I %s\n%s", escape(file[0]), escape(file[1]))
+		p.writeLine(".TP\n.I %s\n%s", escapeRoff(file[0]), escapeRoff(file[1]))
 	}
-	p.line(".SH EXIT STATUS\n0 if all went well, 2 for wrong arguments, 1 for everything else that fails.\n" +
+	p.writeLine(".SH EXIT STATUS\n0 if all went well, 2 for wrong arguments, 1 for everything else that fails.\n" +
 		".BR lcfs\\-status (1),\n.BR lcfs\\-verify (1)\nand\n.BR lcfs\\-scrub (1)\n" +
 		"end with 3 or 4 if they find a problem.")
 }
 
-// command writes the sections of a command's page that follow the description.
-func (p *page) command(cmd *cobra.Command) {
+// writeCommand writes the sections of a command's page that follow the description.
+func (p *page) writeCommand(cmd *cobra.Command) {
 	if cmd.HasAvailableLocalFlags() {
-		p.line(".SH OPTIONS")
-		p.options(cmd.LocalNonPersistentFlags())
+		p.writeLine(".SH OPTIONS")
+		p.writeOptions(cmd.LocalNonPersistentFlags())
 	}
 	if cmd.Example != "" {
-		p.line(".SH EXAMPLES")
-		p.example(cmd.Example)
+		p.writeLine(".SH EXAMPLES")
+		p.writeExample(cmd.Example)
 	}
 	if cmd.HasAvailableSubCommands() {
-		p.line(".SH COMMANDS")
+		p.writeLine(".SH COMMANDS")
 	}
 	for _, sub := range cmd.Commands() {
 		if !sub.IsAvailableCommand() {
 			continue
 		}
-		p.line(".SS %s", quoted(strings.TrimSuffix(sub.UseLine(), " [flags]")))
-		p.text(cmp.Or(sub.Long, sub.Short+"."))
-		p.options(sub.LocalNonPersistentFlags())
+		p.writeLine(".SS %s", quoteRoff(strings.TrimSuffix(sub.UseLine(), " [flags]")))
+		p.writeParagraphs(cmp.Or(sub.Long, sub.Short+"."))
+		p.writeOptions(sub.LocalNonPersistentFlags())
 		if sub.Example != "" {
-			p.line(".PP\nFor example:\n.PP")
-			p.example(sub.Example)
+			p.writeLine(".PP\nFor example:\n.PP")
+			p.writeExample(sub.Example)
 		}
 	}
-	p.line(".SH SEE ALSO\n.BR lcfs (1)")
+	p.writeLine(".SH SEE ALSO\n.BR lcfs (1)")
 }
 
-func (p *page) synopsis(cmd *cobra.Command) {
-	p.line(".B %s", escape(strings.Replace(cmd.UseLine(), " [flags]", " [OPTION]...", 1)))
+func (p *page) writeSynopsis(cmd *cobra.Command) {
+	p.writeLine(".B %s", escapeRoff(strings.Replace(cmd.UseLine(), " [flags]", " [OPTION]...", 1)))
 	if cmd.HasAvailableSubCommands() {
-		p.line(".br\n.B %s COMMAND", escape(cmd.CommandPath()))
+		p.writeLine(".br\n.B %s COMMAND", escapeRoff(cmd.CommandPath()))
 	}
 }
 
-// text prints paragraphs; lines that begin with spaces are examples.
-func (p *page) text(text string) {
+// writeParagraphs prints paragraphs; lines that begin with spaces are examples.
+func (p *page) writeParagraphs(text string) {
 	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
 		if i > 0 {
-			p.line(".PP")
+			p.writeLine(".PP")
 		}
 		if strings.HasPrefix(paragraph, "  ") {
-			p.example(paragraph)
+			p.writeExample(paragraph)
 		} else {
-			p.line("%s", escape(paragraph))
+			p.writeLine("%s", escapeRoff(paragraph))
 		}
 	}
 }
 
-func (p *page) example(text string) {
-	p.line(".RS 4\n.EX")
+func (p *page) writeExample(text string) {
+	p.writeLine(".RS 4\n.EX")
 	for line := range strings.Lines(text) {
-		p.line("%s", escape(strings.TrimSpace(line)))
+		p.writeLine("%s", escapeRoff(strings.TrimSpace(line)))
 	}
-	p.line(".EE\n.RE")
+	p.writeLine(".EE\n.RE")
 }
 
-func (p *page) options(flags *pflag.FlagSet) {
+func (p *page) writeOptions(flags *pflag.FlagSet) {
 	// the pages show root's defaults, even if another user builds the package
 	rootsOwn := strings.NewReplacer(defaultDataDir(), "/var/lib/lcfs", configDir(), "/etc/lcfs")
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -160,7 +160,7 @@ func (p *page) options(flags *pflag.FlagSet) {
 		if d := strings.Trim(f.DefValue, "[]"); value != "" && d != "" && d != "0" {
 			usage += " (default " + rootsOwn.Replace(d) + ")"
 		}
-		p.line(".TP\n.B %s\n%s", escape(name), escape(usage))
+		p.writeLine(".TP\n.B %s\n%s", escapeRoff(name), escapeRoff(usage))
 	})
 }
 
@@ -168,8 +168,8 @@ func (p *page) options(flags *pflag.FlagSet) {
 var special = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`,
 	"\n.", "\n\\&.")
 
-// escape returns roff input that displays text literally.
-func escape(text string) string {
+// escapeRoff returns roff input that displays text literally.
+func escapeRoff(text string) string {
 	var b strings.Builder
 	for _, r := range special.Replace("\n" + text)[1:] {
 		if r < utf8.RuneSelf {
@@ -181,5 +181,5 @@ func escape(text string) string {
 	return b.String()
 }
 
-// quoted returns s as one argument of a macro.
-func quoted(s string) string { return `"` + strings.ReplaceAll(escape(s), `"`, `\(dq`) + `"` }
+// quoteRoff returns s as one argument of a macro.
+func quoteRoff(s string) string { return `"` + strings.ReplaceAll(escapeRoff(s), `"`, `\(dq`) + `"` }

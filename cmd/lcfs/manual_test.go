@@ -12,7 +12,7 @@ import (
 // none.
 func TestManual(t *testing.T) {
 	dir := t.TempDir()
-	cmd := root()
+	cmd := newRootCommand()
 	cmd.SetArgs([]string{"manual", dir})
 	if err := cmd.Execute(); err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestManual(t *testing.T) {
 	if len(files) < 20 {
 		t.Errorf("there are only %d pages", len(files))
 	}
-	mount := manual(cmd, "2026-12-21")["lcfs-mount.1"]
+	mount := buildManualPages(cmd, "2026-12-21")["lcfs-mount.1"]
 	for _, want := range []string{".TH \"LCFS\\-MOUNT\" 1 2026-12-21", "\n.B \\-f, \\-\\-foreground\n",
 		"\n.B \\-\\-memory\\-limit VALUE\n", "\nlcfs mount /mnt/data\n"} {
 		if !strings.Contains(mount, want) {
@@ -50,7 +50,7 @@ func TestEscape(t *testing.T) {
 		`\n`:         `\en`,
 		"5b3f…":      `5b3f\[u2026]`,
 	} {
-		if got := escape(text); got != want {
+		if got := escapeRoff(text); got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}

@@ -133,7 +133,7 @@ func findMember(ctx context.Context, dir string, masters []string) (*membership,
 		}
 		return current(loadMember(found[0]))
 	}
-	cid, err := clusterOf(ctx, masters)
+	cid, err := askClusterID(ctx, masters)
 	if err != nil {
 		if len(masters) > 1 {
 			return nil, fail("reach a master", lcfs.Errorf("connect", lcfs.KindOf(err), "none answers at %s",
@@ -157,18 +157,18 @@ func current(m *membership, err error) (*membership, error) {
 	return m, err
 }
 
-// clusterOf asks the masters for the id of their cluster. The answer is not authenticated: it only
-// selects the identity to try.
-func clusterOf(ctx context.Context, masters []string) (cid string, err error) {
+// askClusterID asks the masters for the id of their cluster. The answer is not authenticated: it
+// only selects the identity to try.
+func askClusterID(ctx context.Context, masters []string) (cid string, err error) {
 	for _, addr := range masters {
-		if cid, err = clusterAt(ctx, addr); err == nil {
+		if cid, err = askClusterIDAt(ctx, addr); err == nil {
 			return cid, nil
 		}
 	}
 	return "", err
 }
 
-func clusterAt(ctx context.Context, addr string) (string, error) {
+func askClusterIDAt(ctx context.Context, addr string) (string, error) {
 	const patience = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -26,7 +26,7 @@ func processLimit() int64 {
 	if err != nil || os.Getenv("GOMEMLIMIT") != "" {
 		return math.MaxInt64
 	}
-	return groupLimit("/sys/fs/cgroup", string(groups))
+	return lowestCgroupLimit("/sys/fs/cgroup", string(groups))
 }
 
 const (
@@ -58,22 +58,22 @@ func limitHeap(limit int64) {
 // processRoom returns the bytes that this process's control groups have left.
 func processRoom() int64 {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // without the file there is no limit
-	return groupRoom("/sys/fs/cgroup", string(groups))
+	return leastCgroupRoom("/sys/fs/cgroup", string(groups))
 }
 
-// groupLimit returns the lowest limit of limitedGroups, or math.MaxInt64 if there is none.
-func groupLimit(root, groups string) int64 {
+// lowestCgroupLimit returns the lowest limit of limitedCgroups, or math.MaxInt64 if there is none.
+func lowestCgroupLimit(root, groups string) int64 {
 	least := int64(math.MaxInt64)
-	for _, limit := range limitedGroups(root, groups) {
+	for _, limit := range limitedCgroups(root, groups) {
 		least = min(least, limit)
 	}
 	return least
 }
 
-// groupRoom is like groupLimit, less the anonymous and shared memory of each group.
-func groupRoom(root, groups string) int64 {
+// leastCgroupRoom is like lowestCgroupLimit, less the anonymous and shared memory of each group.
+func leastCgroupRoom(root, groups string) int64 {
 	least := int64(math.MaxInt64)
-	for dir, room := range limitedGroups(root, groups) {
+	for dir, room := range limitedCgroups(root, groups) {
 		stat, _ := os.ReadFile(filepath.Join(dir, "memory.stat"))
 		used := map[string]int64{}
 		for line := range strings.Lines(string(stat)) {
@@ -86,9 +86,9 @@ func groupRoom(root, groups string) int64 {
 	return least
 }
 
-// limitedGroups yields the directory and the memory limit, in bytes, of those control groups in
+// limitedCgroups yields the directory and the memory limit, in bytes, of those control groups in
 // /proc/PID/cgroup and their ancestors that have a limit.
-func limitedGroups(root, groups string) iter.Seq2[string, int64] {
+func limitedCgroups(root, groups string) iter.Seq2[string, int64] {
 	const none = 1 << 60 // version 1 reports "no limit" as a huge number
 	return func(yield func(string, int64) bool) {
 		for line := range strings.Lines(groups) {

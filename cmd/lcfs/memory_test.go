@@ -35,13 +35,13 @@ func TestGroupLimit(t *testing.T) {
 		"":                math.MaxInt64,
 		"nonsense":        math.MaxInt64,
 	} {
-		if got := groupLimit(root, groups); got != want {
+		if got := lowestCgroupLimit(root, groups); got != want {
 			t.Errorf("%q: %d, want %d", groups, got, want)
 		}
 		if want < math.MaxInt64 {
 			want -= 320
 		}
-		if got := groupRoom(root, groups); got != want {
+		if got := leastCgroupRoom(root, groups); got != want {
 			t.Errorf("%q: room for %d, want %d", groups, got, want)
 		}
 	}

@@ -62,8 +62,8 @@ type mountOptions struct {
 	starter *os.File
 }
 
-// embedded reports whether the mount runs its own cluster.
-func (o *mountOptions) embedded() bool { return len(o.masters) == 0 && o.join == "" }
+// hasOwnCluster reports whether the mount runs its own cluster.
+func (o *mountOptions) hasOwnCluster() bool { return len(o.masters) == 0 && o.join == "" }
 
 func mountCommand() *cobra.Command {
 	o := &mountOptions{}
@@ -113,9 +113,9 @@ cluster of its own is only named, as its data cannot go back to an older version
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case o.all:
-				return replaceAll(cmd)
+				return replaceAllWorkers(cmd)
 			case o.replace:
-				return replaceOne(cmd, args[0])
+				return replaceWorkerAt(cmd, args[0])
 			case o.probe:
 				return answerProbe(cmd)
 			case o.holderFD > 0:
@@ -126,7 +126,7 @@ cluster of its own is only named, as its data cannot go back to an older version
 			return o.start(cmd, args[0])
 		},
 	}
-	o.flags(cmd)
+	o.declareFlags(cmd)
 	return cmd
 }
 
@@ -152,7 +152,7 @@ func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
 		return err
 	}
 	if o.remount {
-		return o.change(cmd, point)
+		return o.remountAt(cmd, point)
 	}
 	if !o.fake && makeMountPoint(point) {
 		defer func() {
@@ -161,14 +161,14 @@ func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
 			}
 		}()
 	}
-	if o.point, err = mountPoint(cmd.Context(), point); err != nil {
+	if o.point, err = resolveMountPoint(cmd.Context(), point); err != nil {
 		return err
 	}
 	if err := o.check(cmd); err != nil || o.fake {
 		return err
 	}
 	if o.starter == nil {
-		hides(cmd.ErrOrStderr(), o.point)
+		warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
 	}
 	if o.foreground {
 		return o.serve(cmd)
@@ -213,23 +213,24 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 	if err := o.useMachineCluster(cmd); err != nil {
 		return err
 	}
-	if !o.embedded() {
+	if !o.hasOwnCluster() {
 		return nil
 	}
 	if err := storesFiles("mount at " + o.point); err != nil {
 		return err
 	}
-	if err := o.meant(cmd); err != nil {
+	if err := o.refuseNewVolume(cmd); err != nil {
 		return err
 	}
-	if err := usable(o.stateDir, "--state-dir"); err != nil {
+	if err := checkWritableDir(o.stateDir, "--state-dir"); err != nil {
 		return err
 	}
-	return errors.Join(usable(o.dataDir, "--data-dir"), apart(o.point, o.dataDir))
+	return errors.Join(checkWritableDir(o.dataDir, "--data-dir"), refuseNestedDirs(o.point, o.dataDir))
 }
 
-// meant refuses to create a new volume if the user probably meant to mount the volume of a cluster.
-func (o *mountOptions) meant(cmd *cobra.Command) error {
+// refuseNewVolume refuses to create a new volume if the user probably meant to mount the volume of
+// a cluster.
+func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 	var remedies []string
 	for _, masters := range joinedElsewhere(o.stateDir) {
 		remedies = append(remedies, quoteCommand("lcfs mount "+formatMountFlags(o.stateDir, masters), o.point))
@@ -256,8 +257,8 @@ func (o *mountOptions) meant(cmd *cobra.Command) error {
 		remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
 }
 
-// usable refuses a path that is not a writable directory and cannot be created as one.
-func usable(dir, flag string) error {
+// checkWritableDir refuses a path that is not a writable directory and cannot be created as one.
+func checkWritableDir(dir, flag string) error {
 	for at := dir; ; at = filepath.Dir(at) {
 		info, err := os.Stat(at)
 		if errors.Is(err, os.ErrNotExist) && at != "/" {
@@ -280,9 +281,9 @@ func makeMountPoint(path string) bool {
 	return (parent == "/mnt" || parent == "/media") && os.Mkdir(path, 0o755) == nil
 }
 
-// mountPoint checks that something can be mounted at path, and returns the path that the kernel
-// will show.
-func mountPoint(ctx context.Context, path string) (string, error) {
+// resolveMountPoint checks that something can be mounted at path, and returns the path that the
+// kernel will show.
+func resolveMountPoint(ctx context.Context, path string) (string, error) {
 	bad := func(why error, remedy string) (string, error) { return "", fail("mount at "+path, why, remedy) }
 	daemon.RemoveDead(ctx, path)
 	real, err := filepath.EvalSymlinks(path)
@@ -297,7 +298,7 @@ func mountPoint(ctx context.Context, path string) (string, error) {
 		return bad(withoutPath(err), "make the directory first: mkdir -p "+forShell(path))
 	}
 	if err != nil {
-		if why := refused(ctx, path); why != nil {
+		if why := mountErrorAt(ctx, path); why != nil {
 			return bad(why, "unmount it, or choose another directory")
 		}
 		return bad(withoutPath(err), "choose another directory")
@@ -315,9 +316,9 @@ func mountPoint(ctx context.Context, path string) (string, error) {
 	return real, nil
 }
 
-// refused returns the error with which an lcfs mount at path refuses requests. It returns nil if
-// there is no such mount, or the mount works.
-func refused(ctx context.Context, path string) error {
+// mountErrorAt returns the error with which an lcfs mount at path refuses requests. It returns nil
+// if there is no such mount, or the mount works.
+func mountErrorAt(ctx context.Context, path string) error {
 	p, q, err := daemon.Serving(ctx, path)
 	if err != nil {
 		return nil
@@ -325,9 +326,9 @@ func refused(ctx context.Context, path string) error {
 	return p.Call(ctx, "info", q, nil)
 }
 
-// apart refuses a mount point inside the data directory, and the reverse: the filesystem would
-// contain itself.
-func apart(point, data string) error {
+// refuseNestedDirs refuses a mount point inside the data directory, and the reverse: the filesystem
+// would contain itself.
+func refuseNestedDirs(point, data string) error {
 	for dir := data; ; dir = filepath.Dir(dir) { // resolve the links in the part of the path that exists
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			data = filepath.Join(real, strings.TrimPrefix(data, dir))
@@ -371,8 +372,8 @@ func formatMountFlags(stateDir string, masters []string) string {
 	return flags
 }
 
-// hides warns that a mount at point will hide the files in that directory.
-func hides(w io.Writer, point string) {
+// warnOfHiddenFiles warns that a mount at point will hide the files in that directory.
+func warnOfHiddenFiles(w io.Writer, point string) {
 	const named = 3
 	if daemon.Automounted(point) { // reading the directory would trigger the mount
 		return

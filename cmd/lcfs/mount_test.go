@@ -11,7 +11,7 @@ import (
 func TestHides(t *testing.T) {
 	dir := t.TempDir()
 	var said strings.Builder
-	if hides(&said, dir); said.Len() > 0 {
+	if warnOfHiddenFiles(&said, dir); said.Len() > 0 {
 		t.Errorf("of an empty directory it says %s", said.String())
 	}
 	for _, name := range []string{"d", "b", "a b", "c"} {
@@ -19,7 +19,7 @@ func TestHides(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	hides(&said, dir)
+	warnOfHiddenFiles(&said, dir)
 	if want := "lcfs: " + dir + ` is not empty: until you unmount, the mount hides the files there ("a b", "b", "c", …); `; !strings.HasPrefix(said.String(), want) {
 		t.Errorf("got %s\nwant %s", said.String(), want)
 	}

@@ -72,7 +72,7 @@ func clusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 // useMachineCluster makes a mount without options mount the volume of this machine's cluster. If
 // the machine runs a master and has no identity for mounts yet, it gets one from that master.
 func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
-	if !o.embedded() || o.blank != "" || cmd.Flags().Changed("data-dir") {
+	if !o.hasOwnCluster() || o.blank != "" || cmd.Flags().Changed("data-dir") {
 		return nil
 	}
 	cid := clusterOfMachine(cmd, o.stateDir)

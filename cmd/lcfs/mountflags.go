@@ -11,8 +11,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// flags declares the options of lcfs mount.
-func (o *mountOptions) flags(cmd *cobra.Command) {
+// declareFlags declares the options of lcfs mount.
+func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.dataDir, "data-dir", defaultDataDir(), "data of the mount's own cluster")
 	stateDirFlag(cmd, &o.stateDir)

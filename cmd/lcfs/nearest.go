@@ -14,15 +14,15 @@ import (
 func nearest(word string, words []string) (best string) {
 	least := 3
 	for _, w := range words {
-		if d := distance(strings.ToLower(strings.ReplaceAll(word, "_", "-")), w); d < least && d < len(w)/2+1 {
+		if d := editDistance(strings.ToLower(strings.ReplaceAll(word, "_", "-")), w); d < least && d < len(w)/2+1 {
 			best, least = w, d
 		}
 	}
 	return best
 }
 
-// distance counts the letters that must be changed, added or removed to turn a into b.
-func distance(a, b string) int {
+// editDistance counts the letters that must be changed, added or removed to turn a into b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1) // distance from the processed part of a to each prefix of b
 	for j := range row {
 		row[j] = j
@@ -42,8 +42,8 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// unknownCommand returns the error for an unknown command, and suggests a similar one.
-func unknownCommand(cmd *cobra.Command, name string) error {
+// unknownCommandError returns the error for an unknown command, and suggests a similar one.
+func unknownCommandError(cmd *cobra.Command, name string) error {
 	var names []string
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() {
@@ -67,7 +67,7 @@ func badFlag(cmd *cobra.Command, err error) error {
 			wanted(value.GetFlag(), err))
 	} else if errors.As(err, &name) && len(name.GetSpecifiedName()) > 1 {
 		why := "there is no option --" + name.GetSpecifiedName()
-		if meant := nearest(name.GetSpecifiedName(), options(cmd)); meant != "" {
+		if meant := nearest(name.GetSpecifiedName(), listFlagNames(cmd)); meant != "" {
 			why += fmt.Sprintf(" (--%s?)", meant)
 		}
 		return misused(cmd, "%s", why)
@@ -75,7 +75,7 @@ func badFlag(cmd *cobra.Command, err error) error {
 	return misused(cmd, "%v", err)
 }
 
-func options(cmd *cobra.Command) (names []string) {
+func listFlagNames(cmd *cobra.Command) (names []string) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
 			names = append(names, f.Name)

@@ -46,8 +46,8 @@ func reachManagerThrough(w io.Writer) {
 	managerOf = func() *serviceManager { return &serviceManager{w} }
 }
 
-// tell sends a status line for people, and further assignments.
-func (m *serviceManager) tell(status string, more ...string) {
+// sendStatus sends a status line for people, and further assignments.
+func (m *serviceManager) sendStatus(status string, more ...string) {
 	if m != nil {
 		// errors do not matter: the manager is gone
 		_, _ = m.conn.Write([]byte(strings.Join(append(more, "STATUS="+status), "\n")))
@@ -55,7 +55,7 @@ func (m *serviceManager) tell(status string, more ...string) {
 }
 
 // ready reports that the service can be used, with a status line.
-func (m *serviceManager) ready(status string) { m.tell(status, "READY=1") }
+func (m *serviceManager) ready(status string) { m.sendStatus(status, "READY=1") }
 
 // readySoon reports the server as ready after bootLimit at the latest, with the status waits. The
 // server calls the returned function once it really serves.
@@ -79,18 +79,18 @@ func (m *serviceManager) readySoon(ctx context.Context, waits string) (ready fun
 }
 
 // failed puts the error into the service's status line, where people look first.
-func (m *serviceManager) failed(err error) { m.tell(oneLine(err)) }
+func (m *serviceManager) failed(err error) { m.sendStatus(oneLine(err)) }
 
 // patient reports why the start takes long, and asks the manager to keep waiting.
 func (m *serviceManager) patient(status string) {
-	m.tell(status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", settleLimit.Microseconds()))
+	m.sendStatus(status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", settleLimit.Microseconds()))
 }
 
 // endsWith reports that the service is stopping once ctx ends, and asks for time to stop.
 func (m *serviceManager) endsWith(ctx context.Context, status string) {
 	if m != nil {
 		context.AfterFunc(ctx, func() {
-			m.tell(status, "STOPPING=1", fmt.Sprint("EXTEND_TIMEOUT_USEC=", settleLimit.Microseconds()))
+			m.sendStatus(status, "STOPPING=1", fmt.Sprint("EXTEND_TIMEOUT_USEC=", settleLimit.Microseconds()))
 		})
 	}
 }

@@ -81,14 +81,14 @@ func (s pathSetting) resolve() (string, error) {
 		return refuse(err.Error(), "write the full path")
 	case s.file != "" && !filepath.IsAbs(path):
 		remedy := "write the full path, or begin it with ~/"
-		if found := s.literalPlaces(); len(found) > 0 {
+		if found := s.findLegacyPaths(); len(found) > 0 {
 			remedy = "write the full path: there are files in " + strings.Join(found, " and ")
 		}
 		return refuse("a relative path means another place in each working directory", remedy)
 	case path == s.path:
 		return path, nil
 	}
-	found := slices.DeleteFunc(s.literalPlaces(), func(old string) bool { return sameFile(old, path) })
+	found := slices.DeleteFunc(s.findLegacyPaths(), func(old string) bool { return sameFile(old, path) })
 	if len(found) == 0 {
 		return path, nil
 	}
@@ -102,10 +102,10 @@ func (s pathSetting) resolve() (string, error) {
 	return path, nil
 }
 
-// literalPlaces finds the files that an earlier release has left when it counted the path from its
-// working directory. It tries the usual working directories, and the data directories that mounts
-// have recorded beside their keys.
-func (s pathSetting) literalPlaces() (found []string) {
+// findLegacyPaths finds the files that an earlier release has left when it counted the path from
+// its working directory. It tries the usual working directories, and the data directories that
+// mounts have recorded beside their keys.
+func (s pathSetting) findLegacyPaths() (found []string) {
 	home, _ := expandHome("~")
 	path := filepath.Clean(s.path)
 	var places []string

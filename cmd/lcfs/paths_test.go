@@ -34,7 +34,7 @@ func pathsHome(t *testing.T) (dir string, write func(name, text string)) {
 // @ stands for dir.
 func configuredAs(t *testing.T, dir, line, flag string) string {
 	t.Helper()
-	cmd, args, err := root().Find(strings.Fields(line))
+	cmd, args, err := newRootCommand().Find(strings.Fields(line))
 	if err == nil {
 		err = cmd.ParseFlags(args)
 	}

@@ -29,26 +29,26 @@ type preflight struct {
 	inFile bool
 }
 
-func beginMaster(c master.Config) *preflight {
+func masterPreflight(c master.Config) *preflight {
 	return &preflight{role: lcfs.RoleMaster, dirs: []string{c.Dir},
 		ports: map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
-func beginChunkserver(c chunkserver.Config) *preflight {
+func chunkserverPreflight(c chunkserver.Config) *preflight {
 	return &preflight{role: lcfs.RoleChunkserver, dirs: c.Disks,
 		ports: map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
-// explain says why the server did not start or has ended. If the server's data cannot be found, the
-// remedy must not be to create a new server: the disk may only be unmounted.
-func (b *preflight) explain(err error) error {
+// explainFailure says why the server did not start or has ended. If the server's data cannot be
+// found, the remedy must not be to create a new server: the disk may only be unmounted.
+func (b *preflight) explainFailure(err error) error {
 	what, help := "run "+b.role.String(), "'lcfs "+b.role.String()+" --help'"
 	var other *net.OpError
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &other) && other.Op == "listen":
-		return b.taken(what, other)
+		return b.listenError(what, other)
 	case errors.Is(err, os.ErrPermission) && !isRoot():
 		command := "chown -R " + nameOf(os.Geteuid())
 		for _, dir := range b.dirs {
@@ -74,8 +74,9 @@ func (b *preflight) explain(err error) error {
 		option+"; "+help+" says how to create a new server, and what to do if the data is lost")
 }
 
-// ready refuses to create a server where it could not run, or on a disk that is not mounted.
-func (b *preflight) ready(what string) error {
+// checkNewServer refuses to create a server where it could not run, or on a disk that is not
+// mounted.
+func (b *preflight) checkNewServer(what string) error {
 	for _, dir := range b.dirs {
 		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 			return fail(what, fmt.Errorf("%s is not a directory", dir), "choose a directory")
@@ -90,7 +91,7 @@ func (b *preflight) ready(what string) error {
 		}
 		l, err := net.Listen("tcp", addr)
 		if at := (*net.OpError)(nil); errors.As(err, &at) {
-			return b.taken(what, at)
+			return b.listenError(what, at)
 		} else if err == nil {
 			l.Close()
 		}
@@ -98,8 +99,8 @@ func (b *preflight) ready(what string) error {
 	return nil
 }
 
-// taken returns the error for an address at which the server cannot listen.
-func (b *preflight) taken(what string, err *net.OpError) error {
+// listenError returns the error for an address at which the server cannot listen.
+func (b *preflight) listenError(what string, err *net.OpError) error {
 	if err.Addr == nil { // the name does not resolve to an address
 		return fail(what, err, "correct the address")
 	}
@@ -113,14 +114,15 @@ func (b *preflight) taken(what string, err *net.OpError) error {
 		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
-		return fail(what, fmt.Errorf("port %s is taken%s", port, portOwner(port)),
+		return fail(what, fmt.Errorf("port %s is taken%s", port, describePortOwner(port)),
 			"stop the process that has it, or choose another port"+option)
 	}
 	return fail(what, fmt.Errorf("listen at %s: %w", err.Addr, innermost(err)), "choose another address"+option)
 }
 
-// portOwner names the process that listens on a TCP port, if this user may see it in proc(5).
-func portOwner(port string) string {
+// describePortOwner names the process that listens on a TCP port, if this user may see it in
+// proc(5).
+func describePortOwner(port string) string {
 	var n uint16
 	_, _ = fmt.Sscan(port, &n)
 	local, socket := fmt.Sprintf(":%04X", n), ""
@@ -152,15 +154,16 @@ func onDisk(dir string) error {
 		return nil //nolint:nilerr // then nothing is known of its disk
 	}
 	defer f.Close()
-	if point := unmounted(f, dir, daemon.Mounted); point != "" {
+	if point := findUnmountedDisk(f, dir, daemon.Mounted); point != "" {
 		return fmt.Errorf("%s is on a disk that is not mounted; run %s, then run this command again", dir,
 			quoteCommand("mount", point))
 	}
 	return nil
 }
 
-// unmounted returns the mount point in fstab(5) that contains dir, if nothing is mounted there.
-func unmounted(fstab io.Reader, dir string, mounted func(string) bool) (point string) {
+// findUnmountedDisk returns the mount point in fstab(5) that contains dir, if nothing is mounted
+// there.
+func findUnmountedDisk(fstab io.Reader, dir string, mounted func(string) bool) (point string) {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}

@@ -16,7 +16,7 @@ tmpfs /tmp tmpfs defaults 0 0
 	mounted := func(point string) bool { return point == "/srv" || point == "/" }
 	for dir, want := range map[string]string{"/srv/lcfs": "", "/srv/lcfs/two": "/srv/lcfs/two",
 		"/srv/lcfs/two/chunks": "/srv/lcfs/two", "/srv/lcfs/twofold": "", "/var/lib/lcfs": "", "/tmp/lcfs": ""} {
-		if got := unmounted(strings.NewReader(fstab), dir, mounted); got != want {
+		if got := findUnmountedDisk(strings.NewReader(fstab), dir, mounted); got != want {
 			t.Errorf("%s: %q, want %q", dir, got, want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // post sends a request to the process behind a mount, and prints a hint if the answer takes long.
 func post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
 	defer sayIfSlow().Stop()
-	return ifOlder(p.Call(ctx, name, q, result))
+	return explainOlderProcess(p.Call(ctx, name, q, result))
 }
 
 // sayIfSlow returns a timer that tells the person about a request that takes long.
@@ -25,8 +25,9 @@ func sayIfSlow() *time.Timer {
 	})
 }
 
-// ifOlder adds a remedy if the process is of an earlier release. It returns other errors unchanged.
-func ifOlder(err error) error {
+// explainOlderProcess adds a remedy if the process is of an earlier release. It returns other
+// errors unchanged.
+func explainOlderProcess(err error) error {
 	if errors.Is(err, daemon.ErrOlder) {
 		return fail("ask the process behind the mount", err, "unmount, and mount again")
 	}

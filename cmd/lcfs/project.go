@@ -28,7 +28,7 @@ Run these commands as the user who has mounted the volume. To change projects, t
 manage them. The key that made the volume has it, and 'lcfs key add --projects' gives it.`
 	// The options are no settings: the masters' "replicas" in the configuration must not count.
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
-	cmd.AddCommand(projectCreate(), projectSet(), projectList(), projectDelete())
+	cmd.AddCommand(projectCreateCommand(), projectSetCommand(), projectListCommand(), projectDeleteCommand())
 	return cmd
 }
 
@@ -39,8 +39,8 @@ type projectOptions struct {
 	out, warn   io.Writer
 }
 
-// command completes cmd, whose one argument goes to run.
-func (o *projectOptions) command(cmd *cobra.Command, run func(context.Context, string) error) *cobra.Command {
+// completeCommand completes cmd, whose one argument goes to run.
+func (o *projectOptions) completeCommand(cmd *cobra.Command, run func(context.Context, string) error) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = exactly(1, "one DIR"), completeDir
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o.out, o.warn = cmd.OutOrStdout(), cmd.ErrOrStderr()
@@ -52,9 +52,9 @@ func (o *projectOptions) command(cmd *cobra.Command, run func(context.Context, s
 
 var completeDir = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
 
-func projectCreate() *cobra.Command {
+func projectCreateCommand() *cobra.Command {
 	o := &projectOptions{}
-	cmd := o.command(&cobra.Command{
+	cmd := o.completeCommand(&cobra.Command{
 		Use: "create DIR", Short: "Make a new or an existing directory a project",
 		Long: `Makes DIR a project. A new DIR gets its owner and permissions as from 'mkdir'.
 
@@ -64,46 +64,46 @@ until you remove it. If the command is killed, no file is lost: run it again.`,
 		Example: `  lcfs project create /mnt/team/films --quota 2T --files 1M
   lcfs project create /mnt/team/scratch --quota 500G --snapshots off --label scratch
   lcfs project create /mnt/team/contracts --replicas 3 --yes`,
-	}, o.create)
-	ruleFlags(cmd, &o.change)
+	}, o.createProject)
+	declareRuleFlags(cmd, &o.change)
 	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
-func projectSet() *cobra.Command {
+func projectSetCommand() *cobra.Command {
 	o := &projectOptions{}
-	cmd := o.command(&cobra.Command{
+	cmd := o.completeCommand(&cobra.Command{
 		Use: "set DIR", Short: "Change the quota or the rules of a project",
 		Long: `Changes the parts of a project that the options name, while programs go on working. DIR is the project's
 top directory. A quota may be lower than the use: the files stay, but the project cannot grow.`,
 		Example: `  lcfs project set /mnt/team/films --quota 3T --replicas 3 --snapshots off
   lcfs project set /mnt/team/films --quota none --replicas default`,
-	}, o.set)
+	}, o.changeProject)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if o.change == (fs.ProjectChange{}) {
 			return misused(cmd, "expected --quota, --files, --replicas, --snapshots or --label")
 		}
 		return nil
 	}
-	ruleFlags(cmd, &o.change)
+	declareRuleFlags(cmd, &o.change)
 	return cmd
 }
 
-func projectDelete() *cobra.Command {
+func projectDeleteCommand() *cobra.Command {
 	o := &projectOptions{}
-	return o.command(&cobra.Command{
+	return o.completeCommand(&cobra.Command{
 		Use: "delete DIR", Short: "Remove the quota and the rules of a project; its files stay",
 		Long: `Makes a project an ordinary directory. Its files stay, and follow the rules of the project around it, or
 of the volume. Projects inside it stay projects. To remove a project with its files, use 'rm -r'.`,
 		Example: "  lcfs project delete /mnt/team/films",
-	}, o.delete)
+	}, o.deleteProject)
 }
 
-func (o *projectOptions) create(ctx context.Context, path string) error {
+func (o *projectOptions) createProject(ctx context.Context, path string) error {
 	what := "make " + plain(path) + " a project"
 	parent, name := filepath.Split(strings.TrimRight(path, "/"))
 	if _, err := os.Lstat(parent + name); err == nil || name == "" {
-		return o.convert(ctx, what, path)
+		return o.convertDir(ctx, what, path)
 	} else if errors.Is(err, unix.ENAMETOOLONG) {
 		return fail(what, withoutPath(err), "choose a shorter name")
 	} else if !errors.Is(err, unix.ENOENT) {
@@ -116,28 +116,28 @@ func (o *projectOptions) create(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	p, err := in.create(ctx, name, 0o777, o.change)
+	p, err := in.createProject(ctx, name, 0o777, o.change)
 	if err != nil {
 		return err
 	}
-	return o.show(in, p, filepath.Join(in.path, name))
+	return o.printProject(in, p, filepath.Join(in.path, name))
 }
 
-func (o *projectOptions) set(ctx context.Context, path string) error {
+func (o *projectOptions) changeProject(ctx context.Context, path string) error {
 	dir, p, err := openProject(ctx, "change the project "+plain(path), path)
 	if err == nil {
-		p, err = dir.set(ctx, p.ID, o.change)
+		p, err = dir.changeProject(ctx, p.ID, o.change)
 	}
 	if err != nil {
 		return err
 	}
-	return o.show(dir, p, dir.path)
+	return o.printProject(dir, p, dir.path)
 }
 
-func (o *projectOptions) delete(ctx context.Context, path string) error {
+func (o *projectOptions) deleteProject(ctx context.Context, path string) error {
 	dir, p, err := openProject(ctx, "delete the project "+plain(path), path)
 	if err == nil {
-		err = dir.delete(ctx, p.ID)
+		err = dir.deleteProject(ctx, p.ID)
 	}
 	if err != nil {
 		return err
@@ -149,9 +149,9 @@ func (o *projectOptions) delete(ctx context.Context, path string) error {
 	return err
 }
 
-// show prints a project that has been created or changed, and warns of options that lack the effect
-// which the user may expect.
-func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error {
+// printProject prints a project that has been created or changed, and warns of options that lack
+// the effect which the user may expect.
+func (o *projectOptions) printProject(dir *projectDir, p fs.Project, path string) error {
 	c := o.change
 	warn := func(format string, args ...any) { fmt.Fprintf(o.warn, "lcfs: warning: "+format+"\n", args...) }
 	const full = "the files stay, but the project cannot grow until you remove some or raise "

@@ -33,22 +33,22 @@ type conversion struct {
 	fault       *fault.Set // the process can die at convert.created, .filled and .exchanged
 }
 
-func (o *projectOptions) convert(ctx context.Context, what, path string) (err error) {
+func (o *projectOptions) convertDir(ctx context.Context, what, path string) (err error) {
 	c := &conversion{projectOptions: o, what: what}
 	if c.fault, err = faults(); err != nil {
 		return err
 	}
-	if err := c.open(ctx, path); err != nil {
+	if err := c.openDirs(ctx, path); err != nil {
 		return err
 	}
 	defer c.in.Close()
-	if _, is := c.dir.project(); is && !c.in.Swapping(c.name) {
+	if _, is := c.dir.projectAtTop(); is && !c.in.Swapping(c.name) {
 		return c.refuseProject()
 	} else if !is {
-		if err := cmp.Or(c.parent.mayWrite(), c.checkContent(ctx)); err != nil {
+		if err := cmp.Or(c.parent.checkWritable(), c.refuseInnerProjects(ctx)); err != nil {
 			return err
 		}
-		if err := c.ask(ctx); err != nil {
+		if err := c.askToProceed(ctx); err != nil {
 			return err
 		}
 	}
@@ -56,25 +56,25 @@ func (o *projectOptions) convert(ctx context.Context, what, path string) (err er
 		fmt.Fprintln(c.warn, "lcfs: waits for another 'lcfs project create' of "+plain(c.dir.path))
 	})
 	if err != nil {
-		return c.explain(err)
+		return c.explainFailure(err)
 	}
 	defer c.swap.End()
 	p, err := c.run(ctx)
 	if err != nil {
 		return err
 	}
-	return c.show(c.parent, p, c.dir.path)
+	return c.printProject(c.parent, p, c.dir.path)
 }
 
-// open finds the directory and its parent.
-func (c *conversion) open(ctx context.Context, path string) (err error) {
+// openDirs finds the directory and its parent.
+func (c *conversion) openDirs(ctx context.Context, path string) (err error) {
 	if c.dir, err = openProjectDir(ctx, c.what, path); err != nil {
 		return err
 	}
 	if c.dir.ino() == lcfs.RootIno {
 		return c.dir.refuseTop()
 	}
-	if _, is := c.dir.project(); is && daemon.Mounted(c.dir.path) {
+	if _, is := c.dir.projectAtTop(); is && daemon.Mounted(c.dir.path) {
 		return c.refuseProject()
 	} else if point := daemon.MountUsing(c.dir.path); point != "" && !is {
 		return fail(c.what, fmt.Errorf("the mount at %s would stay with the old directory", plain(point)),
@@ -95,19 +95,19 @@ func (c *conversion) refuseProject() error {
 	return fail(c.what, errors.New("it is a project already"), "change it with 'lcfs project set'")
 }
 
-// checkContent refuses a directory with a project in it, whose clone would be no project.
-func (c *conversion) checkContent(ctx context.Context) error {
-	if err := c.dir.read(ctx, true); err != nil {
+// refuseInnerProjects refuses a directory with a project in it, whose clone would be no project.
+func (c *conversion) refuseInnerProjects(ctx context.Context) error {
+	if err := c.dir.readProjects(ctx, true); err != nil {
 		return err
 	}
-	if _, inside := c.dir.related(); len(inside) > 0 {
+	if _, inside := c.dir.projectsAroundAndInside(); len(inside) > 0 {
 		return fail(c.what, fmt.Errorf("the directory contains the project %s", plain(inside[0].Path)),
 			"take that project's rules away with 'lcfs project delete' first, and create it again afterwards")
 	}
 	return nil
 }
 
-func (c *conversion) ask(ctx context.Context) error {
+func (c *conversion) askToProceed(ctx context.Context) error {
 	if c.yes || isEmptyDir(c.dir.path) {
 		return nil
 	}
@@ -138,7 +138,7 @@ func isEmptyDir(path string) bool {
 
 // run does the conversion under the lock, or finishes one that was killed after the exchange.
 func (c *conversion) run(ctx context.Context) (p fs.Project, err error) {
-	if err := c.clear(); err != nil {
+	if err := c.clearHiddenDir(); err != nil {
 		return p, err
 	}
 	path := c.dir.path // another command may have converted it, while this one waited
@@ -147,57 +147,58 @@ func (c *conversion) run(ctx context.Context) (p fs.Project, err error) {
 	} else if c.dir.path != path {
 		return p, fail(c.what, errors.New("a symbolic link has taken its place meanwhile"), "check the path")
 	}
-	if p, is := c.dir.project(); is && c.swap.Resumed {
-		return c.parent.set(ctx, p.ID, c.change)
+	if p, is := c.dir.projectAtTop(); is && c.swap.Resumed {
+		return c.parent.changeProject(ctx, p.ID, c.change)
 	} else if is {
 		return p, c.refuseProject()
 	}
 	_, standsInside := daemon.Below(c.dir.path, workingDir())
-	p, old, err := c.prepare(ctx)
+	p, old, err := c.prepareClone(ctx)
 	if err == nil {
 		err = c.swap.Exchange()
 	}
 	if err != nil {
-		if e := c.clear(); e != nil {
+		if e := c.clearHiddenDir(); e != nil {
 			fmt.Fprintln(c.warn, "lcfs: "+oneLine(e))
 		}
-		return p, c.explain(err)
+		return p, c.explainFailure(err)
 	}
 	_ = c.fault.At("convert.exchanged")
 	c.warnOfDifferences(ctx, old)
-	if err := c.clear(); err != nil {
+	if err := c.clearHiddenDir(); err != nil {
 		return p, err
 	}
 	if standsInside {
 		fmt.Fprintf(c.warn, "Your shell is still in the old directory; enter the project: cd %s\n", forShell(c.dir.path))
 	}
-	return p, c.sync(ctx)
+	return p, c.syncMount(ctx)
 }
 
-// prepare makes the hidden project, and checks that it equals the directory, which old describes.
-func (c *conversion) prepare(ctx context.Context) (p fs.Project, old *treecopy.Survey, err error) {
+// prepareClone makes the hidden project, and checks that it equals the directory, which old
+// describes.
+func (c *conversion) prepareClone(ctx context.Context) (p fs.Project, old *treecopy.Survey, err error) {
 	rules := c.change
 	rules.Bytes, rules.Files = nil, nil // the content may exceed them
-	if p, err = c.parent.create(ctx, c.swap.Hidden, 0o700, rules); err != nil {
+	if p, err = c.parent.createProject(ctx, c.swap.Hidden, 0o700, rules); err != nil {
 		return p, nil, err
 	}
 	_ = c.fault.At("convert.created")
-	if old, err = c.survey(ctx, "reads the directory", c.name, nil); err != nil {
+	if old, err = c.surveyTree(ctx, "reads the directory", c.name, nil); err != nil {
 		return p, nil, err
 	}
-	if err := cmp.Or(c.checkWriters(old), c.checkContent(ctx)); err != nil {
+	if err := cmp.Or(c.refuseOpenWriters(old), c.refuseInnerProjects(ctx)); err != nil {
 		return p, nil, err
 	}
-	failed := c.fill(ctx, p, old)
+	failed := c.cloneContent(ctx, p, old)
 	if failed != nil && !errors.Is(failed, unix.ENOENT) { // a missing file has a better explanation below
 		return p, nil, failed
 	}
 	_ = c.fault.At("convert.filled")
-	clone, err := c.survey(ctx, "checks the clone", c.swap.Hidden, nil)
+	clone, err := c.surveyTree(ctx, "checks the clone", c.swap.Hidden, nil)
 	if err != nil {
 		return p, nil, err
 	}
-	now, err := c.survey(ctx, "looks for changes", c.name, old)
+	now, err := c.surveyTree(ctx, "looks for changes", c.name, old)
 	switch {
 	case err != nil:
 		return p, nil, err
@@ -207,25 +208,25 @@ func (c *conversion) prepare(ctx context.Context) (p fs.Project, old *treecopy.S
 	case failed != nil || !clone.Alike(old):
 		return p, nil, cmp.Or(failed, errCloneDiffers)
 	}
-	if p, err = c.parent.set(ctx, p.ID, c.change); err != nil {
+	if p, err = c.parent.changeProject(ctx, p.ID, c.change); err != nil {
 		return p, nil, err
 	}
-	return p, old, cmp.Or(c.checkWriters(old), ctx.Err())
+	return p, old, cmp.Or(c.refuseOpenWriters(old), ctx.Err())
 }
 
 var errCloneDiffers = errors.New("the clone differs from the directory")
 
 func (c *conversion) pathOf(below string) string { return plain(filepath.Join(c.dir.path, below)) }
 
-// sync makes the mount's changes durable, including those through mappings.
-func (c *conversion) sync(ctx context.Context) error {
+// syncMount makes the mount's changes durable, including those through mappings.
+func (c *conversion) syncMount(ctx context.Context) error {
 	return fail(c.what, post(ctx, c.parent.process, "sync", c.parent.request, nil), "")
 }
 
-// survey flushes the mount, so that no pending write changes a time later, and walks a tree.
-func (c *conversion) survey(ctx context.Context, doing, name string,
+// surveyTree flushes the mount, so that no pending write changes a time later, and walks a tree.
+func (c *conversion) surveyTree(ctx context.Context, doing, name string,
 	earlier *treecopy.Survey) (*treecopy.Survey, error) {
-	if err := c.sync(ctx); err != nil {
+	if err := c.syncMount(ctx); err != nil {
 		return nil, err
 	}
 	var count atomic.Int64
@@ -235,7 +236,7 @@ func (c *conversion) survey(ctx context.Context, doing, name string,
 	return c.in.Survey(ctx, name, earlier, &count)
 }
 
-func (c *conversion) checkWriters(old *treecopy.Survey) error {
+func (c *conversion) refuseOpenWriters(old *treecopy.Survey) error {
 	if w, found := old.FindWriter(); found {
 		return fail(c.what, fmt.Errorf("%s (process %d) has %s open for writing", plain(w.Program), w.PID, plain(w.Path)),
 			"stop that program, and run the command again")
@@ -243,8 +244,8 @@ func (c *conversion) checkWriters(old *treecopy.Survey) error {
 	return nil
 }
 
-// fill clones the directory's content into the project, and stops at the first failure.
-func (c *conversion) fill(ctx context.Context, p fs.Project, old *treecopy.Survey) error {
+// cloneContent clones the directory's content into the project, and stops at the first failure.
+func (c *conversion) cloneContent(ctx context.Context, p fs.Project, old *treecopy.Survey) error {
 	unix.Umask(0)
 	copying, stop := context.WithCancel(ctx)
 	defer stop()
@@ -269,7 +270,7 @@ func (c *conversion) warnOfDifferences(ctx context.Context, old *treecopy.Survey
 			"no longer show changes of %s, such as %s\n", some(len(linked), "file"), c.pathOf(linked[0]))
 	}
 	const compare = "compare the old directory with the project before you remove it"
-	if now, err := c.survey(ctx, "looks for late changes", c.swap.Hidden, old); err != nil {
+	if now, err := c.surveyTree(ctx, "looks for late changes", c.swap.Hidden, old); err != nil {
 		fmt.Fprintf(c.warn, "lcfs: warning: the last look for changes has failed: %s; %s\n",
 			printable(reason(err)), compare)
 	} else if now.Changed != "" {
@@ -278,8 +279,8 @@ func (c *conversion) warnOfDifferences(ctx context.Context, old *treecopy.Survey
 	}
 }
 
-// clear removes the clone, or gives the old directory its lasting name.
-func (c *conversion) clear() error {
+// clearHiddenDir removes the clone, or gives the old directory its lasting name.
+func (c *conversion) clearHiddenDir() error {
 	kept, err := c.swap.Clear()
 	if kept != "" {
 		fmt.Fprintf(c.warn, "The old directory stays, and shares its bytes with the project. "+
@@ -288,8 +289,8 @@ func (c *conversion) clear() error {
 	return fail(c.what, err, "no file is lost: run the command again")
 }
 
-// explain words an error that has left the directory as it was.
-func (c *conversion) explain(err error) error {
+// explainFailure words an error that has left the directory as it was.
+func (c *conversion) explainFailure(err error) error {
 	if interrupted(err) {
 		return fail(c.what, errors.New("interrupted, and the directory is as it was"), "run the command again")
 	}

@@ -48,7 +48,7 @@ func openProjectDir(ctx context.Context, what, path string) (d *projectDir, err 
 		return nil, fail(what, errors.New("the path leads into the snapshots, which never change"),
 			"give a directory outside them")
 	}
-	return d, d.read(ctx, false)
+	return d, d.readProjects(ctx, false)
 }
 
 // openProject is like openProjectDir, for the top directory of a project.
@@ -57,7 +57,7 @@ func openProject(ctx context.Context, what, path string) (*projectDir, fs.Projec
 	if err != nil {
 		return nil, fs.Project{}, err
 	}
-	p, ok := d.project()
+	p, ok := d.projectAtTop()
 	if !ok {
 		err = d.explainNoProject(ctx)
 	}
@@ -66,8 +66,8 @@ func openProject(ctx context.Context, what, path string) (*projectDir, fs.Projec
 
 func (d *projectDir) ino() lcfs.Ino { return d.request.Project.Dir }
 
-// project returns the project whose top is this directory.
-func (d *projectDir) project() (fs.Project, bool) {
+// projectAtTop returns the project whose top is this directory.
+func (d *projectDir) projectAtTop() (fs.Project, bool) {
 	i := slices.IndexFunc(d.list.Projects, func(p fs.Project) bool { return p.Inode == d.ino() })
 	if i < 0 {
 		return fs.Project{}, false
@@ -79,10 +79,10 @@ func (d *projectDir) explainNoProject(ctx context.Context) error {
 	if d.ino() == lcfs.RootIno {
 		return d.refuseTop()
 	}
-	if err := d.read(ctx, true); err != nil {
+	if err := d.readProjects(ctx, true); err != nil {
 		return err
 	}
-	if around, _ := d.related(); len(around) > 0 {
+	if around, _ := d.projectsAroundAndInside(); len(around) > 0 {
 		return fail(d.what, fmt.Errorf("the directory is not the top of a project: it lies in the project %s",
 			plain(around[len(around)-1].Path)), "give that path, or make this one a project with 'lcfs project create'")
 	}
@@ -103,15 +103,16 @@ func (d *projectDir) post(ctx context.Context, call string, r daemon.ProjectRequ
 	return fail(d.what, err, projectRemedies[lcfs.KindOf(err)])
 }
 
-// read renews d.list. To find the paths, the mount lists all directories above the projects.
-func (d *projectDir) read(ctx context.Context, paths bool) error {
+// readProjects renews d.list. To find the paths, the mount lists all directories above the
+// projects.
+func (d *projectDir) readProjects(ctx context.Context, paths bool) error {
 	d.list = daemon.ProjectList{}
 	return d.post(ctx, "project-list", daemon.ProjectRequest{Paths: paths}, &d.list)
 }
 
-// find returns a project as it is now.
-func (d *projectDir) find(ctx context.Context, id lcfs.ProjectID) (fs.Project, error) {
-	if err := d.read(ctx, false); err != nil {
+// findProject returns a project as it is now.
+func (d *projectDir) findProject(ctx context.Context, id lcfs.ProjectID) (fs.Project, error) {
+	if err := d.readProjects(ctx, false); err != nil {
 		return fs.Project{}, err
 	}
 	i := slices.IndexFunc(d.list.Projects, func(p fs.Project) bool { return p.ID == id })
@@ -121,8 +122,8 @@ func (d *projectDir) find(ctx context.Context, id lcfs.ProjectID) (fs.Project, e
 	return d.list.Projects[i], nil
 }
 
-// mayWrite asks the kernel whether this user may add a name to the directory.
-func (d *projectDir) mayWrite() error {
+// checkWritable asks the kernel whether this user may add a name to the directory.
+func (d *projectDir) checkWritable() error {
 	err := unix.Access(d.path, unix.W_OK|unix.X_OK)
 	if errors.Is(err, unix.EROFS) {
 		return fail(d.what, errors.New("the mount is read-only"), "use a mount that may write")
@@ -132,9 +133,10 @@ func (d *projectDir) mayWrite() error {
 	return nil
 }
 
-// create makes a project in this directory, as mkdir(2) would make a directory.
-func (d *projectDir) create(ctx context.Context, name string, mode uint32, c fs.ProjectChange) (fs.Project, error) {
-	if err := d.mayWrite(); err != nil {
+// createProject makes a project in this directory, as mkdir(2) would make a directory.
+func (d *projectDir) createProject(ctx context.Context, name string, mode uint32, c fs.ProjectChange) (fs.Project,
+	error) {
+	if err := d.checkWritable(); err != nil {
 		return fs.Project{}, err
 	}
 	umask := unix.Umask(0)
@@ -145,16 +147,16 @@ func (d *projectDir) create(ctx context.Context, name string, mode uint32, c fs.
 	if err := d.post(ctx, "project-create", r, &id); err != nil {
 		return fs.Project{}, err
 	}
-	return d.find(ctx, id)
+	return d.findProject(ctx, id)
 }
 
-func (d *projectDir) set(ctx context.Context, id lcfs.ProjectID, c fs.ProjectChange) (fs.Project, error) {
+func (d *projectDir) changeProject(ctx context.Context, id lcfs.ProjectID, c fs.ProjectChange) (fs.Project, error) {
 	if err := d.post(ctx, "project-set", daemon.ProjectRequest{ID: id, Change: c}, nil); err != nil {
 		return fs.Project{}, err
 	}
-	return d.find(ctx, id)
+	return d.findProject(ctx, id)
 }
 
-func (d *projectDir) delete(ctx context.Context, id lcfs.ProjectID) error {
+func (d *projectDir) deleteProject(ctx context.Context, id lcfs.ProjectID) error {
 	return d.post(ctx, "project-delete", daemon.ProjectRequest{ID: id}, nil)
 }

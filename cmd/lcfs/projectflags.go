@@ -32,8 +32,8 @@ func (o optional[T]) Set(text string) error {
 	return err
 }
 
-// ruleFlags declares the flags that describe a project.
-func ruleFlags(cmd *cobra.Command, c *fs.ProjectChange) {
+// declareRuleFlags declares the flags that describe a project.
+func declareRuleFlags(cmd *cobra.Command, c *fs.ProjectChange) {
 	f := cmd.Flags()
 	f.Var(optional[int64]{&c.Bytes, "SIZE", parseQuota}, "quota",
 		"most bytes, such as 500G or 1.5T, or none; T and TiB count by 1024, TB by 1000")

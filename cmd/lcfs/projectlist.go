@@ -25,7 +25,7 @@ type listedProject struct {
 	Path string `json:"path"` // "" if the directory is removed
 }
 
-func projectList() *cobra.Command {
+func projectListCommand() *cobra.Command {
 	var mount keyMount
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -73,20 +73,20 @@ func findProjects(ctx context.Context, mount keyMount, args []string) (list []li
 		d.request.Project.Dir = lcfs.RootIno
 	}
 	if err == nil {
-		err = d.read(ctx, true)
+		err = d.readProjects(ctx, true)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if d.ino() == lcfs.RootIno {
-		return d.listed(), nil
+		return d.sortedProjects(), nil
 	}
-	around, inside := d.related()
+	around, inside := d.projectsAroundAndInside()
 	return append(around, inside...), nil
 }
 
-// listed returns all projects of d.list, each before the projects inside it.
-func (d *projectDir) listed() (all []listedProject) {
+// sortedProjects returns all projects of d.list, each before the projects inside it.
+func (d *projectDir) sortedProjects() (all []listedProject) {
 	for _, p := range d.list.Projects {
 		all = append(all, listedProject{p, d.pathOf(p.Inode)})
 	}
@@ -105,11 +105,11 @@ func (d *projectDir) pathOf(dir lcfs.Ino) string {
 	return filepath.Join(d.request.Mount, string(below))
 }
 
-// related returns the projects that contain the directory or begin at it, and the projects inside
-// it. d.list must have paths.
-func (d *projectDir) related() (around, inside []listedProject) {
+// projectsAroundAndInside returns the projects that contain the directory or begin at it, and the
+// projects inside it. d.list must have paths.
+func (d *projectDir) projectsAroundAndInside() (around, inside []listedProject) {
 	here := d.pathOf(d.ino())
-	for _, p := range d.listed() {
+	for _, p := range d.sortedProjects() {
 		if p.Path == "" || here == "" {
 			continue
 		}

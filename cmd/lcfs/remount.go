@@ -13,8 +13,8 @@ import (
 	"lcfs/fs"
 )
 
-// change implements mount -o remount. It changes only the options that concern the kernel alone.
-func (o *mountOptions) change(cmd *cobra.Command, path string) error {
+// remountAt implements mount -o remount. It changes only the options that concern the kernel alone.
+func (o *mountOptions) remountAt(cmd *cobra.Command, path string) error {
 	what := "remount " + path
 	p, q, err := serving(cmd.Context(), path)
 	if err != nil {

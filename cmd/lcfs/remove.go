@@ -12,11 +12,11 @@ import (
 
 func serverCommand() *cobra.Command {
 	cmd := group("server", "Handle machines that are lost or stolen")
-	cmd.AddCommand(removeCommand())
+	cmd.AddCommand(serverRemoveCommand())
 	return cmd
 }
 
-func removeCommand() *cobra.Command {
+func serverRemoveCommand() *cobra.Command {
 	a := &admin{}
 	var force, asJSON bool
 	cmd := &cobra.Command{

@@ -38,8 +38,8 @@ func (o *mountOptions) checkReplace(cmd *cobra.Command, args []string) (err erro
 	return cmp.Or(err, exactly(1, "one MOUNTPOINT, or --all")(cmd, args))
 }
 
-// replaceOne makes this program the worker of the mount at path.
-func replaceOne(cmd *cobra.Command, path string) error {
+// replaceWorkerAt makes this program the worker of the mount at path.
+func replaceWorkerAt(cmd *cobra.Command, path string) error {
 	p, q, err := serving(cmd.Context(), path)
 	if err != nil {
 		return err
@@ -72,9 +72,9 @@ func replaceWorker(cmd *cobra.Command, p *daemon.Client) error {
 	return err
 }
 
-// replaceAll replaces the workers of this user's mounts of other clusters, and says what to do for
-// the other mounts. Root does so for all users. It fails only if a replacement has failed.
-func replaceAll(cmd *cobra.Command) error {
+// replaceAllWorkers replaces the workers of this user's mounts of other clusters, and says what to
+// do for the other mounts. Root does so for all users. It fails only if a replacement has failed.
+func replaceAllWorkers(cmd *cobra.Command) error {
 	all := slices.DeleteFunc(daemon.Processes(cmd.Context()), func(p *daemon.Client) bool { return len(p.Mounts) == 0 })
 	for _, p := range all {
 		slices.Sort(p.Devices) // the same for both sockets of a process

@@ -34,7 +34,7 @@ func replaceForUsers(cmd *cobra.Command) (ok bool) {
 		if uid == os.Geteuid() {
 			continue
 		}
-		said, err := replaceAs(cmd.Context(), uid)
+		said, err := replaceAsUser(cmd.Context(), uid)
 		for line := range strings.Lines(said) {
 			fmt.Fprintf(cmd.OutOrStdout(), "as %s: %s\n", nameOf(uid), plain(strings.TrimSuffix(line, "\n")))
 		}
@@ -47,10 +47,10 @@ func replaceForUsers(cmd *cobra.Command) (ok bool) {
 	return ok
 }
 
-// replaceAs runs the command as a user, and returns its output. The process gets nothing of root's:
-// no terminal, no open files, no groups, no keys and no environment. It finds the mounts by their
-// abstract sockets.
-func replaceAs(ctx context.Context, uid int) (said string, err error) {
+// replaceAsUser runs the command as a user, and returns its output. The process gets nothing of
+// root's: no terminal, no open files, no groups, no keys and no environment. It finds the mounts by
+// their abstract sockets.
+func replaceAsUser(ctx context.Context, uid int) (said string, err error) {
 	const noGroup = 65534
 	self, err := os.Executable()
 	if err = errors.Join(err, closeCallersFilesOnExec()); err != nil {

@@ -23,8 +23,8 @@ import (
 	"lcfs/fs"
 )
 
-// shown is the number of files that are listed before the command asks for confirmation.
-const shown = 30
+// filesShown is the number of files that are listed before the command asks for confirmation.
+const filesShown = 30
 
 type restoreFiles struct {
 	from, dir   string
@@ -71,17 +71,17 @@ files first, open .snapshots in the directory that they are or were in.`,
 	return cmd
 }
 
-// found is a file or directory in a snapshot, located through a directory that still exists.
-type found struct {
+// snapshotPath is a file or directory in a snapshot, located through a directory that still exists.
+type snapshotPath struct {
 	now  string
 	past string   // the snapshot's directory, relative to now
 	rest []string // the path below past; empty: the whole directory
 }
 
 func (r *restoreFiles) run(ctx context.Context, paths []string) error {
-	var all []found
+	var all []snapshotPath
 	for _, path := range paths {
-		f, name, err := r.find(path)
+		f, name, err := r.locateInSnapshot(path)
 		if errors.Is(err, daemon.ErrNotMounted) {
 			return notMounted(path)
 		}
@@ -95,46 +95,46 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 		all = append(all, f)
 	}
 	r.lacking, r.compared = map[string]bool{}, treecopy.Comparisons{}
-	if err := r.restore(ctx, all); err != nil || len(r.lacking) == 0 {
+	if err := r.confirmAndRestore(ctx, all); err != nil || len(r.lacking) == 0 {
 		return err
 	}
 	return fail("bring back files", fmt.Errorf("the snapshot lacks %s, see above", some(len(r.lacking), "project")),
 		"'ls' of "+r.dir+" in a project shows the snapshots that have it")
 }
 
-// restore shows the plan, asks, and carries the plan out.
-func (r *restoreFiles) restore(ctx context.Context, all []found) error {
+// confirmAndRestore shows the plan, asks, and carries the plan out.
+func (r *restoreFiles) confirmAndRestore(ctx context.Context, all []snapshotPath) error {
 	plan := treecopy.Plan{}
-	counts, err := r.pass(ctx, all, plan, true)
-	if err != nil || changes(counts) == 0 {
+	counts, err := r.planOrRestore(ctx, all, plan, true)
+	if err != nil || countChanges(counts) == 0 {
 		return err
 	}
 	if r.dry {
 		_, err = fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
 		return err
 	}
-	if err := r.ask(ctx); err != nil {
+	if err := r.askToProceed(ctx); err != nil {
 		return err
 	}
-	_, err = r.pass(ctx, all, plan, false)
+	_, err = r.planOrRestore(ctx, all, plan, false)
 	return err
 }
 
-// find locates path in the chosen snapshot, and returns the snapshot's name. It looks first in the
-// snapshots of path itself, wherever that directory was at the time, and then in those of the
-// parent directories.
-func (r *restoreFiles) find(path string) (f found, name string, err error) {
+// locateInSnapshot locates path in the chosen snapshot, and returns the snapshot's name. It looks
+// first in the snapshots of path itself, wherever that directory was at the time, and then in those
+// of the parent directories.
+func (r *restoreFiles) locateInSnapshot(path string) (f snapshotPath, name string, err error) {
 	mount, below, err := daemon.MountOf(path)
 	if err != nil {
 		return f, "", err
 	}
-	if name, err = r.snapshot(mount); err != nil {
+	if name, err = r.chooseSnapshot(mount); err != nil {
 		return f, "", err
 	}
 	path = filepath.Join(mount, below)
 	none := fmt.Errorf("snapshot %s does not have it", name)
 	for dir := path; ; dir = filepath.Dir(dir) {
-		f = found{now: dir, past: filepath.Join(r.dir, name)}
+		f = snapshotPath{now: dir, past: filepath.Join(r.dir, name)}
 		if rest := strings.Trim(strings.TrimPrefix(path, dir), "/"); rest != "" {
 			f.rest = strings.Split(rest, "/")
 		}
@@ -149,8 +149,8 @@ func (r *restoreFiles) find(path string) (f found, name string, err error) {
 	}
 }
 
-// snapshot returns the name of the snapshot that --from selects.
-func (r *restoreFiles) snapshot(mount string) (string, error) {
+// chooseSnapshot returns the name of the snapshot that --from selects.
+func (r *restoreFiles) chooseSnapshot(mount string) (string, error) {
 	dir := filepath.Join(mount, r.dir)
 	if name, err := os.Readlink(filepath.Join(dir, r.from)); err == nil { // "latest" is a link to a snapshot
 		return name, nil
@@ -174,12 +174,12 @@ func (r *restoreFiles) snapshot(mount string) (string, error) {
 	return name, err
 }
 
-// changes counts the files that the restore changes.
-func changes(counts [4]int) int {
+// countChanges counts the files that the restore changes.
+func countChanges(counts [4]int) int {
 	return counts[treecopy.Back] + counts[treecopy.Replaced] + counts[treecopy.Permitted]
 }
 
-func (r *restoreFiles) ask(ctx context.Context) error {
+func (r *restoreFiles) askToProceed(ctx context.Context) error {
 	if r.yes {
 		return nil
 	}
@@ -192,18 +192,19 @@ func (r *restoreFiles) ask(ctx context.Context) error {
 	return nil
 }
 
-// pass walks over all files to restore. With dry it shows the plan; without, it carries the plan
-// out.
-func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan, dry bool) (counts [4]int, err error) {
-	c, finish := copier(ctx, r.warn)
+// planOrRestore walks over all files to restore. With dry it shows the plan; without, it carries
+// the plan out.
+func (r *restoreFiles) planOrRestore(ctx context.Context, all []snapshotPath, plan treecopy.Plan,
+	dry bool) (counts [4]int, err error) {
+	c, finish := newCopier(ctx, r.warn)
 	c.Whole = true
-	r.skipLacking(c)
+	r.skipMissingProjects(c)
 	const kept = ".until-"
 	now := r.now.Format("2006-01-02_15.04.05")
 	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Compared: r.compared, Kept: kept, Now: now}
 	restorer.Told = func(o treecopy.Outcome, path string) {
 		counts[o]++
-		if n := changes(counts); o == treecopy.Stays || !dry || n > shown && !r.dry {
+		if n := countChanges(counts); o == treecopy.Stays || !dry || n > filesShown && !r.dry {
 			return
 		}
 		switch o {
@@ -216,7 +217,7 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 		}
 	}
 	for _, f := range all {
-		if e := bring(ctx, restorer, f); e != nil {
+		if e := restorePath(ctx, restorer, f); e != nil {
 			c.Failed(e)
 		}
 	}
@@ -242,8 +243,8 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 	return counts, nil
 }
 
-// skipLacking names each project that the snapshot lacks once, and lets the restore go on.
-func (r *restoreFiles) skipLacking(c *treecopy.Copier) {
+// skipMissingProjects names each project that the snapshot lacks once, and lets the restore go on.
+func (r *restoreFiles) skipMissingProjects(c *treecopy.Copier) {
 	var mu sync.Mutex
 	failed := c.Failed
 	c.Failed = func(err error) {
@@ -258,7 +259,7 @@ func (r *restoreFiles) skipLacking(c *treecopy.Copier) {
 	}
 }
 
-func bring(ctx context.Context, r *treecopy.Restorer, f found) error {
+func restorePath(ctx context.Context, r *treecopy.Restorer, f snapshotPath) error {
 	now, err := treecopy.Open(f.now)
 	if err != nil {
 		return err

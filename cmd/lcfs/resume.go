@@ -41,7 +41,7 @@ type mountSettings struct {
 func (o *mountOptions) keepSettings(ctx context.Context, m *membership, log *slog.Logger) error {
 	s := mountSettings{Point: []byte(o.point), IdentityDir: []byte(m.dir), Zone: o.zone, MemoryLimit: o.limit,
 		Show: o.show, Given: o.given, Metrics: o.metrics, Pprof: o.pprof, Verbose: log.Enabled(ctx, slog.LevelDebug)}
-	if o.embedded() {
+	if o.hasOwnCluster() {
 		s.DataDir = []byte(o.dataDir)
 	} else if s.Masters = o.masters; len(s.Masters) == 0 {
 		s.Masters = m.masters
@@ -99,7 +99,7 @@ func (o *mountOptions) resume(cmd *cobra.Command) (*daemon.Server, error) {
 		return nil, fail("take the mount over", err, "")
 	}
 	var cluster *embedded.Cluster
-	if o.embedded() {
+	if o.hasOwnCluster() {
 		cluster, err = embedded.Start(context.WithoutCancel(ctx), embedded.Config{Dir: o.dataDir, Log: log,
 			Fault: points, Lives: daemon.Lives, Locked: true})
 		if err != nil {

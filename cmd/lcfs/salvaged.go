@@ -15,10 +15,10 @@ import (
 	"lcfs/internal/status"
 )
 
-// salvaged returns the directories in which mounts have kept undone changes. Only mounts can find
-// them, because names are sealed. So salvaged asks this machine's mounts of the cluster, one for
-// each volume. It skips a mount that does not answer in time because it is cut off.
-func (s *statusReport) salvaged(ctx context.Context) []string {
+// findSalvagedDirs returns the directories in which mounts have kept undone changes. Only mounts
+// can find them, because names are sealed. So salvaged asks this machine's mounts of the cluster,
+// one for each volume. It skips a mount that does not answer in time because it is cut off.
+func (s *statusReport) findSalvagedDirs(ctx context.Context) []string {
 	const patience = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -45,8 +45,8 @@ func (s *statusReport) salvaged(ctx context.Context) []string {
 	return all
 }
 
-// printWhole prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
-func (s *statusReport) printWhole(w io.Writer, fromMasters []byte) error {
+// printJSON prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
+func (s *statusReport) printJSON(w io.Writer, fromMasters []byte) error {
 	more, err := json.Marshal(s.LostFound)
 	if err != nil {
 		return err

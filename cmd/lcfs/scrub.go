@@ -44,7 +44,7 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 				if p.Done {
 					fmt.Fprintf(cmd.OutOrStdout(), "%d copies of chunks read, %s: %d damaged, %d not reached\n", p.Read,
 						size(p.Bytes), p.Damaged, p.Unreachable)
-					return scrubVerdict(p)
+					return scrubExitError(p)
 				}
 			}
 		},
@@ -71,7 +71,7 @@ func remaining(took time.Duration, done, all uint64) string {
 	return ", " + about(time.Duration(float64(took)/float64(done)*float64(all-done))) + " left"
 }
 
-func scrubVerdict(p *wire.ScrubProgress) error {
+func scrubExitError(p *wire.ScrubProgress) error {
 	switch {
 	case p.Damaged > 0:
 		return &failure{what: "scrub", why: "damaged copies", remedy: "they are being repaired: see 'lcfs status'",

@@ -61,7 +61,7 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	warnOfRequestTimeout(say)
 	o.serveMetrics(log, say)
 	if o.starter != nil {
-		if err := leave(); err != nil {
+		if err := detachFromShell(); err != nil {
 			log.Warn("cannot leave the shell that has started this", "err", err)
 		}
 		fmt.Fprintln(o.starter, readyLine)
@@ -82,10 +82,10 @@ func (o *mountOptions) tuneRuntime() {
 	}
 }
 
-// leave detaches this process from its starter. Until the filesystem is mounted, the process must
-// stay in the starter's process group: under autofs, the kernel lets no other group into the mount
-// point before that.
-func leave() error {
+// detachFromShell detaches this process from its starter. Until the filesystem is mounted, the
+// process must stay in the starter's process group: under autofs, the kernel lets no other group
+// into the mount point before that.
+func detachFromShell() error {
 	_, err := syscall.Setsid()
 	return errors.Join(err, os.Chdir("/")) // keep no other filesystem busy
 }
@@ -121,7 +121,7 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 	}
 	var cluster *embedded.Cluster
 	var m *membership
-	if o.embedded() {
+	if o.hasOwnCluster() {
 		cluster, m, err = o.startCluster(ctx, log, points, say)
 	} else {
 		m, err = o.findCluster(ctx)

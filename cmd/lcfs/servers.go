@@ -24,7 +24,7 @@ func masterCommand() *cobra.Command {
 	c := master.Default()
 	var first, ifNew bool
 	var join, id string
-	hand := handover{used: master.Exists}
+	hand := ownerChange{used: master.Exists}
 	cmd := &cobra.Command{
 		Use:   "master",
 		Short: "Run a master: names, placement and consensus",
@@ -59,16 +59,16 @@ restore' recreates it from a backup.`,
 				first, join = false, ""
 			}
 			begun := first || join != ""
-			if err := hand.makeWay(begun, c.Dir); err != nil {
+			if err := hand.createParentDirs(begun, c.Dir); err != nil {
 				return err
 			}
 			if begun {
-				if err := newMaster(ctx, &c, join); err != nil {
+				if err := createMasterData(ctx, &c, join); err != nil {
 					return err
 				}
 			}
 			if hand.to != "" {
-				return hand.run(cmd, begun, c.Dir)
+				return hand.chownDirs(cmd, begun, c.Dir)
 			}
 			return runMaster(ctx, c, first)
 		},
@@ -77,14 +77,14 @@ restore' recreates it from a backup.`,
 	f.BoolVar(&first, "init", false, "make a new cluster")
 	joinFlag(cmd, &join, lcfs.RoleMaster)
 	ifNewFlag(cmd, &ifNew, "--init and --join")
-	hand.flag(cmd)
+	hand.declareFlag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --init or --join; empty: the masters choose one")
-	masterFlags(f, &c)
+	declareMasterFlags(f, &c)
 	return cmd
 }
 
-// masterFlags declares the options that go straight into the configuration of a master.
-func masterFlags(f *pflag.FlagSet, c *master.Config) {
+// declareMasterFlags declares the options that go straight into the configuration of a master.
+func declareMasterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "data directory")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of control and consensus")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
@@ -99,11 +99,11 @@ func masterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "fewest copies that a write needs, for a new cluster")
 }
 
-// newMaster creates the data of a master. Without a token it creates the first master of a new
-// cluster.
-func newMaster(ctx context.Context, c *master.Config, join string) error {
+// createMasterData creates the data of a master. Without a token it creates the first master of a
+// new cluster.
+func createMasterData(ctx context.Context, c *master.Config, join string) error {
 	if !master.Exists(c.Dir) {
-		if err := beginMaster(*c).ready("make a master"); err != nil {
+		if err := masterPreflight(*c).checkNewServer("make a master"); err != nil {
 			return err
 		}
 	}
@@ -112,7 +112,7 @@ func newMaster(ctx context.Context, c *master.Config, join string) error {
 		if err != nil {
 			return err
 		}
-		return notJoined(master.Join(ctx, *c, token), "choose an empty --data-dir, or leave out --join")
+		return explainJoinFailure(master.Join(ctx, *c, token), "choose an empty --data-dir, or leave out --join")
 	}
 	c.ID = cmp.Or(c.ID, "master-1")
 	err, remedy := master.Init(ctx, *c), ""
@@ -128,9 +128,9 @@ func runMaster(ctx context.Context, c master.Config, first bool) error {
 	manager.endsWith(ctx, "ending")
 	ready := manager.readySoon(ctx, "not serving yet: most masters have to run, and this one has to be a member")
 	c.KeptOut = func(why error) { sayKeptOut(ready, why) }
-	return beginMaster(c).explain(master.Run(ctx, c, func(m *master.Master) {
+	return masterPreflight(c).explainFailure(master.Run(ctx, c, func(m *master.Master) {
 		if first {
-			welcome(os.Stderr, m, c.Dir)
+			printWelcome(os.Stderr, m, c.Dir)
 		}
 		fmt.Fprintln(os.Stderr, "ready")
 		ready("serving at " + c.Listen)
@@ -144,7 +144,7 @@ func sayKeptOut(ready func(status string), why error) {
 	ready("not serving: " + plain(reason(why)))
 }
 
-func welcome(w io.Writer, m *master.Master, dir string) {
+func printWelcome(w io.Writer, m *master.Master, dir string) {
 	fmt.Fprintf(w, `The cluster %s is ready. To add a chunkserver, make a token here and paste it there:
   lcfs token create --role chunkserver --data-dir %s
   lcfs chunkserver --join - --disk DIR
@@ -154,9 +154,9 @@ To mount the filesystem on any machine:
 `, m.CID(), forShell(dir))
 }
 
-// notJoined explains why a server could not join. Kind Exist from a master means that the name is
-// taken; otherwise it means that the directory is in use.
-func notJoined(err error, elsewhere string) error {
+// explainJoinFailure explains why a server could not join. Kind Exist from a master means that the
+// name is taken; otherwise it means that the directory is in use.
+func explainJoinFailure(err error, elsewhere string) error {
 	if lcfs.KindOf(err) != lcfs.Exist {
 		return fail("join the cluster", err, "")
 	}
@@ -170,7 +170,7 @@ func chunkserverCommand() *cobra.Command {
 	c := chunkserver.Default()
 	var join, id string
 	var ifNew bool
-	hand := handover{used: chunkserver.Exists, known: chunkserver.RanAs}
+	hand := ownerChange{used: chunkserver.Exists, known: chunkserver.RanAs}
 	cmd := &cobra.Command{
 		Use:   "chunkserver",
 		Short: "Run a chunkserver: encrypted replicas on this machine's disks",
@@ -201,17 +201,17 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 			if ifNew && len(c.Disks) > 0 && chunkserver.Exists(c.Disks[0]) && !chunkserver.Ended(c.Disks[0]) {
 				join = ""
 			}
-			if err := hand.makeWay(join != "", c.Disks...); err != nil {
+			if err := hand.createParentDirs(join != "", c.Disks...); err != nil {
 				return err
 			}
 			if join != "" {
 				c.ID = lcfs.ServerID(id)
-				if err := newChunkserver(ctx, c, join); err != nil {
+				if err := createChunkserverData(ctx, c, join); err != nil {
 					return err
 				}
 			}
 			if hand.to != "" {
-				return hand.run(cmd, join != "", c.Disks...)
+				return hand.chownDirs(cmd, join != "", c.Disks...)
 			}
 			return runChunkserver(ctx, c)
 		},
@@ -219,7 +219,7 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 	f := cmd.Flags()
 	joinFlag(cmd, &join, lcfs.RoleChunkserver)
 	ifNewFlag(cmd, &ifNew, "--join")
-	hand.flag(cmd)
+	hand.declareFlag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters choose one")
 	f.StringSliceVar(&c.Disks, "disk", []string{defaultDataDir() + "/chunkserver"},
 		"directory for chunks; several for several disks")
@@ -232,18 +232,18 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 	return cmd
 }
 
-// newChunkserver creates the data of a chunkserver, or renews its expired certificate.
-func newChunkserver(ctx context.Context, c chunkserver.Config, join string) error {
+// createChunkserverData creates the data of a chunkserver, or renews its expired certificate.
+func createChunkserverData(ctx context.Context, c chunkserver.Config, join string) error {
 	token, err := readToken(ctx, join)
 	if err != nil {
 		return err
 	}
 	if !chunkserver.Exists(c.Disks[0]) {
-		if err := beginChunkserver(c).ready("join the cluster"); err != nil {
+		if err := chunkserverPreflight(c).checkNewServer("join the cluster"); err != nil {
 			return err
 		}
 	}
-	return notJoined(chunkserver.Join(ctx, c, token), "choose an empty directory with --disk, or leave out --join")
+	return explainJoinFailure(chunkserver.Join(ctx, c, token), "choose an empty directory with --disk, or leave out --join")
 }
 
 func runChunkserver(ctx context.Context, c chunkserver.Config) error {
@@ -272,7 +272,7 @@ func runChunkserver(ctx context.Context, c chunkserver.Config) error {
 			remedy: "if it is a service, 'systemctl disable --now lcfs-chunkserver'; " +
 				"to have this machine join again, give it a new token, an empty directory and another name"}
 	}
-	return beginChunkserver(c).explain(err)
+	return chunkserverPreflight(c).explainFailure(err)
 }
 
 // patience is how long a command looks for a cluster.

@@ -13,8 +13,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// settings lists the settings of the cluster, each with its description.
-var settings = [][2]string{
+// clusterSettings lists the settings of the cluster, each with its description.
+var clusterSettings = [][2]string{
 	{"replicas", "copies of each chunk, on as many chunkservers"},
 	{"min-replicas", "nothing is written with fewer chunkservers than this"},
 	{"erase-after", "how long the bytes of deleted files stay, for programs that still read them"},
@@ -52,7 +52,7 @@ func setCommand() *cobra.Command {
 			defer cancel()
 			r, err := c.Set(ctx, &wire.SetRequest{Values: values})
 			if err != nil {
-				return refusedSettings(wire.FromStatus(err))
+				return explainRefusedSettings(wire.FromStatus(err))
 			}
 			switch {
 			case asJSON:
@@ -64,7 +64,7 @@ func setCommand() *cobra.Command {
 				return fail("show the settings", errors.New("the master is of an older release"), "run this version of lcfs on it")
 			}
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-			for _, s := range settings {
+			for _, s := range clusterSettings {
 				if value, ok := r.Values[s[0]]; ok { // an older master has fewer settings
 					fmt.Fprintf(t, "%s=%s\t%s\n", s[0], value, s[1])
 				}
@@ -77,8 +77,8 @@ func setCommand() *cobra.Command {
 	return cmd
 }
 
-// refusedSettings adds the remedy to the masters' refusal.
-func refusedSettings(err error) error {
+// explainRefusedSettings adds the remedy to the masters' refusal.
+func explainRefusedSettings(err error) error {
 	remedy := "'lcfs set --help' says what each means"
 	if lcfs.KindOf(err) == lcfs.VersionMismatch {
 		remedy = "run this version of lcfs on all masters; 'lcfs status' shows which ones answer"
@@ -88,7 +88,7 @@ func refusedSettings(err error) error {
 
 func settingsHelp() string {
 	var b strings.Builder
-	for _, s := range settings {
+	for _, s := range clusterSettings {
 		fmt.Fprintf(&b, "  %-13s %s\n", s[0], s[1])
 	}
 	return b.String() + `

@@ -22,17 +22,18 @@ func snapshotCommand() *cobra.Command {
 	cmd.Long = `A snapshot is the read-only state of the whole volume at one moment. In every directory,
 .snapshots/NAME shows that directory as it was, to read and to copy from. By default the masters take a snapshot every
 hour, and delete old ones. A snapshot that you take stays until you delete it.`
-	cmd.AddCommand(snapshotCreate(), snapshotList(), snapshotDiff(), snapshotDelete(), snapshotSchedule())
+	cmd.AddCommand(snapshotCreateCommand(), snapshotListCommand(), snapshotDiffCommand(), snapshotDeleteCommand(),
+		snapshotScheduleCommand())
 	return cmd
 }
 
-// snapshotFlags declares the flags of the commands that also work on clients.
-func snapshotFlags(cmd *cobra.Command, a *admin, asJSON *bool) {
+// declareClientFlags declares the flags of the commands that also work on clients.
+func declareClientFlags(cmd *cobra.Command, a *admin, asJSON *bool) {
 	a.declareClientFlags(cmd)
 	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
 }
 
-func snapshotCreate() *cobra.Command {
+func snapshotCreateCommand() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -73,7 +74,7 @@ is deleted or overwritten keeps using space.`,
 			return err
 		},
 	}
-	snapshotFlags(cmd, a, &asJSON)
+	declareClientFlags(cmd, a, &asJSON)
 	return cmd
 }
 
@@ -106,7 +107,7 @@ func fetchSnapshots(ctx context.Context, a *admin) (r *wire.ListSnapshotsReply, 
 	return r, err
 }
 
-func snapshotList() *cobra.Command {
+func snapshotListCommand() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -140,7 +141,7 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 			return printSnapshots(cmd.OutOrStdout(), list, time.Now())
 		},
 	}
-	snapshotFlags(cmd, a, &asJSON)
+	declareClientFlags(cmd, a, &asJSON)
 	return cmd
 }
 
@@ -174,7 +175,7 @@ func age(d time.Duration) string {
 	return "now"
 }
 
-func snapshotDelete() *cobra.Command {
+func snapshotDeleteCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "delete NAME…", Short: "Delete snapshots",
@@ -203,7 +204,7 @@ client cannot either.`,
 	return cmd
 }
 
-func snapshotSchedule() *cobra.Command {
+func snapshotScheduleCommand() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -255,7 +256,7 @@ the schedule, run this on a master.`,
 			return err
 		},
 	}
-	snapshotFlags(cmd, a, &asJSON)
+	declareClientFlags(cmd, a, &asJSON)
 	return cmd
 }
 

@@ -16,7 +16,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func snapshotDiff() *cobra.Command {
+func snapshotDiffCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "diff FROM [TO] [PATH]", Short: "Show which files differ between two snapshots, or one and now",
@@ -56,7 +56,7 @@ file with several names may be shown under only one of them. A project whose sna
 			}
 			list := []fs.Difference{}
 			if err := post(cmd.Context(), p, "changes", q, &list); err != nil {
-				return fail("compare "+from+" and "+to, err, differences[lcfs.KindOf(err)])
+				return fail("compare "+from+" and "+to, err, diffRemedies[lcfs.KindOf(err)])
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
@@ -68,7 +68,7 @@ file with several names may be shown under only one of them. A project whose sna
 	return cmd
 }
 
-var differences = map[lcfs.Kind]string{
+var diffRemedies = map[lcfs.Kind]string{
 	lcfs.NotFound:     "'lcfs snapshot list' has the snapshots",
 	lcfs.NotDir:       "give a directory",
 	lcfs.AccessDenied: "'ls' of .snapshots in the directory shows the snapshots that have it",

@@ -105,13 +105,13 @@ mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged
 			if err := json.Unmarshal(b, &s); err != nil {
 				return fail("read the status", err, remedies[lcfs.VersionMismatch])
 			}
-			s.LostFound = s.salvaged(cmd.Context())
+			s.LostFound = s.findSalvagedDirs(cmd.Context())
 			if asJSON {
-				err = s.printWhole(cmd.OutOrStdout(), b)
+				err = s.printJSON(cmd.OutOrStdout(), b)
 			} else {
 				err = s.print(cmd.OutOrStdout())
 			}
-			return errors.Join(err, s.verdict())
+			return errors.Join(err, s.exitError())
 		},
 	}
 	a.declareClientFlags(cmd)
@@ -128,9 +128,9 @@ func (a *admin) led(ctx context.Context) bool {
 	return err == nil && json.Unmarshal(b, &s) == nil && s.Leader() != ""
 }
 
-// verdict returns the exit status as an error without a message, because the status is printed
+// exitError returns the exit status as an error without a message, because the status is printed
 // already.
-func (s *statusReport) verdict() error {
+func (s *statusReport) exitError() error {
 	switch {
 	case s.Chunks.Damaged > 0:
 		return &failure{status: exitDamaged}
@@ -162,7 +162,7 @@ func (s *statusReport) print(w io.Writer) error {
 		}
 		fmt.Fprintln(w)
 	}
-	return s.printParts(w)
+	return s.printServersAndMounts(w)
 }
 
 // printSpace prints how much programs can still write.
@@ -177,8 +177,8 @@ func (s *statusReport) printSpace(w io.Writer) {
 	fmt.Fprintln(w)
 }
 
-// printParts prints a line for each server, mount and directory of undone changes.
-func (s *statusReport) printParts(w io.Writer) error {
+// printServersAndMounts prints a line for each server, mount and directory of undone changes.
+func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) {
 		for i, c := range cells {
@@ -212,8 +212,8 @@ func (s *statusReport) printParts(w io.Writer) error {
 	return t.Flush()
 }
 
-// chunks describes how many chunks have how many replicas.
-func (s *statusReport) chunks() string {
+// describeChunks describes how many chunks have how many replicas.
+func (s *statusReport) describeChunks() string {
 	c := &s.Chunks
 	if len(c.ByReplicas) == 0 { // an older master does not report them
 		return fmt.Sprintf("of %d chunks %d have all copies, %d have fewer, %d are damaged", c.Total, c.Healthy,

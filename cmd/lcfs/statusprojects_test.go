@@ -27,8 +27,8 @@ func TestStatusProjects(t *testing.T) {
 		if err := s.print(&b); err != nil {
 			t.Fatal(err)
 		}
-		if _, got, _ := strings.Cut(b.String(), "\n"); got != want || s.verdict() != nil {
-			t.Errorf("%d projects give %q and %v, want %q", n, got, s.verdict(), want)
+		if _, got, _ := strings.Cut(b.String(), "\n"); got != want || s.exitError() != nil {
+			t.Errorf("%d projects give %q and %v, want %q", n, got, s.exitError(), want)
 		}
 	}
 }

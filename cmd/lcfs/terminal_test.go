@@ -38,7 +38,7 @@ func TestNamesInRemedies(t *testing.T) {
 // TestTypedPathsInRemedies: a remedy also quotes the paths that the caller has typed.
 func TestTypedPathsInRemedies(t *testing.T) {
 	missing := t.TempDir() + "/my files"
-	if _, err := mountPoint(t.Context(), missing); err == nil || !strings.HasSuffix(err.Error(), "-p '"+missing+"'") {
+	if _, err := resolveMountPoint(t.Context(), missing); err == nil || !strings.HasSuffix(err.Error(), "-p '"+missing+"'") {
 		t.Errorf("a missing mount point gives %v", err)
 	}
 	const want = "lcfs mount --master a --state-dir '/my state' /mnt"

@@ -16,11 +16,11 @@ import (
 
 func tokenCommand() *cobra.Command {
 	cmd := group("token", "Make tokens with which machines join")
-	cmd.AddCommand(tokenCreate(), tokenRevoke())
+	cmd.AddCommand(tokenCreateCommand(), tokenRevokeCommand())
 	return cmd
 }
 
-func tokenCreate() *cobra.Command {
+func tokenCreateCommand() *cobra.Command {
 	a := &admin{}
 	var role string
 	var ttl time.Duration
@@ -82,7 +82,7 @@ func (a *admin) createToken(ctx context.Context, role lcfs.Role, ttl time.Durati
 	return reply.GetToken(), fail(what, err, "")
 }
 
-func tokenRevoke() *cobra.Command {
+func tokenRevokeCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "revoke", Short: "Make all tokens invalid",

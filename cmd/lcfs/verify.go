@@ -16,9 +16,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// verify checks all replicas below path, with the parallelism that the mount suggests, and shows
-// the progress on a terminal. unread counts the names whose inode record cannot be read.
-func verify(ctx context.Context, path string) (v fs.Verification, unread int, err error) {
+// verifyPath checks all replicas below path, with the parallelism that the mount suggests, and
+// shows the progress on a terminal. unread counts the names whose inode record cannot be read.
+func verifyPath(ctx context.Context, path string) (v fs.Verification, unread int, err error) {
 	p, q, err := serving(ctx, path)
 	if err != nil {
 		return v, 0, err
@@ -30,17 +30,17 @@ func verify(ctx context.Context, path string) (v fs.Verification, unread int, er
 	v.Files, v.Faults = all.Files, append([]string{}, all.Faults...)
 	err = verifyChunks(ctx, p, q, &all, &v)
 	if err == nil {
-		err = nameFiles(ctx, p, q, &v, "damaged", v.Lost, "has bytes that no copy has right")
+		err = addFilesInChunks(ctx, p, q, &v, "damaged", v.Lost, "has bytes that no copy has right")
 	}
 	if err == nil {
-		err = nameFiles(ctx, p, q, &v, "files-in", v.Away, "has bytes that cannot be checked now")
+		err = addFilesInChunks(ctx, p, q, &v, "files-in", v.Away, "has bytes that cannot be checked now")
 	}
 	return v, len(all.Faults), err
 }
 
-// nameFiles asks the mount which files have bytes in the chunks, and adds a line to v for each
-// file.
-func nameFiles(ctx context.Context, p *daemon.Client, q daemon.Request, v *fs.Verification, ask string,
+// addFilesInChunks asks the mount which files have bytes in the chunks, and adds a line to v for
+// each file.
+func addFilesInChunks(ctx context.Context, p *daemon.Client, q daemon.Request, v *fs.Verification, ask string,
 	chunks []lcfs.ChunkID, what string) error {
 	const atOnce = 1 << 15 // chunks in one request, whose size is limited
 	named := map[string]bool{}

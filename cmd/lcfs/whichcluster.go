@@ -41,7 +41,7 @@ func (a *admin) chooseCluster(cmd *cobra.Command) error {
 				return misused(cmd, "the mount and --%s both choose a cluster: give one of them", name)
 			}
 		}
-		p, err := processAround(ctx, a.mount)
+		p, err := findProcessAround(ctx, a.mount)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (a *admin) chooseCluster(cmd *cobra.Command) error {
 	}
 	// the unmounted volume of the default directory is less likely meant than a mounted one
 	id, runs := a.localCluster()
-	if runs || id != "" && !(looks && embedded.Exists(a.dataDir)) || len(joinedElsewhere(a.identities())) > 0 {
+	if runs || id != "" && !(looks && embedded.Exists(a.dataDir)) || len(joinedElsewhere(a.identitiesDir())) > 0 {
 		return nil
 	}
 	return a.useOnlyMount(ctx)
@@ -78,10 +78,10 @@ func (a *admin) awaitTakeover(ctx context.Context) {
 // useWorkingDir chooses the cluster of the mount at point, in which the working directory lies.
 func (a *admin) useWorkingDir(p *daemon.Client, point string, looks bool) error {
 	local, runs := a.localCluster()
-	joined := len(joinedElsewhere(a.identities())) > 0
+	joined := len(joinedElsewhere(a.identitiesDir())) > 0
 	switch {
 	case local == clusterID(p):
-	case !runs && p.DataDir == "" && filepath.Dir(p.IdentityDir) == a.identities(): // a joined cluster
+	case !runs && p.DataDir == "" && filepath.Dir(p.IdentityDir) == a.identitiesDir(): // a joined cluster
 	case local == "" && !joined:
 	case looks:
 		a.cmd.PrintErrf("lcfs: asking the cluster of %s, as the working directory lies there\n", point)
@@ -124,7 +124,7 @@ func (a *admin) useMount(p *daemon.Client) error {
 	case p.DataDir != "":
 		a.dataDir, a.masters = p.DataDir, nil
 	case p.IdentityDir == "":
-		return ifOlder(daemon.ErrOlder)
+		return explainOlderProcess(daemon.ErrOlder)
 	case runs && local == clusterID(p):
 		a.masters = nil
 	default:
@@ -138,7 +138,7 @@ func (a *admin) useMount(p *daemon.Client) error {
 // localCluster returns the id of the cluster whose master has its data in one of a's places, or "".
 // A master that runs goes first.
 func (a *admin) localCluster() (id string, runs bool) {
-	for _, dir := range a.places() {
+	for _, dir := range a.listMasterDirs() {
 		identity, err := pki.Load(dir)
 		if err != nil || !master.Exists(dir) {
 			continue
@@ -184,9 +184,9 @@ func mountAround(path string) (point string) {
 	return point
 }
 
-// processAround returns the process behind the mount that contains path. It does not enter that
+// findProcessAround returns the process behind the mount that contains path. It does not enter that
 // mount, unless path is a link.
-func processAround(ctx context.Context, path string) (*daemon.Client, error) {
+func findProcessAround(ctx context.Context, path string) (*daemon.Client, error) {
 	full := filepath.Clean(path)
 	if !filepath.IsAbs(full) {
 		full = filepath.Join(workingDir(), path)

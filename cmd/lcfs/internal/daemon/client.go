@@ -35,19 +35,19 @@ var (
 
 // Processes returns this user's mount processes that answer. A process with two sockets may be
 // listed twice.
-func Processes(ctx context.Context) []*Client { return processes(ctx, "*", nil) }
+func Processes(ctx context.Context) []*Client { return findProcesses(ctx, "*", nil) }
 
 // Mounting returns this user's processes that have mounts in this mount namespace, each once and in
 // the order of their mount points. Mounts and Devices list only those mounts.
 func Mounting(ctx context.Context) (all []*Client) {
-	visible := places("fuse.lcfs")
+	visible := listPlaces("fuse.lcfs")
 	if len(visible) == 0 {
 		return nil
 	}
 	for _, c := range Processes(ctx) {
 		var points, devices []string
 		for _, at := range visible {
-			if c.has(at) {
+			if c.servesPlace(at) {
 				points, devices = append(points, at.point), append(devices, at.device)
 			}
 		}
@@ -61,13 +61,13 @@ func Mounting(ctx context.Context) (all []*Client) {
 
 // Owner returns the process that runs the cluster in dataDir, or nil.
 func Owner(ctx context.Context, dataDir string) *Client {
-	return one(processes(ctx, dataKey(dataDir), func(c *Client) bool { return c.DataDir == dataDir }))
+	return firstOrNil(findProcesses(ctx, dataKey(dataDir), func(c *Client) bool { return c.DataDir == dataDir }))
 }
 
 // Serving returns the process behind the mount that contains path, and a request about path.
 // Errors: ErrNotMounted; ErrNoAnswer, in which case the request holds the mount point.
 func Serving(ctx context.Context, path string) (*Client, Request, error) {
-	at, below, err := find(path)
+	at, below, err := findPlace(path)
 	q := Request{Mount: at.point, Path: below}
 	if err != nil {
 		return nil, q, err
@@ -75,27 +75,28 @@ func Serving(ctx context.Context, path string) (*Client, Request, error) {
 	if at.point == "" {
 		return nil, q, ErrNotMounted
 	}
-	c := behind(ctx, at)
+	c := findProcessServing(ctx, at)
 	if c == nil {
 		return nil, q, ErrNoAnswer
 	}
 	return c, q, nil
 }
 
-// behind returns the process that serves the mount at a place, or nil if no such process answers.
-func behind(ctx context.Context, at place) *Client {
-	return one(processes(ctx, "*", func(c *Client) bool { return c.has(at) }))
+// findProcessServing returns the process that serves the mount at a place, or nil if no such
+// process answers.
+func findProcessServing(ctx context.Context, at place) *Client {
+	return firstOrNil(findProcesses(ctx, "*", func(c *Client) bool { return c.servesPlace(at) }))
 }
 
-func one(found []*Client) *Client {
+func firstOrNil(found []*Client) *Client {
 	if len(found) == 0 {
 		return nil
 	}
 	return found[0]
 }
 
-// has reports whether the process serves a place. Earlier versions do not report devices.
-func (c *Client) has(at place) bool {
+// servesPlace reports whether the process serves a place. Earlier versions do not report devices.
+func (c *Client) servesPlace(at place) bool {
 	for i, point := range c.Mounts {
 		if point == at.point && (len(c.Devices) == 0 || c.Devices[i] == at.device) {
 			return true
@@ -104,10 +105,10 @@ func (c *Client) has(at place) bool {
 	return false
 }
 
-// processes lists this user's processes that answer at a socket with this key, and removes the
+// findProcesses lists this user's processes that answer at a socket with this key, and removes the
 // sockets of dead processes. With want, it returns only the first process that want accepts,
 // without waiting for the rest, which may hang.
-func processes(ctx context.Context, key string, want func(*Client) bool) []*Client {
+func findProcesses(ctx context.Context, key string, want func(*Client) bool) []*Client {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -134,7 +135,7 @@ func processes(ctx context.Context, key string, want func(*Client) bool) []*Clie
 	for {
 		// The end of a socket may mean that a successor has a new one, so each answer leads to a
 		// new look.
-		for _, path := range sockets(key) {
+		for _, path := range listSockets(key) {
 			// A new socket refuses for a moment, but no longer once its predecessor has ended.
 			if tries[path] == 0 || open == 0 && tries[path] == 1 && slices.Contains(refused, path) {
 				ask(path)
@@ -176,9 +177,9 @@ func connect(ctx context.Context, path string) (*Client, error) {
 	c := &Client{path: path, http: &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, // a Client has no Close, and the CSI driver makes one for each request
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
-	err := c.call(ctx, http.MethodGet, "", nil, &c.State)
+	err := c.sendRequest(ctx, http.MethodGet, "", nil, &c.State)
 	if errors.Is(err, ErrNoAnswer) { // the process may have died after it accepted the connection
-		err = c.call(ctx, http.MethodGet, "", nil, &c.State)
+		err = c.sendRequest(ctx, http.MethodGet, "", nil, &c.State)
 	}
 	return c, err
 }
@@ -190,7 +191,7 @@ func connect(ctx context.Context, path string) (*Client, error) {
 func (c *Client) Call(ctx context.Context, name string, q Request, result any) error {
 	const mostWorkers = 10 // the request itself may be what makes them fail
 	for try := 1; ; try++ {
-		err := c.call(ctx, http.MethodPost, name, &q, result)
+		err := c.sendRequest(ctx, http.MethodPost, name, &q, result)
 		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) {
 			return err
 		}
@@ -219,14 +220,14 @@ func (c *Client) followSuccessor(ctx context.Context) bool {
 	if _, err := connect(ctx, c.path); err == nil { // the process lives
 		return false
 	}
-	next := one(processes(ctx, "*", func(p *Client) bool { return p.Lineage == c.Lineage }))
+	next := firstOrNil(findProcesses(ctx, "*", func(p *Client) bool { return p.Lineage == c.Lineage }))
 	if next != nil {
 		*c = *next
 	}
 	return next != nil
 }
 
-func (c *Client) call(ctx context.Context, method, name string, q *Request, result any) error {
+func (c *Client) sendRequest(ctx context.Context, method, name string, q *Request, result any) error {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return err
@@ -261,19 +262,19 @@ func (c *Client) call(ctx context.Context, method, name string, q *Request, resu
 
 // WaitIfEnding waits until the process has stopped its servers, if its last mount has ended.
 func (c *Client) WaitIfEnding(ctx context.Context) {
-	for c.call(ctx, http.MethodGet, "", nil, &c.State) == nil && c.Ending {
+	for c.sendRequest(ctx, http.MethodGet, "", nil, &c.State) == nil && c.Ending {
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
 // OnlyReads reports whether the process created the mount at point as read-only.
-func (c *Client) OnlyReads(point string) bool { return c.among(c.ReadOnly, point) }
+func (c *Client) OnlyReads(point string) bool { return c.hasDeviceAt(c.ReadOnly, point) }
 
 // HidesSnapshots reports whether the mount at point has Showing.NoSnapshots.
-func (c *Client) HidesSnapshots(point string) bool { return c.among(c.NoSnapshots, point) }
+func (c *Client) HidesSnapshots(point string) bool { return c.hasDeviceAt(c.NoSnapshots, point) }
 
-// among reports whether the mount at point has one of the devices.
-func (c *Client) among(devices []string, point string) bool {
+// hasDeviceAt reports whether the mount at point has one of the devices.
+func (c *Client) hasDeviceAt(devices []string, point string) bool {
 	for i, at := range c.Mounts {
 		if at == point && i < len(c.Devices) && slices.Contains(devices, c.Devices[i]) {
 			return true

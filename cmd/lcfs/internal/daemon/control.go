@@ -82,10 +82,10 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	}
 	listeners, file, err := listenSockets(fmt.Sprintf("%d-%s.sock", os.Getpid(), key))
 	if len(listeners) == 0 {
-		return nil, s.failed(ctx, Listen, runDir(), err)
+		return nil, s.explainFailure(ctx, Listen, runDir(), err)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { answer(w, s.state(), nil) })
+	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { writeAnswer(w, s.state(), nil) })
 	on := func(name string, do func(context.Context, Request) (any, error)) {
 		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) {
 			var q Request
@@ -94,7 +94,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 				return
 			}
 			result, err := do(r.Context(), q)
-			answer(w, result, err)
+			writeAnswer(w, result, err)
 		})
 	}
 	on("mount", func(ctx context.Context, q Request) (any, error) {
@@ -103,16 +103,16 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 		return nil, s.attach(ctx, q, how)
 	})
 	// calls of their own, because older processes would ignore q.Show, or its newer fields
-	on("mount-as", s.attachAs)
-	on("mount-without-snapshots", s.attachAs)
-	on("mount-with-owners", s.attachAs)
+	on("mount-as", s.attachWithOptions)
+	on("mount-without-snapshots", s.attachWithOptions)
+	on("mount-with-owners", s.attachWithOptions)
 	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
-	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q) })
-	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.release(q.Mount) })
+	on("hold", func(ctx context.Context, q Request) (any, error) { return s.holdMount(ctx, q) })
+	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.releaseMount(q.Mount) })
 	for name, call := range calls {
 		on(name, func(ctx context.Context, q Request) (any, error) {
-			m, err := s.at(q.Mount)
+			m, err := s.liveMountAt(q.Mount)
 			if err != nil {
 				return nil, err
 			}
@@ -121,7 +121,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	}
 	c := &control{srv: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, file: file,
 		shelf: s.cfg.Holder.Process()}
-	if err := c.keep(listeners); err != nil {
+	if err := c.keepListeners(listeners); err != nil {
 		s.log.Warn("commands will not wait for a successor of this process", "err", err)
 	}
 	for _, l := range listeners {
@@ -133,10 +133,10 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 // listenerNames are the holder's names for the control sockets.
 var listenerNames = [...]string{"control-1", "control-2"}
 
-// keep gives the holder the sockets, in place of those of the previous worker. During a pause they
-// accept connections and do not answer, so commands wait. When keep closes them, the commands look
-// again, and find the new ones.
-func (c *control) keep(listeners []net.Listener) (err error) {
+// keepListeners gives the holder the sockets, in place of those of the previous worker. During a
+// pause they accept connections and do not answer, so commands wait. When keep closes them, the
+// commands look again, and find the new ones.
+func (c *control) keepListeners(listeners []net.Listener) (err error) {
 	for i, name := range listenerNames {
 		old := c.shelf.Take(name)
 		if i < len(listeners) {
@@ -192,14 +192,15 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},
-	"key-add":             addKey((*fs.Volume).AddSlot),
-	"key-add-reader":      addKey((*fs.Volume).AddReader),
-	"key-add-manager":     setManager(true),
-	"key-add-no-manager":  setManager(false),
-	"key-add-own-manager": addKey((*fs.Volume).SetOwnManager),
+	"key-add":             keyAddHandler((*fs.Volume).AddSlot),
+	"key-add-reader":      keyAddHandler((*fs.Volume).AddReader),
+	"key-add-manager":     managerRightHandler(true),
+	"key-add-no-manager":  managerRightHandler(false),
+	"key-add-own-manager": keyAddHandler((*fs.Volume).SetOwnManager),
 }
 
-func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member string) error) func(context.Context,
+func keyAddHandler(add func(v *fs.Volume, ctx context.Context, label, recipient,
+	member string) error) func(context.Context,
 	*fs.Volume, Request) (any, error) {
 	return func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		f := strings.Fields(q.Path)
@@ -210,8 +211,8 @@ func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member
 	}
 }
 
-func setManager(manages bool) func(context.Context, *fs.Volume, Request) (any, error) {
-	return addKey(func(v *fs.Volume, ctx context.Context, label, recipient, member string) error {
+func managerRightHandler(manages bool) func(context.Context, *fs.Volume, Request) (any, error) {
+	return keyAddHandler(func(v *fs.Volume, ctx context.Context, label, recipient, member string) error {
 		return v.SetManager(ctx, manages, label, recipient, member)
 	})
 }
@@ -234,7 +235,7 @@ type reply struct {
 	Result json.RawMessage `json:"result,omitempty"`
 }
 
-func answer(w http.ResponseWriter, result any, err error) {
+func writeAnswer(w http.ResponseWriter, result any, err error) {
 	var r reply
 	if err != nil {
 		r.Error, r.Kind = err.Error(), lcfs.KindOf(err)

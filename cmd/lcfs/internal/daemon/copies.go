@@ -40,7 +40,7 @@ func findCopies(device string) (copies []Copy) {
 			}
 			namespaces[namespace] = true
 		}
-		for _, m := range placesOf(dir, "fuse.lcfs") {
+		for _, m := range listPlacesOf(dir, "fuse.lcfs") {
 			if m.device != device || mounts[m.id] {
 				continue
 			}

@@ -36,8 +36,9 @@ var errRequest = errors.New("a request does not end")
 // errAborted means that the kernel has ended a mount's connection, and has kept the mount.
 var errAborted = errors.New("the kernel has aborted the connection, as after 'umount -f' or a request timeout")
 
-// failed returns err as Config.Explain words it, or nil if err is nil. The caller must not hold mu.
-func (s *Server) failed(ctx context.Context, step Step, at string, err error) error {
+// explainFailure returns err as Config.Explain words it, or nil if err is nil. The caller must not
+// hold mu.
+func (s *Server) explainFailure(ctx context.Context, step Step, at string, err error) error {
 	if err == nil {
 		return nil
 	}

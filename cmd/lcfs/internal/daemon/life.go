@@ -43,8 +43,9 @@ const (
 	flushing phase = "flushing" // the kernel has released it; written data is being made durable
 )
 
-// asked accepts one more mount and returns its number. It returns false if the process is ending.
-func (l *life) asked() (int, bool) {
+// acceptMount accepts one more mount and returns its number. It returns false if the process is
+// ending.
+func (l *life) acceptMount() (int, bool) {
 	if l.ending {
 		return 0, false
 	}
@@ -56,18 +57,18 @@ func (l *life) asked() (int, bool) {
 	return l.last, true
 }
 
-// came records that the kernel shows the mount. It returns false if the mount must be removed at
-// once.
-func (l *life) came(n int) (stays bool) {
+// noteShown records that the kernel shows the mount. It returns false if the mount must be removed
+// at once.
+func (l *life) noteShown(n int) (stays bool) {
 	l.mounts[n] = shown
 	return !l.ending
 }
 
-// gone records that the kernel has released the mount, for any reason.
-func (l *life) gone(n int) { l.mounts[n] = flushing }
+// noteReleased records that the kernel has released the mount, for any reason.
+func (l *life) noteReleased(n int) { l.mounts[n] = flushing }
 
-// over records that the mount is finished: it has been flushed, or was never shown.
-func (l *life) over(n int) {
+// noteFinished records that the mount is finished: it has been flushed, or was never shown.
+func (l *life) noteFinished(n int) {
 	delete(l.mounts, n)
 	l.ending = l.ending || len(l.mounts) == 0
 }
@@ -84,5 +85,5 @@ func (l *life) stop() (away []int) {
 	return away
 }
 
-// finished reports whether the process can end.
-func (l *life) finished() bool { return l.ending && len(l.mounts) == 0 }
+// canEnd reports whether the process can end.
+func (l *life) canEnd() bool { return l.ending && len(l.mounts) == 0 }

@@ -93,20 +93,20 @@ func (w *world) next() (events map[string]*world) {
 			w.look(i, on)
 		case "waiting":
 			on(fmt.Sprint("come", i), func(c *world) { c.come(i) })
-			disturb("fail", i, func(c *world) { c.processes[p.process].life.over(p.n); c.persons[i].is = "done" })
+			disturb("fail", i, func(c *world) { c.processes[p.process].life.noteFinished(p.n); c.persons[i].is = "done" })
 		case "served":
-			disturb("umount", i, func(c *world) { c.processes[p.process].life.gone(p.n); c.persons[i].is = "done" })
+			disturb("umount", i, func(c *world) { c.processes[p.process].life.noteReleased(p.n); c.persons[i].is = "done" })
 		}
 	}
 	for i, p := range w.processes {
 		for n, is := range p.life.mounts {
 			if is == flushing {
-				on(fmt.Sprint("flush", i, ".", n), func(c *world) { c.processes[i].life.over(n) })
+				on(fmt.Sprint("flush", i, ".", n), func(c *world) { c.processes[i].life.noteFinished(n) })
 			}
 		}
-		if p.life.finished() && p.lock {
+		if p.life.canEnd() && p.lock {
 			on(fmt.Sprint("unlock", i), func(c *world) { c.processes[i].lock = false })
-		} else if p.life.finished() && p.socket {
+		} else if p.life.canEnd() && p.socket {
 			on(fmt.Sprint("close", i), func(c *world) { c.processes[i].socket = false })
 		}
 		if p.lock {
@@ -120,7 +120,7 @@ func (w *world) next() (events map[string]*world) {
 // look is a person's next try: to ask a process that answers, or to start one.
 func (w *world) look(i int, on func(string, func(*world))) {
 	ask := func(c *world, process int) {
-		if n, ok := c.processes[process].life.asked(); ok {
+		if n, ok := c.processes[process].life.acceptMount(); ok {
 			c.persons[i].is, c.persons[i].process, c.persons[i].n = "waiting", process, n
 		}
 	}
@@ -143,11 +143,11 @@ func (w *world) come(i int) {
 	p := &w.persons[i]
 	l := &w.processes[p.process].life
 	if w.at(p.place) != nil {
-		l.over(p.n)
+		l.noteFinished(p.n)
 		p.is = "done"
-	} else if l.came(p.n) {
+	} else if l.noteShown(p.n) {
 		p.is = "served"
-	} else if l.gone(p.n); w.processes[p.process].stopped {
+	} else if l.noteReleased(p.n); w.processes[p.process].stopped {
 		p.is = "looking"
 	} else {
 		p.is = "sent away"
@@ -158,7 +158,7 @@ func (w *world) stop(process int) {
 	w.processes[process].stopped = true
 	l := &w.processes[process].life
 	for _, n := range l.stop() {
-		l.gone(n)
+		l.noteReleased(n)
 		for i := range w.persons {
 			if p := &w.persons[i]; p.process == process && p.n == n {
 				p.is = "done"
@@ -196,7 +196,7 @@ func (w *world) wrong() string {
 		switch mounts := slices.Collect(maps.Values(p.life.mounts)); {
 		case len(mounts) > 0 && !p.lock:
 			return "a process has mounts, but no data directory"
-		case len(mounts) == 0 && !p.life.finished():
+		case len(mounts) == 0 && !p.life.canEnd():
 			return "a process without mounts goes on"
 		case p.stopped && slices.Contains(mounts, shown):
 			return "a process that was told to stop shows a mount"

@@ -32,8 +32,8 @@ type mount struct {
 	aborted bool
 }
 
-// attachAs calls attach with the options of the request.
-func (s *Server) attachAs(ctx context.Context, q Request) (any, error) {
+// attachWithOptions calls attach with the options of the request.
+func (s *Server) attachWithOptions(ctx context.Context, q Request) (any, error) {
 	if q.Show == nil {
 		return nil, lcfs.Errorf("mount", lcfs.Invalid, "the request has no mount options")
 	}
@@ -48,7 +48,7 @@ func (s *Server) attach(ctx context.Context, q Request, how Showing) error {
 	defer context.AfterFunc(s.told, cancel)()
 	s.attaching.Lock()
 	defer s.attaching.Unlock()
-	if _, err := s.at(point); err == nil && q.Again {
+	if _, err := s.liveMountAt(point); err == nil && q.Again {
 		return nil // the previous worker has died before its answer
 	}
 	if Mounted(point) {
@@ -67,54 +67,54 @@ func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 	ending := lcfs.Errorf("mount", lcfs.Busy, "the process is ending")
 	var n int
 	var taken bool
-	s.decide(func(l *life) { n, taken = l.asked() })
+	s.applyLifeEvent(func(l *life) { n, taken = l.acceptMount() })
 	if !taken {
 		return ending
 	}
 	shelf := s.cfg.Holder.NewMount()
-	m, err := s.show(ctx, shelf, point, how)
+	m, err := s.openAndMount(ctx, shelf, point, how)
 	if err != nil {
 		shelf.Clear()
-		s.decide(func(l *life) { l.over(n) })
+		s.applyLifeEvent(func(l *life) { l.noteFinished(n) })
 		if s.told.Err() != nil {
 			return ending
 		}
 		return err
 	}
 	stays := false
-	s.decide(func(l *life) {
+	s.applyLifeEvent(func(l *life) {
 		s.mounts[n] = m
-		stays = l.came(n)
+		stays = l.noteShown(n)
 	})
-	go s.follow(n, m)
+	go s.awaitEndAndFlush(n, m)
 	if !stays {
-		s.seize(m)
+		s.forceUnmount(m)
 		return ending
 	}
 	return nil
 }
 
-// show opens another instance of the volume and mounts it at point.
-func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*mount, error) {
+// openAndMount opens another instance of the volume and mounts it at point.
+func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*mount, error) {
 	d := description{Point: []byte(point), Show: how}
 	if err := shelf.KeepNote(mountNote, d); err != nil {
-		return nil, s.failed(ctx, Hold, point, err)
+		return nil, s.explainFailure(ctx, Hold, point, err)
 	}
-	volume, err := s.open(ctx, shelf, point, how)
+	volume, err := s.openVolume(ctx, shelf, point, how)
 	if err != nil {
-		return nil, s.failed(ctx, OpenVolume, point, err)
+		return nil, s.explainFailure(ctx, OpenVolume, point, err)
 	}
-	release, err := claim(point)
+	release, err := lockMountPoint(point)
 	if err != nil {
-		return nil, s.failed(ctx, TakePlace, point, errors.Join(err, volume.Close(ctx)))
+		return nil, s.explainFailure(ctx, TakePlace, point, errors.Join(err, volume.Close(ctx)))
 	}
 	kernel, err := volume.MountWith(point, how.MountOptions)
 	release()
 	if err != nil {
-		return nil, s.failed(ctx, Mount, point, errors.Join(err, volume.Close(ctx)))
+		return nil, s.explainFailure(ctx, Mount, point, errors.Join(err, volume.Close(ctx)))
 	}
 	m := &mount{point: point, how: how, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
-	s.describe(m, d)
+	s.keepMountNotes(m, d)
 	return m, nil
 }
 
@@ -127,8 +127,8 @@ func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	return cfg
 }
 
-// open opens the volume, and creates it first if the cluster is new.
-func (s *Server) open(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*fs.Volume, error) {
+// openVolume opens the volume, and creates it first if the cluster is new.
+func (s *Server) openVolume(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*fs.Volume, error) {
 	const limit = time.Minute // the other mounts may have died together with all masters
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -151,11 +151,11 @@ func (s *Server) open(ctx context.Context, shelf holder.Shelf, point string, how
 
 var errTaken = errors.New("something is mounted there already")
 
-// claim keeps other processes from mounting at point until release, and fails if something is
-// mounted there. Without it, the second of two simultaneous mounts would cover the first. claim
+// lockMountPoint keeps other processes from mounting at point until release, and fails if something
+// is mounted there. Without it, the second of two simultaneous mounts would cover the first. claim
 // waits only briefly, because the lock's holder may be waiting for this process, as in "flock POINT
 // lcfs mount POINT".
-func claim(point string) (release func(), err error) {
+func lockMountPoint(point string) (release func(), err error) {
 	const poll, limit = 10 * time.Millisecond, 2 * time.Second
 	release = func() {}
 	if f, err := os.Open(point); err == nil { // a user who may mount there can usually read it
@@ -172,13 +172,14 @@ func claim(point string) (release func(), err error) {
 	return release, nil
 }
 
-// follow waits until the kernel has ended a mount, for any reason, and flushes its pending changes.
-func (s *Server) follow(n int, m *mount) {
+// awaitEndAndFlush waits until the kernel has ended a mount, for any reason, and flushes its
+// pending changes.
+func (s *Server) awaitEndAndFlush(n int, m *mount) {
 	m.kernel.Wait()
-	s.decide(func(l *life) { l.gone(n) })
+	s.applyLifeEvent(func(l *life) { l.noteReleased(n) })
 	var abort error
 	if m.aborted = m.removeAborted(); m.aborted {
-		abort = s.failed(context.Background(), Serve, m.point, errAborted)
+		abort = s.explainFailure(context.Background(), Serve, m.point, errAborted)
 		s.log.Error("the kernel has aborted the mount's connection; programs there get errors", "mount", m.point)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
@@ -186,12 +187,12 @@ func (s *Server) follow(n int, m *mount) {
 	defer context.AfterFunc(s.told, func() { time.AfterFunc(stopLimit, cancel) })()
 	m.err = cmp.Or(m.volume.Close(ctx), m.kernel.LostStores())
 	m.shelf.Clear()
-	err := s.failed(ctx, Flush, m.point, m.err)
-	s.decide(func(l *life) {
+	err := s.explainFailure(ctx, Flush, m.point, m.err)
+	s.applyLifeEvent(func(l *life) {
 		delete(s.mounts, n)
 		s.flushed[m.point] = m.err
 		s.err = cmp.Or(s.err, err, abort)
-		l.over(n)
+		l.noteFinished(n)
 	})
 	close(m.gone)
 }
@@ -200,7 +201,7 @@ func (s *Server) follow(n int, m *mount) {
 // and reports whether there was one. The connection itself does not tell an abort from an unmount.
 func (m *mount) removeAborted() bool {
 	const poll = 10 * time.Millisecond
-	for end := time.Now().Add(abortLimit); m.visible(); time.Sleep(poll) {
+	for end := time.Now().Add(abortLimit); m.isAtMountPoint(); time.Sleep(poll) {
 		if time.Now().After(end) {
 			return detachIfDead(m.point) // the next mount there may have got the same device number
 		}
@@ -208,8 +209,8 @@ func (m *mount) removeAborted() bool {
 	return false
 }
 
-// seize takes a mount away from the programs that use it.
-func (s *Server) seize(m *mount) {
+// forceUnmount takes a mount away from the programs that use it.
+func (s *Server) forceUnmount(m *mount) {
 	m.seized.Do(func() {
 		if m.kernel.Seize(seizeLimit) {
 			s.log.Warn("programs still used the mount; they get errors from now on", "mount", m.point)
@@ -217,8 +218,9 @@ func (s *Server) seize(m *mount) {
 	})
 }
 
-// at returns the newest mount at point. Programs may still use older, detached mounts there.
-func (s *Server) at(point string) (*mount, error) {
+// liveMountAt returns the newest mount at point. Programs may still use older, detached mounts
+// there.
+func (s *Server) liveMountAt(point string) (*mount, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := s.life.last; n > 0; n-- {
@@ -229,8 +231,9 @@ func (s *Server) at(point string) (*mount, error) {
 	return nil, lcfs.Errorf("find mount", lcfs.NotFound, "nothing mounted at %s", point)
 }
 
-// newest returns the newest mount at point in any phase, or else the result of its final flush.
-func (s *Server) newest(point string) (*mount, error) {
+// newestMountAt returns the newest mount at point in any phase, or else the result of its final
+// flush.
+func (s *Server) newestMountAt(point string) (*mount, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := s.life.last; n > 0; n-- {
@@ -241,9 +244,9 @@ func (s *Server) newest(point string) (*mount, error) {
 	return nil, s.flushed[point]
 }
 
-// visible reports whether the mount is at its mount point.
-func (m *mount) visible() bool {
-	return slices.ContainsFunc(places("fuse.lcfs"),
+// isAtMountPoint reports whether the mount is at its mount point.
+func (m *mount) isAtMountPoint() bool {
+	return slices.ContainsFunc(listPlaces("fuse.lcfs"),
 		func(p place) bool { return p.point == m.point && p.device == m.kernel.Device() })
 }
 
@@ -253,15 +256,15 @@ func (m *mount) visible() bool {
 // The kernel releases a filesystem only with its last mount. If copies of the mount remain, unmount
 // syncs the volume and returns them. The process goes on serving the copies.
 func (s *Server) unmount(ctx context.Context, q Request) ([]Copy, error) {
-	m, err := s.at(q.Mount)
-	if q.Again && (err != nil || !m.visible()) { // the previous worker has unmounted, and then died
-		m, err = s.newest(q.Mount)
+	m, err := s.liveMountAt(q.Mount)
+	if q.Again && (err != nil || !m.isAtMountPoint()) { // the previous worker has unmounted, and then died
+		m, err = s.newestMountAt(q.Mount)
 	}
 	if m == nil {
 		return nil, err
 	}
 	unmounted, synced := make(chan error, 1), make(chan error, 1)
-	if !q.Again || m.visible() {
+	if !q.Again || m.isAtMountPoint() {
 		go func() { unmounted <- m.kernel.Unmount() }()
 	}
 	var copies []Copy

@@ -18,13 +18,13 @@ type place struct {
 	root              string // the filesystem's directory that point shows; "/" unless it is a bind mount
 }
 
-// places lists the mounts of one filesystem type, or all mounts if kind is "". A mount comes after
-// the mount that it covers.
-func places(kind string) []place { return placesOf("/proc/self", kind) }
+// listPlaces lists the mounts of one filesystem type, or all mounts if kind is "". A mount comes
+// after the mount that it covers.
+func listPlaces(kind string) []place { return listPlacesOf("/proc/self", kind) }
 
-// placesOf is places for the process with this directory in /proc. It reads fields 1, 3 to 5 and,
-// after "-", 1 to 3 of mountinfo, proc(5).
-func placesOf(process, kind string) []place {
+// listPlacesOf is places for the process with this directory in /proc. It reads fields 1, 3 to 5
+// and, after "-", 1 to 3 of mountinfo, proc(5).
+func listPlacesOf(process, kind string) []place {
 	b, err := os.ReadFile(process + "/mountinfo")
 	if err != nil {
 		return nil
@@ -47,17 +47,17 @@ const automount = "autofs"
 
 // Mounted reports whether any filesystem is mounted at dir.
 func Mounted(dir string) bool {
-	return slices.ContainsFunc(places(""), func(m place) bool { return m.point == dir && m.kind != automount })
+	return slices.ContainsFunc(listPlaces(""), func(m place) bool { return m.point == dir && m.kind != automount })
 }
 
 // Automounted reports whether dir is an autofs mount point, whose first access triggers a mount.
 func Automounted(dir string) bool {
-	return slices.ContainsFunc(places(automount), func(m place) bool { return m.point == dir })
+	return slices.ContainsFunc(listPlaces(automount), func(m place) bool { return m.point == dir })
 }
 
 // Source returns the source of the lcfs mount at point, as in /proc/mounts.
 func Source(point string) (source string) {
-	for _, m := range places("fuse.lcfs") {
+	for _, m := range listPlaces("fuse.lcfs") {
 		if m.point == point {
 			source = m.source
 		}
@@ -67,7 +67,7 @@ func Source(point string) (source string) {
 
 // Places lists the lcfs mount points of all users.
 func Places() (points []string) {
-	for _, m := range places("fuse.lcfs") {
+	for _, m := range listPlaces("fuse.lcfs") {
 		points = append(points, m.point)
 	}
 	return points
@@ -76,7 +76,7 @@ func Places() (points []string) {
 // Points returns the lcfs mount points, each with the id of the user who mounted it.
 func Points() map[string]int {
 	all := map[string]int{}
-	for _, m := range places("fuse.lcfs") {
+	for _, m := range listPlaces("fuse.lcfs") {
 		for option := range strings.SplitSeq(m.options, ",") {
 			if id, ok := strings.CutPrefix(option, "user_id="); ok {
 				all[m.point], _ = strconv.Atoi(id)
@@ -86,17 +86,17 @@ func Points() map[string]int {
 	return all
 }
 
-// find returns the lcfs mount, of any user, that contains path, and the path relative to that
+// findPlace returns the lcfs mount, of any user, that contains path, and the path relative to that
 // mount. at.point is "" if there is no such mount. find does not follow a symbolic link inside a
 // mount, because the mount may hang.
-func find(path string) (at place, below string, err error) {
+func findPlace(path string) (at place, below string, err error) {
 	const links = 40
 	real, err := filepath.Abs(path)
 	for range links {
 		if dir, err := filepath.EvalSymlinks(filepath.Dir(real)); err == nil {
 			real = filepath.Join(dir, filepath.Base(real))
 		}
-		for _, m := range places("fuse.lcfs") {
+		for _, m := range listPlaces("fuse.lcfs") {
 			if rest, ok := strings.CutPrefix(real+"/", strings.TrimSuffix(m.point, "/")+"/"); ok &&
 				len(m.point) >= len(at.point) {
 				at, below = m, strings.TrimSuffix(rest, "/")
@@ -120,7 +120,7 @@ func find(path string) (at place, below string, err error) {
 // MountOf returns the lcfs mount, of any user, that contains path, and the path relative to that
 // mount. path need not exist. The error is ErrNotMounted if no mount contains path.
 func MountOf(path string) (mount, below string, err error) {
-	at, below, err := find(path)
+	at, below, err := findPlace(path)
 	if err == nil && at.point == "" {
 		err = ErrNotMounted
 	}
@@ -130,17 +130,17 @@ func MountOf(path string) (mount, below string, err error) {
 // Bound reports whether path is a bind mount (mount --bind) of a part of an lcfs mount. Only the
 // kernel knows of bind mounts; the process behind the mount does not.
 func Bound(ctx context.Context, path string) bool {
-	at, below, err := find(path)
-	if err != nil || at.point == "" || below != "" || behind(ctx, at) != nil {
+	at, below, err := findPlace(path)
+	if err != nil || at.point == "" || below != "" || findProcessServing(ctx, at) != nil {
 		return false
 	}
-	return len(processes(ctx, "*", func(c *Client) bool { return slices.Contains(c.Devices, at.device) })) > 0
+	return len(findProcesses(ctx, "*", func(c *Client) bool { return slices.Contains(c.Devices, at.device) })) > 0
 }
 
 // RemoveDead unmounts the mount at path if its process has died, and reports whether it did.
 func RemoveDead(ctx context.Context, path string) bool {
-	at, below, err := find(path)
-	if err != nil || at.point == "" || below != "" || behind(ctx, at) != nil {
+	at, below, err := findPlace(path)
+	if err != nil || at.point == "" || below != "" || findProcessServing(ctx, at) != nil {
 		// a live mount may be waiting for its masters, and then statfs would hang
 		return false
 	}

@@ -94,12 +94,12 @@ func deleteProject(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 // ServingDir is like Serving, for the calls about projects. It also looks through bind mounts. dir
 // exists, is absolute and has no symbolic links.
 func ServingDir(ctx context.Context, dir string) (*Client, Request, error) {
-	at, _, ino, err := locate(dir)
+	at, _, ino, err := findPlaceByDevice(dir)
 	q := Request{Mount: at.point, Project: ProjectRequest{Dir: ino}}
 	if err != nil {
 		return nil, q, err
 	}
-	c := one(processes(ctx, "*", func(c *Client) bool { return slices.Contains(c.Devices, at.device) }))
+	c := firstOrNil(findProcesses(ctx, "*", func(c *Client) bool { return slices.Contains(c.Devices, at.device) }))
 	if c == nil {
 		return nil, q, ErrNoAnswer
 	}
@@ -107,14 +107,15 @@ func ServingDir(ctx context.Context, dir string) (*Client, Request, error) {
 	return c, q, nil
 }
 
-// locate returns the lcfs mount or bind mount that shows dir, the path below it, and dir's inode.
-func locate(dir string) (at place, below string, ino lcfs.Ino, err error) {
+// findPlaceByDevice returns the lcfs mount or bind mount that shows dir, the path below it, and
+// dir's inode.
+func findPlaceByDevice(dir string) (at place, below string, ino lcfs.Ino, err error) {
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
 		return at, "", 0, err
 	}
 	device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
-	for _, m := range places("fuse.lcfs") {
+	for _, m := range listPlaces("fuse.lcfs") {
 		if rest, ok := Below(m.point, dir); ok && m.device == device && len(m.point) >= len(at.point) {
 			at, below = m, rest
 		}
@@ -134,8 +135,8 @@ func Below(dir, path string) (rest string, ok bool) {
 // MountUsing returns the point of a mount that lies in dir, or of a bind mount that shows a part of
 // dir; "" if there is none. See ServingDir for dir.
 func MountUsing(dir string) string {
-	at, below, _, err := locate(dir)
-	for _, m := range places("") {
+	at, below, _, err := findPlaceByDevice(dir)
+	for _, m := range listPlaces("") {
 		_, inside := Below(dir, m.point)
 		_, shows := Below(filepath.Join(at.root, below), m.root)
 		if inside || err == nil && shows && m.device == at.device {

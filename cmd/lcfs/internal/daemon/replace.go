@@ -96,10 +96,10 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	}
 	defer binary.Close()
 	r := Replacement{ID: q.ID, From: s.cfg.Version}
-	if r.To, err = s.cfg.Probe(ctx, binary, s.showings()); err != nil {
+	if r.To, err = s.cfg.Probe(ctx, binary, s.mountOptions()); err != nil {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
 	}
-	s.persist(ctx)
+	s.flushMounts(ctx)
 	if err := s.Resumable(); err != nil {
 		return r, lcfs.E(op, lcfs.Unsupported, err)
 	}
@@ -122,8 +122,8 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	return r, nil
 }
 
-// showings returns the options of all mounts.
-func (s *Server) showings() (all []Showing) {
+// mountOptions returns the options of all mounts.
+func (s *Server) mountOptions() (all []Showing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.mounts {
@@ -147,9 +147,9 @@ func (s *Server) Resumable() error {
 // Unserved lists this user's mount points that belong to none of these processes.
 func Unserved(processes []*Client) (points []string) {
 	owners := Points()
-	for _, at := range places("fuse.lcfs") {
+	for _, at := range listPlaces("fuse.lcfs") {
 		if owners[at.point] == os.Geteuid() && !slices.ContainsFunc(processes, func(c *Client) bool {
-			return c.has(at) || slices.Contains(c.Devices, at.device)
+			return c.servesPlace(at) || slices.Contains(c.Devices, at.device)
 		}) {
 			points = append(points, at.point)
 		}
@@ -175,8 +175,8 @@ func (s *Server) openBinary(b *Binary) (*os.File, error) {
 	return f, nil
 }
 
-// persist flushes all mounts, for at most persistLimit. They go on serving meanwhile.
-func (s *Server) persist(ctx context.Context) {
+// flushMounts flushes all mounts, for at most persistLimit. They go on serving meanwhile.
+func (s *Server) flushMounts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, persistLimit)
 	defer cancel()
 	var all sync.WaitGroup

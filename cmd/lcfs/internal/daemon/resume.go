@@ -46,8 +46,9 @@ type description struct {
 	Crashes   []int64   `json:"crashes,omitempty"` // those of the last hour, in Unix seconds
 }
 
-// count records a takeover, and returns its reason. Several workers may try the same takeover.
-func (d *description) count(t *holder.Takeover) handover.Reason {
+// recordTakeover records a takeover, and returns its reason. Several workers may try the same
+// takeover.
+func (d *description) recordTakeover(t *holder.Takeover) handover.Reason {
 	const mostCrashes = 1000
 	crash := t.Death != ""
 	if !d.Last.Equal(t.At) {
@@ -67,8 +68,8 @@ func (d *description) count(t *holder.Takeover) handover.Reason {
 	return why
 }
 
-// keepProcess gives the holder what the successors of the first worker need beside the mounts.
-func (s *Server) keepProcess() error {
+// keepProcessNotes gives the holder what the successors of the first worker need beside the mounts.
+func (s *Server) keepProcessNotes() error {
 	shelf := s.cfg.Holder.Process()
 	s.lineage = rand.Text()
 	err := errors.Join(shelf.KeepNote(lineageNote, s.lineage), shelf.KeepNote(mastersNote, s.Masters()))
@@ -119,11 +120,11 @@ func Resume(ctx context.Context, cfg Config) (*Server, error) {
 		shelf.Clear()
 		detachHalfMade(d)
 	}
-	s.admit(mounts)
+	s.admitResumedMounts(mounts)
 	if s.control, err = s.listen(ctx); err != nil {
 		s.log.Error("commands cannot reach this process; unmount with umount(8)", "err", err)
 	}
-	s.maintain(ctx)
+	s.startBackgroundWork(ctx)
 	return s, nil
 }
 
@@ -140,12 +141,12 @@ func (s *Server) resumeMounts(ctx context.Context) (mounts []*mount, ended map[h
 		case errors.Is(e, fs.ErrNotMounted):
 			ended[shelf] = d
 		case errors.Is(e, handover.ErrPartial): // no later try would succeed
-			ended[shelf], s.err = d, s.failed(ctx, TakeOver, string(d.Point), e)
+			ended[shelf], s.err = d, s.explainFailure(ctx, TakeOver, string(d.Point), e)
 			s.log.Error("giving up a mount; programs there get errors", "err", s.err)
 		default:
-			failed[shelf], err = d, s.failed(ctx, TakeOver, string(d.Point), e)
+			failed[shelf], err = d, s.explainFailure(ctx, TakeOver, string(d.Point), e)
 		}
-		if !slices.ContainsFunc(places("fuse.lcfs"), func(p place) bool { return p.device == d.Device }) {
+		if !slices.ContainsFunc(listPlaces("fuse.lcfs"), func(p place) bool { return p.device == d.Device }) {
 			s.lingerUntil = time.Now().Add(lingerLimit)
 		}
 	}
@@ -164,7 +165,7 @@ func (s *Server) resumeMount(shelf holder.Shelf, d *description) (*mount, error)
 	if err := shelf.ReadNote(mountNote, d); err != nil {
 		return nil, err
 	}
-	why, point := d.count(s.cfg.Holder.Greeting.Takeover), string(d.Point)
+	why, point := d.recordTakeover(s.cfg.Holder.Greeting.Takeover), string(d.Point)
 	cfg := s.volumeConfig(point, d.Show)
 	cfg.Holder = shelf
 	volume, kernel, err := fs.Resume(cfg, why)
@@ -172,13 +173,13 @@ func (s *Server) resumeMount(shelf holder.Shelf, d *description) (*mount, error)
 		return nil, err
 	}
 	m := &mount{point: point, how: d.Show, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
-	s.describe(m, *d)
+	s.keepMountNotes(m, *d)
 	return m, nil
 }
 
-// describe completes the holder's notes on a mount that the kernel shows. A successor can do
+// keepMountNotes completes the holder's notes on a mount that the kernel shows. A successor can do
 // without them, so a failure does not end the mount.
-func (s *Server) describe(m *mount, d description) {
+func (s *Server) keepMountNotes(m *mount, d description) {
 	d.Device = m.kernel.Device()
 	_, connection, _ := strings.Cut(d.Device, ":")
 	if err := errors.Join(m.shelf.KeepNote(mountNote, d),
@@ -187,14 +188,14 @@ func (s *Server) describe(m *mount, d description) {
 	}
 }
 
-// admit enters resumed mounts into life. Without any, the process ends.
-func (s *Server) admit(mounts []*mount) {
-	s.decide(func(l *life) {
+// admitResumedMounts enters resumed mounts into life. Without any, the process ends.
+func (s *Server) admitResumedMounts(mounts []*mount) {
+	s.applyLifeEvent(func(l *life) {
 		for _, m := range mounts {
-			n, _ := l.asked() // nothing has told life to stop yet
+			n, _ := l.acceptMount() // nothing has told life to stop yet
 			s.mounts[n] = m
-			l.came(n)
-			go s.follow(n, m)
+			l.noteShown(n)
+			go s.awaitEndAndFlush(n, m)
 		}
 		if len(mounts) == 0 {
 			l.stop()

@@ -112,7 +112,7 @@ func newServer(ctx context.Context, cfg Config) *Server {
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s := newServer(ctx, cfg)
 	s.attaching.Lock() // until First
-	err := s.failed(ctx, Hold, "", s.keepProcess())
+	err := s.explainFailure(ctx, Hold, "", s.keepProcessNotes())
 	if err == nil {
 		s.control, err = s.listen(ctx)
 	}
@@ -120,12 +120,12 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		s.stopCluster()
 		return nil, err
 	}
-	s.maintain(ctx)
+	s.startBackgroundWork(ctx)
 	return s, nil
 }
 
-// maintain starts the work in the background, which lasts until ctx ends.
-func (s *Server) maintain(ctx context.Context) {
+// startBackgroundWork starts the work in the background, which lasts until ctx ends.
+func (s *Server) startBackgroundWork(ctx context.Context) {
 	go client.Network{}.KeepRenewed(ctx, s.cfg.Volume.Identity, s.cfg.IdentityDir, s.Masters, s.log)
 	if s.cfg.Cluster == nil {
 		go s.trackMasters(ctx)
@@ -153,35 +153,36 @@ func (s *Server) Wait(ctx context.Context) error {
 	select {
 	case <-s.ended:
 	case <-ctx.Done():
-		if err := s.end(); err != nil {
+		if err := s.endMounts(); err != nil {
 			return err
 		}
 	case <-failed:
 		// Leave the mounts in place, returning errors. Otherwise programs would carry on in the
 		// bare directories. No successor tries again: a server ends by itself only if it cannot
 		// trust its disk.
-		return s.failed(ctx, RunCluster, s.cfg.DataDir, s.cfg.Cluster.Err())
+		return s.explainFailure(ctx, RunCluster, s.cfg.DataDir, s.cfg.Cluster.Err())
 	}
 	s.Stop()
 	return s.err
 }
 
-// end removes all mounts, even those in use. It returns when they are flushed, or after a timeout.
-func (s *Server) end() error {
+// endMounts removes all mounts, even those in use. It returns when they are flushed, or after a
+// timeout.
+func (s *Server) endMounts() error {
 	var away []*mount
-	s.decide(func(l *life) {
+	s.applyLifeEvent(func(l *life) {
 		for _, n := range l.stop() {
 			away = append(away, s.mounts[n])
 		}
 	})
 	for _, m := range away {
-		go s.seize(m)
+		go s.forceUnmount(m)
 	}
 	select {
 	case <-s.ended:
 		return nil
 	case <-time.After(seizeLimit + stopLimit + graceLimit):
-		return s.failed(context.Background(), EndMounts, "", errRequest)
+		return s.explainFailure(context.Background(), EndMounts, "", errRequest)
 	}
 }
 
@@ -204,12 +205,12 @@ func (s *Server) stopCluster() {
 	s.cfg.Holder.Process().Drop(dataLock)
 }
 
-// decide applies an event to life, and ends the process if life has finished.
-func (s *Server) decide(event func(*life)) {
+// applyLifeEvent applies an event to life, and ends the process if life has finished.
+func (s *Server) applyLifeEvent(event func(*life)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := s.life.finished()
-	if event(&s.life); !before && s.life.finished() {
+	before := s.life.canEnd()
+	if event(&s.life); !before && s.life.canEnd() {
 		close(s.ended)
 	}
 }

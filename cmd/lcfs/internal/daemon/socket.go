@@ -32,8 +32,9 @@ func runDir() string {
 // ErrRunDir means that the run directory would let another user pose as this user's processes.
 var ErrRunDir = errors.New("it is not a directory that only this user can change")
 
-// ownRunDir refuses a runDir that another user owns or can change. A missing directory is fine.
-func ownRunDir() error {
+// checkRunDirOwner refuses a runDir that another user owns or can change. A missing directory is
+// fine.
+func checkRunDirOwner() error {
 	var st unix.Stat_t
 	err := unix.Lstat(runDir(), &st)
 	if err == unix.ENOENT {
@@ -64,7 +65,7 @@ func listenFile(path string) (net.Listener, error) {
 	if err := os.MkdirAll(runDir(), 0o700); err != nil {
 		return nil, err
 	}
-	if err := ownRunDir(); err != nil {
+	if err := checkRunDirOwner(); err != nil {
 		return nil, err
 	}
 	_ = os.Remove(path) // left by an earlier process with the same id
@@ -96,9 +97,9 @@ func socketFile(f *os.File) string {
 
 func abstractDir() string { return fmt.Sprintf("@lcfs-%d/", os.Geteuid()) }
 
-// sockets lists the addresses of this user's processes with this key; "*" matches every key.
-func sockets(key string) (paths []string) {
-	if ownRunDir() == nil { // otherwise the sockets there cannot be trusted
+// listSockets lists the addresses of this user's processes with this key; "*" matches every key.
+func listSockets(key string) (paths []string) {
+	if checkRunDirOwner() == nil { // otherwise the sockets there cannot be trusted
 		// the pattern is well-formed
 		paths, _ = filepath.Glob(filepath.Join(runDir(), "*-"+key+".sock"))
 	}
@@ -122,7 +123,7 @@ func sockets(key string) (paths []string) {
 // dialControl connects to a process of this user.
 func dialControl(ctx context.Context, path string) (net.Conn, error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
-	if err == nil && !ofThisUser(c) {
+	if err == nil && !peerIsThisUser(c) {
 		c.Close()
 		return nil, errors.New("another user has made " + path)
 	}
@@ -150,15 +151,15 @@ type ownOnly struct{ *net.UnixListener }
 func (l ownOnly) Accept() (net.Conn, error) {
 	for {
 		c, err := l.UnixListener.Accept()
-		if err != nil || ofThisUser(c) {
+		if err != nil || peerIsThisUser(c) {
 			return c, err
 		}
 		c.Close()
 	}
 }
 
-// ofThisUser reports whether the peer runs as this user, according to the kernel.
-func ofThisUser(c net.Conn) bool {
+// peerIsThisUser reports whether the peer runs as this user, according to the kernel.
+func peerIsThisUser(c net.Conn) bool {
 	const nobody = 65534
 	raw, err := c.(*net.UnixConn).SyscallConn()
 	if err != nil {
