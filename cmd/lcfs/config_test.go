@@ -3,11 +3,10 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
+	"lcfs/cmd/lcfs/internal/settings"
 )
 
 // TestSections has one configuration file for several services of a machine: a section is for one
@@ -36,7 +35,7 @@ verbose = true
 		if err := cmd.ParseFlags([]string{"--config", path}); err != nil {
 			t.Fatal(err)
 		}
-		if err := configure(cmd); err != nil {
+		if err := settings.Configure(cmd); err != nil {
 			t.Fatal(err)
 		}
 		if got := cmd.Flag(c.flag).Value.String(); got != c.want {
@@ -56,29 +55,8 @@ func TestSectionOfNothing(t *testing.T) {
 		if err := cmd.ParseFlags([]string{"--config", path}); err != nil {
 			t.Fatal(err)
 		}
-		if err := configure(cmd); err == nil || strings.Contains(err.Error(), "did you mean") {
+		if err := settings.Configure(cmd); err == nil || strings.Contains(err.Error(), "did you mean") {
 			t.Errorf("[%s]: %v", section, err)
 		}
-	}
-}
-
-// TestMasterElsewhere has commands look where the settings of the service have the master's data.
-func TestMasterElsewhere(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "lcfs.toml")
-	if err := os.WriteFile(path, []byte("lcfs-master.data-dir = '/srv/m'\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("LCFS_CONFIG", path)
-	a, cmd, all := &admin{}, &cobra.Command{Use: "look"}, &cobra.Command{Use: "lcfs"}
-	a.flags(cmd)
-	service := &cobra.Command{Use: "master"}
-	service.Flags().String("data-dir", "", "")
-	all.AddCommand(cmd, service)
-	if got, own := a.listMasterDirs(), defaultDataDir(); !slices.Equal(got, []string{own, own + "/master", "/srv/m"}) {
-		t.Errorf("it looks in %q", got)
-	}
-	a.dataDir = "/given"
-	if got := a.listMasterDirs(); !slices.Equal(got, []string{"/given", "/given/master"}) {
-		t.Errorf("with --data-dir it looks in %q", got)
 	}
 }

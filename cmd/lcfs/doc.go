@@ -1,4 +1,8 @@
 // Command lcfs is the one binary of the system: it mounts the filesystem, runs masters and
-// chunkservers, and administers the cluster. Each subcommand has a file here, which reads flags,
-// calls a package and explains errors. All other logic belongs in the packages.
+// chunkservers, and administers the cluster. This package joins the commands into one tree, and
+// makes the help and the manual pages from it.
+//
+// The commands are in the packages below internal whose names end in cmd. A command reads flags,
+// calls a package and explains errors. No such package imports another. They share these, each of
+// which imports only later ones: target, membership, settings, process and cli.
 package main

@@ -4,6 +4,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"lcfs/cmd/lcfs/internal/cli"
 )
 
 func TestUnknownCommand(t *testing.T) {
@@ -19,7 +21,7 @@ func TestUnknownCommand(t *testing.T) {
 		cmd.SetArgs(strings.Fields(line))
 		cmd.SetOut(io.Discard)
 		var said strings.Builder
-		if status := report(&said, cmd.Execute()); status != exitUsage || said.String() != "lcfs: "+want+"\n" {
+		if status := cli.Report(&said, cmd.Execute()); status != cli.ExitUsage || said.String() != "lcfs: "+want+"\n" {
 			t.Errorf("lcfs %s ends with %d and %q", line, status, said.String())
 		}
 	}

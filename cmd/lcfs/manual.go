@@ -12,12 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
 )
 
 // manualCommand writes the manual pages for the packages, from the same texts as --help.
 func manualCommand() *cobra.Command {
 	return &cobra.Command{Use: "manual DIR", Short: "Write manual pages to a directory", Hidden: true,
-		Args: exactly(1, "a directory"),
+		Args: cli.ExactArgs(1, "a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			day := time.Now()
 			if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
@@ -25,7 +28,7 @@ func manualCommand() *cobra.Command {
 			}
 			for name, text := range buildManualPages(cmd.Root(), day.UTC().Format(time.DateOnly)) {
 				if err := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644); err != nil {
-					return fail("write "+name, withoutPath(err), "make the directory, or choose another")
+					return cli.Fail("write "+name, cli.WithoutPath(err), "make the directory, or choose another")
 				}
 			}
 			return nil
@@ -38,7 +41,7 @@ func buildManualPages(root *cobra.Command, day string) map[string]string {
 	write := func(cmd *cobra.Command, more func(*page)) {
 		name := strings.ReplaceAll(cmd.CommandPath(), " ", "-")
 		p := &page{}
-		p.writeLine(".TH %s 1 %s %s", quoteRoff(strings.ToUpper(name)), day, quoteRoff("lcfs "+buildVersion()))
+		p.writeLine(".TH %s 1 %s %s", quoteRoff(strings.ToUpper(name)), day, quoteRoff("lcfs "+cli.Version()))
 		p.writeLine(".SH NAME\n%s \\- %s", escapeRoff(name), escapeRoff(strings.ToLower(cmd.Short[:1])+cmd.Short[1:]))
 		p.writeLine(".SH SYNOPSIS")
 		p.writeSynopsis(cmd)
@@ -144,7 +147,7 @@ func (p *page) writeExample(text string) {
 
 func (p *page) writeOptions(flags *pflag.FlagSet) {
 	// the pages show root's defaults, even if another user builds the package
-	rootsOwn := strings.NewReplacer(defaultDataDir(), "/var/lib/lcfs", configDir(), "/etc/lcfs")
+	rootsOwn := strings.NewReplacer(settings.DefaultDataDir(), "/var/lib/lcfs", settings.ConfigDir(), "/etc/lcfs")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
 			return

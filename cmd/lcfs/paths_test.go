@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lcfs/cmd/lcfs/internal/settings"
 )
 
 // pathsHome makes a directory with a home, a working directory and a place for keys.
@@ -43,7 +45,7 @@ func configuredAs(t *testing.T, dir, line, flag string) string {
 	}
 	var said strings.Builder
 	cmd.SetErr(&said)
-	if err := configure(cmd); err != nil {
+	if err := settings.Configure(cmd); err != nil {
 		said.WriteString(err.Error())
 	} else {
 		said.WriteString(cmd.Flag(flag).Value.String())
@@ -91,7 +93,7 @@ func TestDirectoryNamedTilde(t *testing.T) {
 	write("home/lcfs.toml", `data-dir = "~/private"`)
 	write("far/~/private/address", "")
 	write("home/keys/cluster/identity.pem", "")
-	write("home/keys/cluster/"+dataFile, dir+"/far/~/private")
+	write("home/keys/cluster/"+settings.DataFile, dir+"/far/~/private")
 	const left = "~ means the home directory, but an earlier lcfs took it as a name, and left files in "
 	want := `@/home/lcfs.toml: data-dir cannot be "~/private": ` + left + "@/far/~/private; move them while " +
 		"nothing uses them (mv -T '@/far/~/private' '@/home/private'), or write their full path"

@@ -7,7 +7,7 @@
 // missing field as unknown.
 //
 // A new fact touches three files: its field here; the file that fills it; and the report that shows
-// it, such as cmd/lcfs/status.go. These files fill a Cluster:
+// it, such as admincmd/status.go. These files fill a Cluster:
 //
 //	Master       master/internal/local/probe.go
 //	Chunkserver  master/internal/chunkservers/status.go

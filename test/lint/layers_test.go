@@ -23,7 +23,13 @@ var layers = []struct {
 	sealed  bool
 }{
 	{folders: []string{"test"}},
-	{folders: []string{"cmd"}},
+	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
+	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd"), sealed: true},
+	{folders: commandFolders("target")},
+	{folders: commandFolders("membership")},
+	{folders: commandFolders("settings", "process"), sealed: true},
+	{folders: commandFolders("cli")},
+	{folders: commandFolders("csi", "daemon", "holder", "host", "suspend", "systemd", "treecopy")},
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
@@ -34,6 +40,13 @@ var layers = []struct {
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait"}, sealed: true},
+}
+
+func commandFolders(names ...string) (folders []string) {
+	for _, name := range names {
+		folders = append(folders, "cmd/lcfs/internal/"+name)
+	}
+	return folders
 }
 
 // soleImporters names, for libraries that shape the code around them, the only folders that may
@@ -85,6 +98,9 @@ func TestCheckImports(t *testing.T) {
 			"lcfs/pkg/seal must not import lcfs/pkg/wire"},
 		{"between services", []pkg{{ImportPath: "lcfs/fs/internal/ops", Imports: []string{"lcfs/master"}}},
 			"lcfs/fs/internal/ops must not import lcfs/master"},
+		{"between commands", []pkg{{ImportPath: "lcfs/cmd/lcfs/internal/keycmd",
+			Imports: []string{"lcfs/cmd/lcfs/internal/target", "lcfs/cmd/lcfs/internal/mountcmd"}}},
+			"lcfs/cmd/lcfs/internal/keycmd must not import lcfs/cmd/lcfs/internal/mountcmd"},
 		{"low layer", []pkg{{ImportPath: "lcfs/pkg/meta", Imports: []string{"lcfs/pkg/ranges"}}},
 			"lcfs/pkg/meta must not import lcfs/pkg/ranges"},
 		{"mutual", []pkg{
@@ -154,16 +170,17 @@ func checkImports(pkgs []pkg) []string {
 	return problems
 }
 
-// layerOf returns the index in layers and the folder there that the package is in, or -1.
-func layerOf(importPath string) (int, string) {
+// layerOf returns the index in layers and the innermost folder that the package is in, or -1.
+func layerOf(importPath string) (index int, innermost string) {
+	index = -1
 	for i, layer := range layers {
 		for _, folder := range layer.folders {
-			if within(importPath, module+folder) {
-				return i, folder
+			if within(importPath, module+folder) && len(folder) > len(innermost) {
+				index, innermost = i, folder
 			}
 		}
 	}
-	return -1, ""
+	return index, innermost
 }
 
 func solelyImported(importPath string) (library string, importers []string) {

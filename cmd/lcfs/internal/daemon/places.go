@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // place is an entry of the kernel's mount table. The device distinguishes successive mounts at the
@@ -145,4 +147,22 @@ func RemoveDead(ctx context.Context, path string) bool {
 		return false
 	}
 	return detachIfDead(at.point)
+}
+
+// WorkingDir returns the working directory, or "". Unlike os.Getwd it asks no filesystem, so it
+// also returns in a mount whose masters are gone.
+func WorkingDir() string {
+	dir, _ := unix.Getwd()
+	return dir
+}
+
+// MountAround returns the lcfs mount point that is path or one of its parents, or "". It compares
+// only the names.
+func MountAround(path string) (point string) {
+	for _, p := range Places() {
+		if len(p) > len(point) && strings.HasPrefix(path+"/", strings.TrimSuffix(p, "/")+"/") {
+			point = p
+		}
+	}
+	return point
 }

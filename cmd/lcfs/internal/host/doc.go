@@ -1,5 +1,5 @@
 // Package host prepares this machine's system for the services of lcfs. It knows nothing of
-// clusters: `lcfs cluster` (cmd/lcfs/cluster.go) decides what to do, and in which order.
+// clusters: `lcfs cluster` (servercmd/cluster.go) decides what to do, and in which order.
 //
 //   - settings.go adds settings of the services to the settings file, and keeps the rest of it.
 //   - disk.go checks that a service can keep its data in a directory.

@@ -1,0 +1,119 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/pkg/wire"
+)
+
+const (
+	eventsShown = 20          // without --since
+	eventsEvery = time.Second // with --follow
+)
+
+// event is the JSON form of an event; docs/CONTRACTS.md describes the fields.
+type event struct {
+	Number uint64    `json:"number"`
+	At     time.Time `json:"at"`
+	Kind   string    `json:"kind"`
+	Server string    `json:"server"`
+	Object string    `json:"object"`
+	Text   string    `json:"text"`
+}
+
+func eventsCommand() *cobra.Command {
+	a := &target.Master{}
+	var since string
+	var follow, asJSON bool
+	cmd := &cobra.Command{
+		Use: "events", Short: "Show the cluster's recent events, such as failures and repairs",
+		Long: `Shows the last 20 events, the newest last, or all events since a given time: failures and recoveries
+of servers and disks, repairs, mounts, snapshots and changes of settings. The masters keep the last 10,000 events,
+which cover a month or more. Times are in this machine's time zone.`,
+		Example: "  lcfs events\n  lcfs events --since 2h\n  lcfs events --since yesterday --json\n  lcfs events --follow",
+		Args:    cli.ExactArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			q := &wire.EventsRequest{Last: eventsShown}
+			if cmd.Flags().Changed("since") {
+				from, err := cli.ParseSince(since, time.Now())
+				if err != nil {
+					return cli.UsageError(cmd, "--since is a time such as 2h, yesterday, 2026-12-20 or '2026-12-20 18:30', not %q",
+						since)
+				}
+				q = &wire.EventsRequest{Since: from.UnixNano()}
+			}
+			show := showEvent
+			if asJSON {
+				show = func(w io.Writer, e event) error { return json.NewEncoder(w).Encode(e) }
+			}
+			return printEvents(cmd, a, q, follow, show)
+		},
+	}
+	declareClientFlags(cmd, a, &asJSON)
+	cmd.Flags().StringVar(&since, "since", "", "show all events since this time: 2h, yesterday, 2026-12-20, '2026-12-20 18:30'")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep running, and show new events")
+	return cmd
+}
+
+// printEvents prints the events that q selects. With follow it keeps polling, also while no master
+// answers.
+func printEvents(cmd *cobra.Command, a *target.Master, q *wire.EventsRequest, follow bool,
+	show func(io.Writer, event) error) error {
+	silent, shown := false, false
+	for {
+		r, err := fetchEvents(cmd.Context(), a, q)
+		switch {
+		case cmd.Context().Err() != nil && follow:
+			return nil
+		case err != nil && (!follow || !shown):
+			return cli.Fail("ask for events", err, "")
+		case err != nil && !silent:
+			silent = true
+			fmt.Fprintln(cmd.ErrOrStderr(), "lcfs: no master answers; the missed events follow once a master answers")
+		case err == nil:
+			silent, shown, q.Last = false, true, 0
+		}
+		for _, e := range r.GetEvents() {
+			q.After = e.Number
+			if err := show(cmd.OutOrStdout(), event{e.Number, time.Unix(0, e.At), e.Kind, e.Server, e.Object,
+				e.Text}); err != nil {
+				return err
+			}
+		}
+		if q.After = cmp.Or(r.GetNext(), q.After); r.GetNext() > 0 {
+			continue
+		}
+		if !follow {
+			return nil
+		}
+		select {
+		case <-cmd.Context().Done():
+			return nil
+		case <-time.After(eventsEvery):
+		}
+	}
+}
+
+func fetchEvents(ctx context.Context, a *target.Master, q *wire.EventsRequest) (r *wire.EventsReply, err error) {
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+		r, err = c.Events(ctx, q)
+		return err
+	})
+	return r, err
+}
+
+func showEvent(w io.Writer, e event) error {
+	_, err := fmt.Fprintf(w, "%s  %s\n", e.At.Format(time.DateTime), cli.Escape(e.Text))
+	return err
+}

@@ -1,0 +1,68 @@
+package admincmd
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+func serverCommand() *cobra.Command {
+	cmd := cli.NewGroup("server", "Handle machines that are lost or stolen")
+	cmd.AddCommand(serverRemoveCommand())
+	return cmd
+}
+
+func serverRemoveCommand() *cobra.Command {
+	a := &target.Master{}
+	var force, asJSON bool
+	cmd := &cobra.Command{
+		Use: "remove NAME", Short: "Shut out a machine that is lost or stolen, at once",
+		Long: `Shuts out a chunkserver, a master or a client within seconds, whether it runs or not. The masters
+refuse its certificate, close its connections and never reuse its name. A chunkserver's chunks are then repaired from
+their other replicas. If the server still works, use 'lcfs drain' instead, which copies the chunks first. 'lcfs
+status' shows the names of servers, and with --json the client of each mount. Run this on a master.`,
+		Example: "  lcfs server remove chunkserver-2\n  lcfs server remove client-5f0c2a9be1d47386 --json",
+		Args:    cli.ExactArgs(1, "one NAME, as 'lcfs status' has it"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, done, err := a.DialLocal()
+			if err != nil {
+				return err
+			}
+			defer done()
+			ctx, cancel := cli.WithPatience(cmd.Context())
+			defer cancel()
+			r, err := c.Remove(ctx, &wire.RemoveRequest{Name: args[0], Force: force})
+			if err != nil {
+				return cli.Fail("remove "+args[0], wire.FromStatus(err), "see 'lcfs server remove --help'")
+			}
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"name": args[0],
+					"role":   lcfs.Role(r.Role).String(),
+					"chunks": r.Chunks, "lost": r.Lost, "mounts": r.Mounts})
+			}
+			what := ""
+			switch lcfs.Role(r.Role) {
+			case lcfs.RoleMaster:
+				what = "; if somebody may have read its disk, run 'lcfs authority replace' too"
+			case lcfs.RoleChunkserver:
+				what = fmt.Sprintf("; %d chunks are being repaired, %d are lost", r.Chunks-r.Lost, r.Lost)
+			case lcfs.RoleClient:
+				if what = fmt.Sprintf("; %d mounts of it have ended", r.Mounts); r.Mounts == 0 {
+					what = "; nothing was mounted there, so check that the name is right"
+				}
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is out%s\n", args[0], what)
+			return err
+		},
+	}
+	a.DeclareFlags(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "go on even if the server has the only replica of some chunks")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}

@@ -1,0 +1,77 @@
+package admincmd
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/pkg/wire"
+)
+
+func scrubCommand() *cobra.Command {
+	a := &target.Master{}
+	cmd := &cobra.Command{
+		Use: "scrub", Short: "Read everything back from the disks now",
+		Long: `Makes every chunkserver read all its replicas from disk and compare them with the committed data.
+Damaged replicas are repaired from intact ones. Chunkservers also scrub by themselves, every two weeks. Run this on a
+master.
+
+Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4: some replicas were damaged.`,
+		Example: "  lcfs scrub", Args: cli.ExactArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, done, err := a.DialLocal()
+			if err != nil {
+				return err
+			}
+			defer done()
+			stream, err := c.Scrub(cmd.Context(), &wire.ScrubRequest{})
+			if err != nil {
+				return cli.Fail("scrub", wire.FromStatus(err), "")
+			}
+			began := time.Now()
+			for {
+				p, err := stream.Recv()
+				if err != nil {
+					return cli.Fail("scrub", wire.FromStatus(err), "run it again")
+				}
+				if term.IsTerminal(int(os.Stderr.Fd())) {
+					showScrub(cmd.ErrOrStderr(), p, time.Since(began))
+				}
+				if p.Done {
+					fmt.Fprintf(cmd.OutOrStdout(), "%d copies of chunks read, %s: %d damaged, %d not reached\n", p.Read,
+						cli.Size(p.Bytes), p.Damaged, p.Unreachable)
+					return scrubExitError(p)
+				}
+			}
+		},
+	}
+	a.DeclareFlags(cmd)
+	return cmd
+}
+
+// showScrub redraws the progress line.
+func showScrub(w io.Writer, p *wire.ScrubProgress, took time.Duration) {
+	fmt.Fprintf(w, "\r%3d%%  %d of %d copies, %s, %d damaged%s\x1b[K", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
+		cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(took, p.Read, p.Total))
+	if p.Done {
+		fmt.Fprint(w, "\r\x1b[K")
+	}
+}
+
+func scrubExitError(p *wire.ScrubProgress) error {
+	switch {
+	case p.Damaged > 0:
+		return &cli.Failure{What: "scrub", Why: "damaged copies", Remedy: "they are being repaired: see 'lcfs status'",
+			Status: cli.ExitDamaged}
+	case p.Unreachable > 0:
+		return &cli.Failure{What: "scrub", Why: "some copies could not be reached", Remedy: "see 'lcfs status'",
+			Status: cli.ExitDegraded}
+	}
+	return nil
+}

@@ -1,0 +1,247 @@
+package admincmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+func snapshotCommand() *cobra.Command {
+	cmd := cli.NewGroup("snapshot", "Take, list, compare and delete snapshots of the volume")
+	cmd.Long = `A snapshot is the read-only state of the whole volume at one moment. In every directory,
+.snapshots/NAME shows that directory as it was, to read and to copy from. By default the masters take a snapshot every
+hour, and delete old ones. A snapshot that you take stays until you delete it.`
+	cmd.AddCommand(snapshotCreateCommand(), snapshotListCommand(), snapshotDiffCommand(), snapshotDeleteCommand(),
+		snapshotScheduleCommand())
+	return cmd
+}
+
+func snapshotCreateCommand() *cobra.Command {
+	a := &target.Master{}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "create [NAME]", Short: "Take a snapshot that stays until it is deleted",
+		Long: `Takes a snapshot of the whole volume and prints its name, which is the time unless you give NAME. All
+mounts are first asked to flush the data that programs have written; the command lists the mounts that do not answer
+within a few seconds. Programs keep running meanwhile. The snapshot stays until you delete it. Until then, data that
+is deleted or overwritten keeps using space.`,
+		Example: "  lcfs snapshot create\n  lcfs snapshot create before-the-upgrade", Args: cli.ArgsBetween(0, 1, "one NAME, or none"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := cli.WithPatience(cmd.Context())
+			defer cancel()
+			q := &wire.TakeSnapshotRequest{}
+			if len(args) > 0 {
+				if q.Name = args[0]; !utf8.ValidString(q.Name) {
+					return cli.UsageError(cmd, "%q is no text in UTF-8", q.Name)
+				}
+			}
+			var r *wire.TakeSnapshotReply
+			err := a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+				r, err = c.TakeSnapshot(ctx, q)
+				return err
+			})
+			if err != nil {
+				return cli.Fail("take a snapshot", err, snapshotRemedies[lcfs.KindOf(err)])
+			}
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(struct {
+					snapshot
+					Without []string `json:"without"`
+				}{snapshotOf(r.Snapshot), append([]string{}, r.Without...)})
+			}
+			for _, mount := range r.Without {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s has not answered: its pending changes are not in the snapshot\n",
+					cli.Escape(mount))
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), r.Snapshot.Name)
+			return err
+		},
+	}
+	declareClientFlags(cmd, a, &asJSON)
+	return cmd
+}
+
+var snapshotRemedies = map[lcfs.Kind]string{
+	lcfs.Exist:       "choose another name, or none to get the time",
+	lcfs.Invalid:     "choose another name",
+	lcfs.Limit:       "delete some with 'lcfs snapshot delete'",
+	lcfs.NotFound:    "'lcfs snapshot list' shows the snapshots",
+	lcfs.Unsupported: "run the same version of lcfs on all masters, and try again once they have run for some seconds",
+}
+
+// snapshot is the JSON form of a snapshot.
+type snapshot struct {
+	Name      string    `json:"name"`
+	Taken     time.Time `json:"taken"`
+	Scheduled bool      `json:"scheduled"` // the schedule takes and deletes it
+	Bytes     int64     `json:"bytes"`     // deleted or overwritten between this snapshot and the next
+}
+
+func snapshotOf(s *wire.Snapshot) snapshot {
+	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes}
+}
+
+// fetchSnapshots asks a master for the list of snapshots and their schedule.
+func fetchSnapshots(ctx context.Context, a *target.Master) (r *wire.ListSnapshotsReply, err error) {
+	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
+		return err
+	})
+	return r, err
+}
+
+func snapshotListCommand() *cobra.Command {
+	a := &target.Master{}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the snapshots, the oldest first",
+		Long: `Lists the snapshots, the oldest first, with the space that each one costs: the bytes of files that
+were deleted or overwritten between that snapshot and the next. Bytes that older snapshots also hold are freed only
+when those snapshots are deleted, too. The table ends with the temporary snapshots, from which the CSI driver copies;
+--json omits them.`,
+		Example: "  lcfs snapshot list\n  lcfs snapshot list --json", Args: cli.ExactArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := cli.WithPatience(cmd.Context())
+			defer cancel()
+			r, err := fetchSnapshots(ctx, a)
+			if places := daemon.Places(); !cli.IsRoot() && lcfs.KindOf(err) == lcfs.NotFound && len(places) > 0 {
+				return &cli.Failure{What: "list the snapshots", Why: "this user can reach no master", Status: cli.ExitFailure,
+					Remedy: cli.QuoteCommand("ls", places[0]+"/.snapshots") + " has their names, and root can see what each costs"}
+			}
+			if err != nil {
+				return cli.Fail("list the snapshots", err, "")
+			}
+			list := []snapshot{}
+			for _, s := range r.Snapshots.Snapshots {
+				list = append(list, snapshotOf(s))
+			}
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+			}
+			for _, s := range r.Snapshots.Temporary { // not in JSON: scripts take its last for the newest
+				list = append(list, snapshotOf(s))
+			}
+			return printSnapshots(cmd.OutOrStdout(), list, time.Now())
+		},
+	}
+	declareClientFlags(cmd, a, &asJSON)
+	return cmd
+}
+
+func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "NAME\tAGE\tSPACE\t")
+	for _, s := range list {
+		stays := "stays until it is deleted"
+		if s.Scheduled {
+			stays = ""
+		} else if strings.HasPrefix(s.Name, "-") {
+			stays = "temporary: goes by itself"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), cli.Age(now.Sub(s.Taken)), cli.Size(uint64(s.Bytes)), stays)
+	}
+	return t.Flush()
+}
+
+func snapshotDeleteCommand() *cobra.Command {
+	a := &target.Master{}
+	cmd := &cobra.Command{
+		Use: "delete NAME…", Short: "Delete snapshots",
+		Long: `Deletes snapshots, scheduled or not. The present files stay as they are. Data that only these
+snapshots held cannot be brought back. Run this on a master: clients may not delete snapshots, so an intruder on a
+client cannot either.`,
+		Example: "  lcfs snapshot delete before-the-upgrade", Args: cli.ArgsBetween(1, 500, "the NAME of a snapshot, or several"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, done, err := a.DialLocal()
+			if err != nil {
+				return err
+			}
+			defer done()
+			for _, name := range args {
+				ctx, cancel := cli.WithPatience(cmd.Context())
+				_, err := c.DeleteSnapshot(ctx, &wire.DeleteSnapshotRequest{Name: name})
+				cancel()
+				if err = wire.FromStatus(err); err != nil {
+					return cli.Fail("delete a snapshot", err, snapshotRemedies[lcfs.KindOf(err)])
+				}
+			}
+			return nil
+		},
+	}
+	a.DeclareFlags(cmd)
+	return cmd
+}
+
+func snapshotScheduleCommand() *cobra.Command {
+	a := &target.Master{}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "schedule [KEY=VALUE… | off]", Short: "Show or change the schedule of automatic snapshots",
+		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=4 takes a snapshot
+every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
+take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
+a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. To change
+the schedule, run this on a master.`,
+		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off",
+		Args:    cli.ArgsBetween(0, 4, "KEY=VALUE, or 'off'"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			values := map[string]string{}
+			for _, arg := range args {
+				key, value, ok := strings.Cut(arg, "=")
+				if arg == "off" && len(args) == 1 {
+					values = map[string]string{"hourly": "0", "daily": "0", "weekly": "0"}
+				} else if !ok {
+					return cli.UsageError(cmd, "%q is not KEY=VALUE", arg)
+				} else {
+					values[key] = value
+				}
+			}
+			ctx, cancel := cli.WithPatience(cmd.Context())
+			defer cancel()
+			if len(values) > 0 {
+				c, done, err := a.DialLocal()
+				if err != nil {
+					return err
+				}
+				defer done()
+				_, err = c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: values})
+				if err = wire.FromStatus(err); err != nil {
+					return cli.Fail("change the schedule", err, scheduleRemedies[lcfs.KindOf(err)])
+				}
+				return nil
+			}
+			r, err := fetchSnapshots(ctx, a)
+			if err != nil {
+				return cli.Fail("ask for the schedule", err, "")
+			}
+			s := r.Schedule
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"hourly": json.Number(s["hourly"]),
+					"daily": json.Number(s["daily"]), "weekly": json.Number(s["weekly"]), "dir": s["dir"]})
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "hourly=%s daily=%s weekly=%s dir=%s\n", s["hourly"], s["daily"],
+				s["weekly"], cli.Escape(s["dir"]))
+			return err
+		},
+	}
+	declareClientFlags(cmd, a, &asJSON)
+	return cmd
+}
+
+var scheduleRemedies = map[lcfs.Kind]string{
+	lcfs.Invalid:     "see 'lcfs snapshot schedule --help'",
+	lcfs.Unsupported: snapshotRemedies[lcfs.Unsupported],
+}

@@ -1,0 +1,99 @@
+package admincmd
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+func snapshotDiffCommand() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "diff FROM [TO] [PATH]", Short: "Show which files differ between two snapshots, or one and now",
+		Long: `Shows which files were added, removed, moved and changed between two snapshots, or since one snapshot.
+TO can also be "now", and FROM and TO can be "latest". The command compares the files below PATH, a directory in a
+mount, which need not exist any more; the default is the working directory. With two arguments, the second is PATH if
+it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
+file with several names may be shown under only one of them. A project whose snapshots were off is shown as "unknown".`,
+		Example: `  lcfs snapshot diff 2026-12-20_14.00
+  lcfs snapshot diff before-the-upgrade now /mnt/data/etc
+  lcfs snapshot diff 2026-12-19_00.00 2026-12-20_00.00 --json`,
+		Args: cli.ArgsBetween(1, 3, "one snapshot or two, and at most one PATH"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			from, to, path := args[0], "now", "."
+			if rest := args[1:]; len(rest) == 2 {
+				to, path = rest[0], rest[1]
+			} else if len(rest) == 1 {
+				info, err := os.Stat(rest[0])
+				if strings.Contains(rest[0], "/") || err == nil && info.IsDir() {
+					path = rest[0]
+				} else {
+					to = rest[0]
+				}
+			}
+			p, q, err := daemon.Serving(cmd.Context(), path)
+			if errors.Is(err, daemon.ErrNoAnswer) && !cli.IsRoot() {
+				return &cli.Failure{What: "compare " + from + " and " + to, Status: cli.ExitFailure,
+					Why: "only the user who has mounted " + q.Mount + " may list all changes",
+					Remedy: "become that user, or compare what you may read: diff -rq " + cli.QuoteForShell(path+"/.snapshots/"+from+"/") +
+						" " + cli.QuoteForShell(path)}
+			}
+			if err != nil {
+				return target.ExplainNoProcess(path, q, err)
+			}
+			if q.From = from; to != "now" {
+				q.To = to
+			}
+			list := []fs.Difference{}
+			if err := target.Post(cmd.Context(), p, "changes", q, &list); err != nil {
+				return cli.Fail("compare "+from+" and "+to, err, diffRemedies[lcfs.KindOf(err)])
+			}
+			if asJSON {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+			}
+			return printDifferences(cmd.OutOrStdout(), list)
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+var diffRemedies = map[lcfs.Kind]string{
+	lcfs.NotFound:     "'lcfs snapshot list' has the snapshots",
+	lcfs.NotDir:       "give a directory",
+	lcfs.AccessDenied: "'ls' of .snapshots in the directory shows the snapshots that have it",
+}
+
+func printDifferences(w io.Writer, list []fs.Difference) error {
+	out := bufio.NewWriter(w)
+	for _, d := range list {
+		end := ""
+		if d.Dir {
+			end = "/"
+		}
+		fmt.Fprintf(out, "%-8s %s%s", d.What, cli.Escape(d.Path), end)
+		if d.From != "" {
+			fmt.Fprintf(out, " (from %s%s)", cli.Escape(d.From), end)
+		}
+		if d.What == "unknown" {
+			fmt.Fprint(out, " (a snapshot lacks this project)")
+		}
+		if d.Changed {
+			fmt.Fprint(out, ", changed")
+		}
+		fmt.Fprintln(out)
+	}
+	return out.Flush()
+}

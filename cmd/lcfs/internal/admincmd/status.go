@@ -1,0 +1,272 @@
+package admincmd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+// statusReport is the masters' status with the facts that only this machine's mounts know.
+type statusReport struct {
+	status.Cluster
+	LostFound []string `json:"lost_found"` // see salvaged
+}
+
+// describeLeft says how many bytes are left to copy, and how long that takes.
+func describeLeft(bytes, seconds int64, rate uint64) string {
+	text := cli.Size(uint64(bytes)) + " left"
+	if rate > 0 {
+		text += fmt.Sprintf(" at %s/s", cli.Size(rate))
+	}
+	if seconds > 0 {
+		text += ", which takes " + cli.RoughDuration(time.Duration(seconds)*time.Second)
+	}
+	return text
+}
+
+// describeMount names a mount's write leases, its pending changes, its last takeover, and whether
+// it needs an update.
+func describeMount(s *status.Mount) string {
+	var parts []string
+	if s.VolumeLease {
+		parts = append(parts, "works alone")
+	} else if s.Leases > 0 {
+		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
+	}
+	if s.Recalled > 0 {
+		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))
+	}
+	if s.Oldest >= 1 {
+		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
+			s.Unsettled, s.Oldest))
+	}
+	if t := s.Takeover; t != nil {
+		parts = append(parts, fmt.Sprintf("process replaced at %s %s", t.At.Local().Format(time.DateTime), t.Cause()))
+		if t.Count > 1 {
+			parts = append(parts, fmt.Sprintf("%d takeovers in all", t.Count))
+		}
+	}
+	if s.Forgeable {
+		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func statusCommand() *cobra.Command {
+	a := &target.Master{}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "status [MOUNTPOINT]", Short: "Show the health of the cluster",
+		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each problem with its remedy. The command asks the
+cluster that MOUNTPOINT, --master or --data-dir names. Without these it asks the cluster of the mount with the working
+directory; else this machine's master, or the cluster that this machine has joined; else the cluster of this user's
+mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.`,
+		Example: "  lcfs status\n  lcfs status /mnt/data\n  lcfs status --master host-a:9400 --json",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && a.Mount != "" {
+				return cli.UsageError(cmd, "expected MOUNTPOINT or --mount, not both")
+			} else if len(args) > 0 {
+				a.Mount = args[0]
+			}
+			return cli.ArgsBetween(0, 1, "at most one MOUNTPOINT")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := cli.WithPatience(cmd.Context())
+			defer cancel()
+			b, err := a.Status(ctx)
+			if err != nil {
+				return cli.Fail("ask for the status", err, "")
+			}
+			var s statusReport
+			if err := json.Unmarshal(b, &s); err != nil {
+				return cli.Fail("read the status", err, cli.Remedies[lcfs.VersionMismatch])
+			}
+			s.LostFound = s.findSalvagedDirs(cmd.Context())
+			if asJSON {
+				err = s.printJSON(cmd.OutOrStdout(), b)
+			} else {
+				err = s.print(cmd.OutOrStdout())
+			}
+			return errors.Join(err, s.exitError())
+		},
+	}
+	a.DeclareClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// exitError returns the exit status as an error without a message, because the status is printed
+// already.
+func (s *statusReport) exitError() error {
+	switch {
+	case s.Chunks.Damaged > 0:
+		return &cli.Failure{Status: cli.ExitDamaged}
+	case s.Health != status.Healthy:
+		return &cli.Failure{Status: cli.ExitDegraded}
+	}
+	return nil
+}
+
+func (s *statusReport) print(w io.Writer) error {
+	s.SortServers() // an older master sorts them by their letters
+	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
+		func(c status.Chunkserver) bool { return c.State == status.Left })
+	s.printHeadline(w)
+	s.printCopies(w)
+	s.printCoding(w)
+	s.printSpace(w)
+	s.printSnapshots(w)
+	s.printBackups(w, time.Now())
+	s.printProjects(w)
+	if r := s.KeyRenewal; r != nil {
+		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories", r.Looked,
+			r.Inodes)
+		switch {
+		case r.Waits:
+			fmt.Fprint(w, "; this continues when the machine that made the volume mounts it")
+		case r.Looked >= r.Inodes && r.Behind > 0:
+			fmt.Fprintf(w, "; mounts that may still use the old key: %d", r.Behind)
+		}
+		fmt.Fprintln(w)
+	}
+	return s.printServersAndMounts(w)
+}
+
+// printSpace prints how much programs can still write.
+func (s *statusReport) printSpace(w io.Writer) {
+	if s.Space == nil {
+		return
+	}
+	fmt.Fprintf(w, "space: %s free for files", cli.Size(s.Space.Free))
+	if s.Space.Replicas > 1 {
+		fmt.Fprintf(w, ", with %d copies of each", s.Space.Replicas)
+	}
+	fmt.Fprintln(w)
+}
+
+// printServersAndMounts prints a line for each server, mount and directory of undone changes.
+func (s *statusReport) printServersAndMounts(w io.Writer) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	row := func(cells ...string) {
+		for i, c := range cells {
+			cells[i] = cli.Escape(c) // servers and mounts choose these texts themselves
+		}
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	for _, m := range s.Masters {
+		row("master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host)
+	}
+	for _, c := range s.Chunkservers {
+		used := "" // the chunkserver has not reported yet
+		if c.Capacity > 0 {
+			used = fmt.Sprintf("%s of %s used", cli.Size(c.Used), cli.Size(c.Capacity))
+		}
+		if c.FailedDisks > 0 {
+			used += fmt.Sprintf(", %d failed disk(s)", c.FailedDisks)
+		}
+		if c.Trouble != "" {
+			used += ", " + c.Trouble
+		}
+		used = strings.TrimPrefix(used, ", ")
+		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, used, c.Zone)
+	}
+	for _, m := range s.Mounts {
+		row("mount", m.MountPoint, m.State, m.Host, describeMount(&m))
+	}
+	for _, dir := range s.LostFound {
+		row("undone", dir, "see undone.txt there, take what you need, then remove it")
+	}
+	return t.Flush()
+}
+
+// describeChunks describes how many chunks have how many replicas.
+func (s *statusReport) describeChunks() string {
+	c := &s.Chunks
+	if len(c.ByReplicas) == 0 { // an older master does not report them
+		return fmt.Sprintf("of %d chunks %d have all copies, %d have fewer, %d are damaged", c.Total, c.Healthy,
+			c.UnderReplicated, c.Damaged)
+	}
+	var parts []string
+	add := func(n uint64, copies string) {
+		if n > 0 {
+			parts = append(parts, fmt.Sprintf("%d with %s", n, copies))
+		}
+	}
+	for _, g := range c.ByWanted() {
+		healthy := uint64(0)
+		for live, chunks := range g.ByReplicas {
+			if live >= g.Wanted {
+				healthy += chunks
+			}
+		}
+		add(healthy, s.describeLevel(g.Wanted, g.Wanted))
+		for live := min(g.Wanted, len(g.ByReplicas)) - 1; live > 0; live-- {
+			add(g.ByReplicas[live], s.describeLevel(live, g.Wanted))
+		}
+	}
+	lost, damaged := "none that can be read", "on all"
+	if s.Coding.HasShards() {
+		lost, damaged = "too little left to be read", "beyond repair"
+	}
+	add(c.ByReplicas[0], lost)
+	if c.Damaged > 0 {
+		parts = append(parts, fmt.Sprintf("%d damaged %s", c.Damaged, damaged))
+	}
+	switch len(parts) {
+	case 0:
+		return "no chunks yet"
+	case 1:
+		if c.Total == 1 {
+			return strings.Replace(parts[0], " with", " chunk with", 1)
+		}
+		return strings.Replace(parts[0], " with", " chunks with", 1)
+	}
+	return fmt.Sprintf("%d chunks, %s", c.Total, strings.Join(parts, ", "))
+}
+
+// describeLevel completes "chunks with" for an index of Chunks.ByReplicas. With shards the index
+// counts no copies, but the servers whose loss would make a chunk unreadable.
+func (s *statusReport) describeLevel(level, wanted int) string {
+	switch {
+	case s.Coding.HasShards() && level < wanted && len(s.Chunks.Groups) > 0:
+		return fmt.Sprintf("%d of %s to spare", level-1, cli.Count(wanted-1, "server"))
+	case s.Coding.HasShards() && level == 1:
+		return "no server to spare"
+	case s.Coding.HasShards():
+		return cli.Count(level-1, "server") + " to spare"
+	case level < wanted:
+		return fmt.Sprintf("%d of %d copies", level, wanted)
+	case wanted == 1:
+		return "one copy"
+	}
+	return fmt.Sprintf("all %d copies", level)
+}
+
+// printCopies prints the progress of repair and rebalancing, and why repairs wait.
+func (s *statusReport) printCopies(w io.Writer) {
+	r, b := &s.Repair, &s.Balance
+	if r.Chunks > 0 {
+		fmt.Fprintf(w, "copying: %d chunks, %s\n", r.Chunks, describeLeft(r.Bytes, r.Seconds, r.Rate))
+	} else if n := uint64(r.Running) + r.Queued; n > 0 && b.Moving == 0 {
+		fmt.Fprintf(w, "copying: %d under way, %d waiting\n", r.Running, r.Queued)
+	}
+	for _, wait := range r.Waits {
+		fmt.Fprintf(w, "  %d wait: %s\n", wait.Chunks, cli.Escape(wait.Why))
+	}
+	if b.Moving > 0 {
+		fmt.Fprintf(w, "moving chunks from %s to %s: %s\n", status.JoinIDs(b.From), status.JoinIDs(b.To),
+			describeLeft(b.Bytes, b.Seconds, r.Rate))
+	}
+}

@@ -1,0 +1,43 @@
+package admincmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"lcfs/cmd/lcfs/internal/cli"
+)
+
+// printSnapshots prints the number of snapshots, and the room that they take.
+func (s *statusReport) printSnapshots(w io.Writer) {
+	if s.Snapshots.Total+s.Snapshots.Temporary == 0 {
+		return
+	}
+	fmt.Fprintf(w, "snapshots: %d", s.Snapshots.Total)
+	if s.Snapshots.Temporary > 0 {
+		fmt.Fprintf(w, " and %d temporary", s.Snapshots.Temporary)
+	}
+	fmt.Fprintf(w, ", with %s that no file has any more", cli.Size(uint64(s.Snapshots.Bytes)))
+	if s.Snapshots.Garbage > 0 {
+		fmt.Fprintf(w, "; %s of garbage in their chunks waits for them to go", cli.Size(uint64(s.Snapshots.Garbage)))
+	}
+	fmt.Fprintln(w)
+}
+
+// printBackups prints the age of the newest backups of the masters, and the room that they take.
+func (s *statusReport) printBackups(w io.Writer, now time.Time) {
+	var parts []string
+	if b := s.Backups.Automatic; b != nil {
+		parts = append(parts, fmt.Sprintf("automatic %s ago, on %s", cli.RoughDuration(max(0, now.Sub(b.Time))), cli.Escape(string(b.Master))))
+	}
+	if b := s.Backups.Manual; b != nil {
+		parts = append(parts, fmt.Sprintf("by 'lcfs backup' %s ago", cli.RoughDuration(max(0, now.Sub(b.Time)))))
+	}
+	if s.Backups.HeldBytes > 0 {
+		parts = append(parts, cli.Size(uint64(s.Backups.HeldBytes))+" of old chunks stay for them")
+	}
+	if len(parts) > 0 {
+		fmt.Fprintln(w, "backups of the masters:", strings.Join(parts, "; "))
+	}
+}

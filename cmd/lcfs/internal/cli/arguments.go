@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// ExactArgs returns a check that there are n arguments.
+func ExactArgs(n int, what string) cobra.PositionalArgs { return ArgsBetween(n, n, what) }
+
+func ArgsBetween(least, most int, what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < least || len(args) > most {
+			return UsageError(cmd, "expected %s", what)
+		}
+		if slices.Contains(args, "") {
+			// probably an unset shell variable, which must not mean the working directory
+			return UsageError(cmd, "expected %s, and got an empty one", what)
+		}
+		return nil
+	}
+}
+
+// NewGroup returns a command that only holds subcommands.
+func NewGroup(name, short string) *cobra.Command {
+	cmd := &cobra.Command{Use: name, Short: short,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return unknownCommandError(cmd, args[0])
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.Flags().SetInterspersed(false) // the options behind an unknown command are not the group's
+	return cmd
+}
+
+var CompleteDir = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
+
+// ReadSwitch also reads the words that a configuration file has for a switch.
+func ReadSwitch(value string) (on, ok bool) {
+	on, ok = map[string]bool{"on": true, "true": true, "yes": true,
+		"off": false, "false": false, "no": false}[strings.ToLower(strings.TrimSpace(value))]
+	return on, ok
+}

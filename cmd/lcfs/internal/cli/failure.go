@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Exit statuses. Scripts rely on them.
+const (
+	ExitFailure  = 1
+	ExitUsage    = 2
+	ExitDegraded = 3
+	ExitDamaged  = 4
+	ExitLeft     = 5
+)
+
+// Failure is an error as a person sees it: one line `lcfs: WHAT: WHY; REMEDY`.
+type Failure struct {
+	What, Why, Remedy string
+	Status            int
+	Cause             error
+}
+
+func (f *Failure) Error() string {
+	s := f.What
+	if f.Why != "" {
+		s += ": " + f.Why
+	}
+	if f.Remedy != "" {
+		s += "; " + f.Remedy
+	}
+	return s
+}
+
+func (f *Failure) Unwrap() error { return f.Cause }
+
+// UsageError returns the error for an invalid command line.
+func UsageError(cmd *cobra.Command, format string, args ...any) error {
+	path := cmd.CommandPath()
+	what := strings.TrimPrefix(path, "lcfs ")
+	if !cmd.HasParent() { // the message begins with the program's name already
+		what = "command line"
+	}
+	return &Failure{What: what, Why: fmt.Sprintf(format, args...), Remedy: "see '" + path + " --help'",
+		Status: ExitUsage}
+}
+
+func InnermostError(err error) error {
+	for {
+		next := errors.Unwrap(err)
+		if next == nil {
+			return err
+		}
+		err = next
+	}
+}
+
+// Fail wraps err in a failure: what names the attempted action, and remedy the way out. If err
+// already ends in "; REMEDY", that remedy wins, because it comes from nearer the fault.
+func Fail(what string, err error, remedy string) error {
+	if err == nil {
+		return nil
+	}
+	var f *Failure
+	if errors.As(err, &f) {
+		return f
+	}
+	why := Reason(err)
+	switch {
+	case IsInterrupted(err) || strings.Contains(why, "; "):
+		remedy = ""
+	case remedy == "":
+		remedy = remedyFor(err)
+	}
+	return &Failure{What: what, Why: why, Remedy: remedy, Status: ExitFailure, Cause: err}
+}
+
+// WithoutPath strips the path from err, for messages that already name the file.
+func WithoutPath(err error) error {
+	var e *fs.PathError
+	if errors.As(err, &e) {
+		return e.Err
+	}
+	return err
+}
+
+// OneLine returns the text of err for a terminal. The text may have names that other users chose.
+func OneLine(err error) string { return EscapeMessage(strings.Join(strings.Fields(err.Error()), " ")) }
+
+// Report prints err, if there is one, and returns the exit status.
+func Report(w io.Writer, err error) int {
+	if err == nil {
+		return 0
+	}
+	if line := OneLine(err); line != "" {
+		fmt.Fprintln(w, "lcfs: "+line)
+	}
+	var f *Failure
+	if errors.As(err, &f) && f.Status != 0 {
+		return f.Status
+	}
+	return ExitFailure
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+)
+
+// readHidden reads a line from the terminal without showing it.
+func readHidden(ctx context.Context) (string, error) {
+	fd := int(os.Stdin.Fd())
+	before, err := term.GetState(fd)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = term.Restore(fd, before) }() // after Ctrl-C, the terminal must echo again
+	return UntilInterrupted(ctx, func() (string, error) {
+		b, err := term.ReadPassword(fd)
+		return string(b), err
+	})
+}
+
+// Confirm asks a question, and reports whether the person at the terminal answers yes.
+func Confirm(ctx context.Context, w io.Writer, question string) bool {
+	fmt.Fprint(w, question+" [y/N] ")
+	answer, err := UntilInterrupted(ctx, func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') })
+	if err != nil {
+		fmt.Fprintln(w)
+	}
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
+}
+
+// UntilInterrupted returns the result of read, which waits for a person, or ctx's error after
+// Ctrl-C. A read from a terminal cannot be cancelled: its goroutine ends with the process.
+func UntilInterrupted(ctx context.Context, read func() (string, error)) (string, error) {
+	var text string
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		text, err = read()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return text, err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+// AskPassphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from
+// stdin.
+func AskPassphrase(ctx context.Context, prompts ...string) (string, error) {
+	if !term.IsTerminal(int(os.Stdin.Fd())) {
+		line, err := bufio.NewReader(io.LimitReader(os.Stdin, 1<<16)).ReadString('\n')
+		if line = strings.TrimRight(line, "\r\n"); line == "" {
+			if err == nil || errors.Is(err, io.EOF) {
+				err = errors.New("there is nothing on stdin")
+			}
+			return "", Fail("read the passphrase", err,
+				"run this in a terminal, or give the passphrase as a line on stdin")
+		}
+		return line, nil
+	}
+	var first string
+	for i, prompt := range prompts {
+		fmt.Fprint(os.Stderr, prompt)
+		b, err := readHidden(ctx)
+		fmt.Fprintln(os.Stderr)
+		switch {
+		case err != nil:
+			return "", Fail("read the passphrase", err, "")
+		case len(b) == 0:
+			return "", Fail("read the passphrase", errors.New("it is empty"), "give one that you will remember")
+		case i > 0 && b != first:
+			return "", Fail("read the passphrase", errors.New("the two differ"), "try again")
+		}
+		first = b
+	}
+	return first, nil
+}

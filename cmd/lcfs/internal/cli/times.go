@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+// snapshotNames is the layout of the names of scheduled snapshots, in the master's local time.
+const snapshotNames = "2006-01-02_15.04"
+
+// ParseMoment parses a time as a person writes it. A day stands for its end.
+func ParseMoment(when string, now time.Time) (time.Time, error) {
+	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
+	switch when {
+	case "now", "today":
+		return now, nil
+	case "yesterday":
+		return today.Add(-time.Second), nil
+	}
+	units := map[string]time.Duration{"m": time.Minute, "h": time.Hour}
+	days := map[string]int{"d": 1, "w": 7}
+	if n, err := strconv.Atoi(when[:len(when)-1]); err == nil && n >= 0 {
+		unit := when[len(when)-1:]
+		if d, ok := units[unit]; ok {
+			return now.Add(-time.Duration(n) * d), nil
+		}
+		if d, ok := days[unit]; ok {
+			return now.AddDate(0, 0, -n*d), nil
+		}
+	}
+	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, when, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
+		return t.AddDate(0, 0, 1).Add(-time.Second), nil
+	}
+	if t, err := time.Parse("15:04", strings.Replace(when, ".", ":", 1)); err == nil {
+		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), 0, 0, now.Location())
+		if at.After(now) {
+			at = at.AddDate(0, 0, -1)
+		}
+		return at, nil
+	}
+	return time.Time{}, fmt.Errorf("no snapshot has the name %q, and that is not a time", when)
+}
+
+// ParseSince parses the value of --since. A day stands for its beginning.
+func ParseSince(when string, now time.Time) (time.Time, error) {
+	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
+	switch when {
+	case "":
+		return now, lcfs.Errorf("read time", lcfs.Invalid, "it is empty")
+	case "today":
+		return today, nil
+	case "yesterday":
+		return today.AddDate(0, 0, -1), nil
+	}
+	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
+		return t, nil
+	}
+	if d, err := time.ParseDuration(when); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	return ParseMoment(when, now)
+}

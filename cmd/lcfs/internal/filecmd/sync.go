@@ -1,0 +1,49 @@
+package filecmd
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+func syncCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "sync [PATH]", Short: "Make all data written to a mount durable",
+		Long: `Makes all data durable that programs have written to the mount that contains PATH, including writes
+through memory mappings (mmap). PATH defaults to the working directory. The kernel does not pass sync(1) on to
+filesystems like this one; fsync(2) of a file works as usual.`,
+		Example: "  lcfs sync /mnt/data", Args: cli.ArgsBetween(0, 1, "at most one PATH"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := append(args, ".")[0]
+			p, q, err := daemon.Serving(cmd.Context(), path)
+			if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
+				return syncOtherUsersMount(path, q.Mount)
+			}
+			if err != nil {
+				return target.ExplainNoProcess(path, q, err)
+			}
+			return cli.Fail("sync "+path, target.Post(cmd.Context(), p, "sync", q, nil), "see the log of the mount")
+		},
+	}
+}
+
+// syncOtherUsersMount syncs another user's mount. It sends the request through the filesystem, as
+// the control socket is closed to this user.
+func syncOtherUsersMount(path, mount string) error {
+	err := fs.SyncAll(path)
+	switch {
+	case errors.Is(err, unix.ENOTCONN):
+		return target.ExplainNoProcess(path, daemon.Request{Mount: mount}, daemon.ErrNoAnswer)
+	case lcfs.KindOf(err) == lcfs.Unsupported:
+		return cli.Fail("sync "+path, errors.New("the process behind the mount is of an older release"),
+			"become the user who has mounted it, or have it mounted again")
+	}
+	return cli.Fail("sync "+path, cli.WithoutPath(err), "for details, run this as the user who mounted it")
+}

@@ -1,0 +1,186 @@
+package keycmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+func keyCommand() *cobra.Command {
+	cmd := cli.NewGroup("key", "Show, copy and share the keys of the volume")
+	var stateDir string
+	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
+		keyAddCommand(), keyListCommand(), keyRemoveCommand(),
+		keyRotateCommand(), keyCreateCommand())
+	for _, c := range cmd.Commands()[:] {
+		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
+			// the other subcommands ask a mount
+			settings.DeclareStateDir(c, &stateDir)
+		}
+	}
+	return cmd
+}
+
+func keyShowCommand(stateDir *string) *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Short: "Show this machine's keys, without their secrets",
+		Long: `Shows, for each cluster that this machine has joined, where this machine's key is, and the key's
+public half. The holder of the volume's root key needs the public half to let this machine in.`,
+		Example: "  lcfs key show", Args: cli.ExactArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := listMemberships(*stateDir, "")
+			if err != nil {
+				return err
+			}
+			for i, m := range all {
+				root := "no"
+				if m.Keys.HasRoot() {
+					root = "yes"
+				}
+				if i > 0 {
+					fmt.Fprintln(cmd.OutOrStdout())
+				}
+				if _, err = fmt.Fprintf(cmd.OutOrStdout(),
+					"cluster    %s\nvolume     %s\nfile       %s\nrecipient  %s\nmember     %s\nroot key   %s\n",
+					m.Identity.CID, m.Keys.Volume, filepath.Join(m.Dir, membership.KeyFile), m.Keys.Recipient(),
+					m.Keys.MemberKey(), root); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+// listMemberships lists this machine's memberships whose volume id begins with prefix. It returns
+// an error rather than an empty list.
+func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) {
+	if _, err := os.ReadDir(stateDir); errors.Is(err, os.ErrPermission) {
+		return nil, cli.Fail("look for the key in "+stateDir, errors.New("this user may not read it"),
+			"run the command as the user that mounts")
+	}
+	var all []*membership.Membership
+	for _, dir := range settings.ListMembershipDirs(stateDir) {
+		m, err := membership.Load(dir)
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(m.Keys.Volume.String(), prefix) {
+			all = append(all, m)
+		}
+	}
+	if len(all) == 0 {
+		return nil, &cli.Failure{What: "find the key", Why: "there is no key in " + stateDir, Status: cli.ExitFailure,
+			Remedy: "mount first, which makes one, or choose the directory with --state-dir"}
+	}
+	return all, nil
+}
+
+func keyRecoveryCommand(stateDir *string) *cobra.Command {
+	var bare bool
+	cmd := &cobra.Command{
+		Use: "recovery [VOLUME]", Short: "Print a copy of the key, locked with a passphrase",
+		Long: `Prints a copy of this machine's key, to keep on paper or elsewhere. The copy is locked with a
+passphrase, which the command asks for or reads from stdin. A note above the copy names the volume, and says how to use
+the copy. 'lcfs key restore' reads the copy back. If this machine
+has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'lcfs key show' lists the ids.`,
+		Example: "  lcfs key recovery > lcfs-recovery.txt", Args: cli.ArgsBetween(0, 1, "at most one VOLUME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			all, err := listMemberships(*stateDir, append(args, "")[0])
+			if err != nil {
+				return err
+			}
+			if len(all) > 1 {
+				return cli.Fail("make a recovery copy", fmt.Errorf("this machine has the keys of %d volumes", len(all)),
+					"choose one: lcfs key recovery "+all[0].Keys.Volume.String()[:12])
+			}
+			pass, err := cli.AskPassphrase(cmd.Context(), "Passphrase for the copy: ", "The same again: ")
+			if err != nil {
+				return err
+			}
+			text, err := keys.Recovery(all[0].Keys, pass)
+			if err != nil {
+				return cli.Fail("make a recovery copy", err, "")
+			}
+			if !bare {
+				text = all[0].RecoveryNote(time.Now()) + text
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSpace(text))
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&bare, "bare", false, "leave out the note, so that 'age -d' reads the copy as it is")
+	return cmd
+}
+
+func keyRestoreCommand(stateDir *string) *cobra.Command {
+	return &cobra.Command{
+		Use: "restore FILE", Short: "Put a key back from its recovery copy",
+		Long: `Reads a recovery copy and installs its key for the cluster that this machine has joined. A new machine
+has to join with a token first. If a key is there already, the command keeps it under another name.`,
+		Example: "  lcfs key restore lcfs-recovery.txt", Args: cli.ExactArgs(1, "one FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text, err := os.ReadFile(args[0])
+			if err != nil {
+				return cli.Fail("read "+args[0], cli.WithoutPath(err), "give the file with the recovery copy")
+			}
+			id, err := membership.OpenRecovery(cmd.Context(), text)
+			if err != nil {
+				return err
+			}
+			path, err := findKeyFile(*stateDir, id)
+			if err != nil {
+				return err
+			}
+			err = id.Save(path)
+			if lcfs.KindOf(err) == lcfs.Exist {
+				aside := fmt.Sprintf("%s.%d", path, time.Now().Unix())
+				if err = os.Rename(path, aside); err == nil {
+					cmd.PrintErrln("The key that was there is now in " + aside)
+					err = id.Save(path)
+				}
+			}
+			if err == nil && len(daemon.Mounting(cmd.Context())) > 0 {
+				cmd.PrintErrln("A mount that runs keeps its old key: unmount, and mount again.")
+			}
+			return cli.Fail("save the key", err, "")
+		},
+	}
+}
+
+// findKeyFile finds the file in which the key id belongs: the key file of the cluster with id's
+// volume or, failing that, of the cluster whose volume is unknown because its key is lost.
+func findKeyFile(stateDir string, id *keys.Identity) (string, error) {
+	var same, unknown []string
+	for _, dir := range settings.ListMembershipDirs(stateDir) {
+		path := filepath.Join(dir, membership.KeyFile)
+		old, err := keys.LoadIdentity(path)
+		if err != nil || old.Volume == (lcfs.VolumeID{}) {
+			unknown = append(unknown, path)
+		} else if old.Volume == id.Volume {
+			same = append(same, path)
+		}
+	}
+	if len(same) == 0 {
+		same = unknown
+	}
+	if len(same) != 1 {
+		return "", cli.Fail("find the cluster of volume "+id.Volume.String()[:12],
+			errors.New("this machine has not joined it for mounts"),
+			"join with a token first ('lcfs mount --join - MOUNTPOINT'), or mount the data directory")
+	}
+	return same[0], nil
+}

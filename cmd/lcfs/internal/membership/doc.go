@@ -1,0 +1,12 @@
+// Package membership keeps this machine's identity and keys for each cluster that it has joined for
+// mounts. It reads tokens, joins, and finds the membership that belongs to a list of masters.
+//
+// A membership is a directory STATE-DIR/CLUSTER-ID:
+//
+//	identity.pem  the certificate; written last, so a directory with this file is complete
+//	volume.key    this machine's keys for the volume; joining again keeps them
+//	keyring       the last keyring that this machine saw
+//	masters       the masters' addresses
+//	joined        exists if the machine joined with a token
+//	data-dir      the data directory, if the cluster is a mount's own
+package membership

@@ -1,0 +1,108 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/client"
+	"lcfs/pkg/disk"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+// Join enrols this machine with a token, and saves the new membership. It writes nothing if
+// the token is refused.
+func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+	if err := CheckClientToken(t); err != nil {
+		return nil, err
+	}
+	dir = filepath.Join(dir, t.CID.String())
+	old, is := IsEnrolled(dir)
+	// joining again is allowed if the authority has been replaced or the machine was removed
+	if is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
+		(&Membership{Identity: old}).IsAcceptedAt(ctx, t.Masters[0])) {
+		return nil, cli.Fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", dir),
+			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
+	}
+	return Enrol(ctx, dir, t)
+}
+
+// CheckClientToken refuses a token for another role.
+func CheckClientToken(t pki.Token) error {
+	if pki.Admits(t.Role, lcfs.RoleClient) {
+		return nil
+	}
+	return cli.Fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
+		"make one with 'lcfs token create --role client'")
+}
+
+// Enrol gets a certificate, and saves it in dir with the other files of a membership. It keeps a
+// key that is there.
+func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+	m := &Membership{Dir: dir, Masters: t.Masters}
+	identity, reply, err := client.Network{}.Enrol(ctx, t, lcfs.RoleClient, "", "", "")
+	if err != nil {
+		return nil, cli.Fail("join the cluster", err, "")
+	}
+	m.Identity = identity
+	if len(reply.Masters) > 0 {
+		m.Masters = reply.Masters
+	}
+	path := filepath.Join(m.Dir, KeyFile)
+	if m.Keys, err = keys.LoadIdentity(path); errors.Is(err, lcfs.NotFound) {
+		if m.Keys, err = keys.NewIdentity(); err == nil {
+			m.Keys.Volume = t.VID
+			err = m.Keys.Save(path)
+		}
+	}
+	if err == nil {
+		err = m.SaveMasters(m.Masters)
+	}
+	if err == nil {
+		err = identity.Save(m.Dir)
+	}
+	return m, cli.Fail("keep identity", err, "make the directory writable, then join with a new token")
+}
+
+// AdoptKeyDir makes dir a membership with the key of given. The key is a symbolic link, so that it
+// does not get onto this machine's disk. dir keeps what mounts have learned since given was made:
+// a renewed certificate, the last keyring and further masters.
+func AdoptKeyDir(given *Membership, dir string) (*Membership, error) {
+	link, target := filepath.Join(dir, KeyFile), filepath.Join(given.Dir, KeyFile)
+	if err := disk.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	if err := os.Symlink(target, link); err != nil && !errors.Is(err, os.ErrExist) {
+		return nil, err
+	}
+	// Another key stays: a mount may be using it, and that mount's next worker reads dir again.
+	if now, err := os.Readlink(link); err != nil {
+		return nil, fmt.Errorf("%s has a key of its own", dir)
+	} else if now != target {
+		return nil, fmt.Errorf("%s belongs to the key %s", dir, now)
+	}
+	kept, err := pki.Load(dir)
+	if err != nil || kept.ID != given.Identity.ID ||
+		kept.Cert.Leaf.NotBefore.Before(given.Identity.Cert.Leaf.NotBefore) {
+		if err := given.Identity.Save(dir); err != nil {
+			return nil, err
+		}
+	}
+	m, err := Load(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, addr := range given.Masters {
+		if !slices.Contains(m.Masters, addr) {
+			m.Masters = append(m.Masters, addr)
+		}
+	}
+	return m, errors.Join(m.SaveMasters(m.Masters), m.MarkJoined())
+}

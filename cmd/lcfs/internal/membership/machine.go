@@ -1,0 +1,61 @@
+package membership
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/chunkserver"
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/embedded"
+	"lcfs/master"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+// ClusterOfMachine returns the cluster whose volume 'lcfs mount' mounts without options: the
+// cluster of this machine's servers, or else the only one that the machine has joined with a token
+// for machines. It returns zero if there is none, or if the machine has or had a volume of its own
+// in the default place: private files must never land in a shared volume by mistake.
+func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) {
+	if embedded.Exists(settings.DefaultDataDir()) {
+		return cid
+	}
+	masterDir, disk := settings.ServerDirs(cmd)
+	var found []lcfs.ClusterID
+	for _, dir := range []string{disk, masterDir} {
+		if identity, err := pki.Load(dir); err == nil && (master.Exists(dir) || chunkserver.Exists(dir)) {
+			found = []lcfs.ClusterID{identity.CID}
+		}
+	}
+	serves := len(found) > 0
+	for _, dir := range settings.ListMembershipDirs(stateDir) {
+		identity, err := pki.Load(dir)
+		if err == nil && !serves && strings.HasPrefix(identity.ID, pki.MachinePrefix) {
+			found = append(found, identity.CID)
+		}
+	}
+	if len(found) != 1 {
+		return cid
+	}
+	// A server in the default place shows that its disk is there, and an earlier volume gone for
+	// good.
+	present := serves && (filepath.Dir(masterDir) == settings.DefaultDataDir() && master.Exists(masterDir) ||
+		filepath.Dir(disk) == settings.DefaultDataDir() && chunkserver.Exists(disk))
+	m := &Membership{Dir: filepath.Join(stateDir, found[0].String())}
+	if !present && m.FindPredecessor(settings.DefaultDataDir()) != "" {
+		return cid
+	}
+	return found[0]
+}
+
+// FormatMountFlags returns the flags with which this machine mounts a cluster that it has joined.
+func FormatMountFlags(stateDir string, masters []string) string {
+	flags := "--master " + strings.Join(masters, ",")
+	if stateDir != settings.DefaultStateDir() {
+		flags += " --state-dir " + cli.QuoteForShell(stateDir)
+	}
+	return flags
+}

@@ -1,0 +1,117 @@
+package membership
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"time"
+
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// ReachableMasters returns the masters that accept a connection, in their order, or all if none
+// does. It waits half a second longer than the quickest master takes. So a machine that is off, or
+// a closed port, does not use up the patience of a command.
+func ReachableMasters(ctx context.Context, masters []string) []string {
+	if len(masters) < 2 {
+		return masters
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	results := make(chan string)
+	for _, addr := range masters {
+		go func() {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+			if err != nil {
+				results <- ""
+				return
+			}
+			conn.Close()
+			results <- addr
+		}()
+	}
+	var open []string
+	for range masters {
+		if addr := <-results; addr != "" {
+			open = append(open, addr)
+			defer time.AfterFunc(500*time.Millisecond, cancel).Stop()
+		}
+	}
+	if len(open) == 0 {
+		return masters
+	}
+	return slices.DeleteFunc(slices.Clone(masters), func(addr string) bool { return !slices.Contains(open, addr) })
+}
+
+// CallMasters tries the masters in turn until one is available.
+func (m *Membership) CallMasters(ctx context.Context, masters []string,
+	call func(context.Context, wire.AdminClient) error) (err error) {
+	for _, addr := range masters {
+		conn, e := client.Network{}.DialMaster(addr, m.Identity)
+		if e != nil {
+			err = e
+			continue
+		}
+		err = wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
+		conn.Close()
+		if lcfs.KindOf(err) != lcfs.Unavailable { // Unavailable: this master is down or knows no leader
+			return err
+		}
+	}
+	return err
+}
+
+// FetchStatus asks one master for the status, with a timeout.
+func FetchStatus(ctx context.Context, c wire.AdminClient, alone bool) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	r, err := c.Status(ctx, &wire.StatusRequest{Alone: alone})
+	return r.GetJson(), err
+}
+
+// IsAcceptedAt reports whether the master at addr accepts this machine's identity. A master that
+// does not answer counts as accepting.
+func (m *Membership) IsAcceptedAt(ctx context.Context, addr string) bool {
+	conn, err := client.Network{}.DialMaster(addr, m.Identity)
+	if err == nil {
+		defer conn.Close()
+		_, err = FetchStatus(ctx, wire.NewAdminClient(conn), true)
+	}
+	return lcfs.KindOf(wire.FromStatus(err)) != lcfs.Unauthenticated
+}
+
+// askClusterID asks the masters for the id of their cluster. The answer is not authenticated: it
+// only selects the identity to try.
+func askClusterID(ctx context.Context, masters []string) (cid string, err error) {
+	for _, addr := range masters {
+		if cid, err = askClusterIDAt(ctx, addr); err == nil {
+			return cid, nil
+		}
+	}
+	return "", err
+}
+
+func askClusterIDAt(ctx context.Context, addr string) (string, error) {
+	const patience = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return "", lcfs.E("connect", lcfs.Unavailable, err)
+	}
+	defer raw.Close()
+	conn := tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
+		InsecureSkipVerify: true}) //nolint:gosec // nothing is sent
+	if err := conn.HandshakeContext(ctx); err == nil {
+		if uris := conn.ConnectionState().PeerCertificates[0].URIs; len(uris) == 1 {
+			return uris[0].Host, nil
+		}
+	}
+	if ctx.Err() != nil {
+		return "", lcfs.Errorf("connect", lcfs.KindOf(ctx.Err()), "%s does not answer; see its log, or start it again", addr)
+	}
+	return "", lcfs.Errorf("connect", lcfs.Unavailable, "%s is no master; correct the address", addr)
+}

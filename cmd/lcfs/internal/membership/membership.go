@@ -1,0 +1,161 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/disk"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+// KeyFile holds this machine's keys for the volume. It lies beside identity.pem.
+const KeyFile = "volume.key"
+
+// KeyringFile holds the last keyring that this machine saw: the list of members who can open the
+// volume.
+const KeyringFile = "keyring"
+
+// JoinedFile marks a cluster that this machine has joined with a token, as opposed to a mount's own
+// cluster.
+const JoinedFile = "joined"
+
+// KeyRemedy is the remedy for a missing or wrong key.
+const KeyRemedy = "put the right file back, or run 'lcfs key restore' with a recovery copy"
+
+// Membership holds this machine's files for one cluster, from DIR/CID: identity.pem, volume.key,
+// keyring, masters and perhaps joined.
+type Membership struct {
+	Dir      string
+	Identity *pki.Identity
+	Keys     *keys.Identity
+	Masters  []string
+}
+
+// MastersOfJoinedClusters returns the masters of each cluster that is not a mount's own. A cluster
+// joined with an earlier version has no JoinedFile, but usually has an address other than loopback.
+func MastersOfJoinedClusters(dir string) (all [][]string) {
+	for _, dir := range settings.ListMembershipDirs(dir) {
+		b, _ := os.ReadFile(filepath.Join(dir, "masters"))
+		masters := strings.Fields(string(b))
+		_, err := os.Stat(filepath.Join(dir, JoinedFile))
+		if err == nil || slices.ContainsFunc(masters,
+			func(addr string) bool { return !strings.HasPrefix(addr, "127.") }) {
+			all = append(all, masters)
+		}
+	}
+	return all
+}
+
+// Find reads this machine's membership in the cluster of these masters. Without masters, it
+// reads the only membership.
+func Find(ctx context.Context, dir string, masters []string) (*Membership, error) {
+	found := settings.ListMembershipDirs(dir)
+	if len(found) == 0 {
+		return nil, &cli.Failure{What: "find this machine's identity", Why: "there is no identity in " + dir, Status: cli.ExitFailure,
+			Cause:  lcfs.NotFound,
+			Remedy: "join with the token that 'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT"}
+	}
+	if len(masters) == 0 {
+		if len(found) > 1 {
+			return nil, cli.Fail("find this machine's identity", fmt.Errorf("this machine has joined %d clusters", len(found)),
+				"choose one with --master HOST:PORT")
+		}
+		return RefuseExpired(Load(found[0]))
+	}
+	cid, err := askClusterID(ctx, masters)
+	if err != nil {
+		if len(masters) > 1 {
+			return nil, cli.Fail("reach a master", lcfs.Errorf("connect", lcfs.KindOf(err), "none answers at %s",
+				strings.Join(masters, ", ")), "start the masters; if they are gone for good, see docs/BROKEN.md")
+		}
+		return nil, cli.Fail("reach a master", err, "")
+	}
+	if !slices.Contains(found, filepath.Join(dir, cid)) {
+		return nil, cli.Fail("reach a master", fmt.Errorf("%s is of a cluster that this machine has not joined",
+			masters[0]), cli.Remedies[lcfs.Unauthenticated])
+	}
+	return RefuseExpired(Load(filepath.Join(dir, cid)))
+}
+
+// RefuseExpired refuses an identity whose certificate the masters would refuse.
+func RefuseExpired(m *Membership, err error) (*Membership, error) {
+	if err == nil {
+		err = cli.Fail("use this machine's identity", m.Identity.Usable(time.Now()),
+			"if that is right, join again with a new token, which keeps the volume's key: lcfs mount --join - MOUNTPOINT")
+	}
+	return m, err
+}
+
+// Load reads one of the directories that members lists.
+func Load(dir string) (*Membership, error) {
+	m := &Membership{Dir: dir}
+	var err error
+	if m.Identity, err = pki.Load(dir); err != nil {
+		return nil, cli.Fail("read this machine's identity", err,
+			"restore the file, or remove it and join again with a new token")
+	}
+	if m.Keys, err = keys.LoadIdentity(filepath.Join(dir, KeyFile)); err != nil {
+		return nil, cli.Fail("read the volume's key", err, KeyRemedy)
+	}
+	if b, err := os.ReadFile(filepath.Join(dir, "masters")); err == nil {
+		m.Masters = strings.Fields(string(b))
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, cli.Fail("read the masters' addresses", err, "")
+	}
+	return m, nil
+}
+
+// IsEnrolled reports whether dir holds an identity that has not expired. An unreadable identity
+// counts, too, and is returned as nil.
+func IsEnrolled(dir string) (identity *pki.Identity, is bool) {
+	identity, err := pki.Load(dir)
+	return identity, err == nil && identity.Usable(time.Now()) == nil || err != nil && lcfs.KindOf(err) != lcfs.NotFound
+}
+
+// SaveMasters records the masters' addresses, if they have changed.
+func (m *Membership) SaveMasters(masters []string) error {
+	path := filepath.Join(m.Dir, "masters")
+	old, _ := os.ReadFile(path)
+	if slices.Equal(slices.Sorted(slices.Values(masters)), slices.Sorted(strings.FieldsSeq(string(old)))) {
+		return nil
+	}
+	return disk.Replace(path, []byte(strings.Join(masters, "\n")+"\n"))
+}
+
+func (m *Membership) MarkJoined() error {
+	return cli.Fail("keep identity", disk.Replace(filepath.Join(m.Dir, JoinedFile), nil), "make the directory writable")
+}
+
+func (m *Membership) SaveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.Dir, KeyFile)) }
+
+// KeepDataDir records the data directory of a mount's own cluster. Only predecessor reads the
+// record, so errors are ignored.
+func (m *Membership) KeepDataDir(data string) {
+	path := filepath.Join(m.Dir, settings.DataFile)
+	if was, err := os.ReadFile(path); err != nil || string(was) != data {
+		_ = disk.Replace(path, []byte(data))
+	}
+}
+
+// FindPredecessor returns the membership directory of another cluster that had its data in the same
+// place, or "".
+func (m *Membership) FindPredecessor(data string) string {
+	for _, dir := range settings.ListMembershipDirs(filepath.Dir(m.Dir)) {
+		if was, err := os.ReadFile(filepath.Join(dir, settings.DataFile)); err == nil && string(was) == data &&
+			dir != m.Dir {
+			return dir
+		}
+	}
+	return ""
+}

@@ -1,0 +1,73 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/internal/status"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// RecoveryNote explains a recovery copy to a person who finds it years later. The note must not
+// quote the first or last line of the armor in full: earlier releases search for those lines.
+func (m *Membership) RecoveryNote(now time.Time) string {
+	data := "on the cluster with the masters " + cli.Escape(strings.Join(m.Masters, ", "))
+	first, then := "--join -", "--master HOST"
+	if dir, err := os.ReadFile(filepath.Join(m.Dir, settings.DataFile)); err == nil && !joinedWithToken(m.Dir) {
+		data = "in " + cli.Escape(string(dir)) + " on that machine"
+		first, then = "--data-dir DIR", "--data-dir DIR"
+	}
+	rights := "opens the volume, but lets no other machine in"
+	if m.Keys.HasRoot() {
+		rights = "opens the volume and its backups, and lets other machines in"
+	}
+	return fmt.Sprintf(`This is a recovery copy of a key of lcfs, an encrypted filesystem.
+Without a key, nobody can read the files of the volume. Keep this text.
+The key is locked with the passphrase that was chosen for this copy.
+
+  volume   %s
+  cluster  %s
+  made     %s, on the machine %s, by lcfs %s
+  files    %s
+  the key  %s
+
+To use the key on a new machine, save this text as copy.txt, and run:
+
+  lcfs mount %s MOUNTPOINT     (says that there is no key)
+  lcfs key restore copy.txt
+  lcfs mount %s MOUNTPOINT
+
+Without lcfs, the program age prints the key. It is the file volume.key:
+
+  sed -n '/^-----BEGIN/,/^-----END/p' copy.txt | age -d
+
+`, m.Keys.Volume, m.Identity.CID, now.Format(time.DateOnly), cmp.Or(status.ThisHost(), "without a name"),
+		cli.Version(), data, rights, first, then)
+}
+
+func joinedWithToken(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, JoinedFile))
+	return err == nil
+}
+
+// OpenRecovery asks for the passphrase of a recovery copy, and returns its key.
+func OpenRecovery(ctx context.Context, text []byte) (*keys.Identity, error) {
+	pass, err := cli.AskPassphrase(ctx, "Passphrase of the copy: ")
+	if err != nil {
+		return nil, err
+	}
+	id, err := keys.Restore(string(text), pass)
+	if lcfs.KindOf(err) == lcfs.Unauthenticated {
+		err = errors.New("the passphrase is wrong")
+	}
+	return id, cli.Fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
+}

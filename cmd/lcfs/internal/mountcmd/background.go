@@ -1,0 +1,142 @@
+package mountcmd
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/process"
+	"lcfs/cmd/lcfs/internal/settings"
+)
+
+// The background process ends its report to the starting process with one of these lines.
+const (
+	readyLine  = "\x00ready"
+	failedMark = "\x00failed " // followed by the reason, on the same line
+)
+
+// background starts this program again as a holder, and returns when its worker has
+// mounted. If a process already runs on the same data directory, background asks that process to
+// mount instead.
+func (o *mountOptions) background(cmd *cobra.Command) error {
+	if os.Getpid() == 1 {
+		return cli.UsageError(cmd, "the container would end with this command, and the mount with it: add -f")
+	}
+	if o.hasOwnCluster() {
+		if done, err := o.attach(cmd.Context()); done {
+			return err
+		}
+	}
+	options := []string{"--foreground", "--ready-fd", "3"}
+	var token string
+	var err error
+	if o.join != "" {
+		if token, err = membership.ReadToken(cmd.Context(), o.join); err != nil {
+			return err
+		}
+		options = append(options, "--join", "-")
+	}
+	log, err := openLog(o.point)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	self, err := os.Executable()
+	if err != nil {
+		return cli.Fail("start in the background", err, "")
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return cli.Fail("start in the background", err, "")
+	}
+	defer r.Close()
+	process.Manager() // clears NOTIFY_SOCKET: the child is not the service
+	if err := closeCallersFilesOnExec(); err != nil {
+		return cli.Fail("start in the background", err, "")
+	}
+	scope, mounted := o.orderShutdown(cmd)
+	args := slices.Concat(scope, []string{self}, withFlags(os.Args, options...)[1:])
+	child := exec.Command(args[0], args[1:]...)
+	child.ExtraFiles, child.Stderr = []*os.File{w}, log
+	if token != "" {
+		child.Stdin = strings.NewReader(token)
+	}
+	if err := child.Start(); err != nil {
+		return cli.Fail("start in the background", err, "")
+	}
+	w.Close()
+	if err := o.follow(cmd, child, r, log.Name()); err != nil {
+		return err
+	}
+	mounted()
+	return nil
+}
+
+// withFlags returns a command line with more flags, which go in front of a "--".
+func withFlags(args []string, flags ...string) []string {
+	end := len(args)
+	if i := slices.Index(args, "--"); i > 0 {
+		end = i
+	}
+	return slices.Concat(args[:end], flags, args[end:])
+}
+
+// closeCallersFilesOnExec keeps child processes from inheriting the files that the caller of this
+// process left open. The process behind the mount outlives the caller, so it would keep holding the
+// lock of a job or the end of a pipe.
+func closeCallersFilesOnExec() error {
+	const firstFile = 3 // exec.Cmd replaces the standard streams
+	open, err := os.ReadDir("/proc/self/fd")
+	for _, entry := range open {
+		if fd, bad := strconv.Atoi(entry.Name()); bad == nil && fd >= firstFile {
+			unix.CloseOnExec(fd)
+		}
+	}
+	return err
+}
+
+// follow prints the messages of the background process until that process is ready or has failed.
+func (o *mountOptions) follow(cmd *cobra.Command, child *exec.Cmd, r *os.File, log string) error {
+	// a signal to this process must end the child, too; only Ctrl-C reaches both by itself
+	defer context.AfterFunc(cmd.Context(), func() { _ = child.Process.Signal(syscall.SIGTERM) })()
+	lines := bufio.NewScanner(r)
+	for lines.Scan() {
+		if lines.Text() == readyLine {
+			return child.Process.Release()
+		}
+		if why, ok := strings.CutPrefix(lines.Text(), failedMark); ok {
+			return &cli.Failure{What: why, Status: cli.ExitFailure, Cause: child.Wait()}
+		}
+		cmd.PrintErrln(lines.Text())
+	}
+	return cli.Fail("mount at "+o.point, fmt.Errorf("the background process has ended: %w", child.Wait()), "see "+log)
+}
+
+// openLog opens the log of the mounts at point. It appends, because a process may still write to
+// the log, and the log shows why the last mount ended. A long log is renamed to NAME.old first.
+func openLog(point string) (*os.File, error) {
+	const long = 8 << 20
+	if err := os.MkdirAll(settings.LogDir(), 0o700); err != nil {
+		return nil, cli.Fail("open log", err, "make the directory writable")
+	}
+	path := filepath.Join(settings.LogDir(), "mount-"+strings.ReplaceAll(strings.Trim(point, "/"), "/", "-")+".log")
+	if info, err := os.Stat(path); err == nil && info.Size() > long {
+		if err := os.Rename(path, path+".old"); err != nil {
+			return nil, cli.Fail("put the old log aside", cli.WithoutPath(err), "remove "+path)
+		}
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	return f, cli.Fail("open log", err, "make the file writable")
+}

@@ -1,0 +1,104 @@
+package mountcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+// explain turns a failure in the process behind mounts into a message with a remedy. The message
+// may go to another command, which has asked that process for a further mount.
+func (o *mountOptions) explain(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
+	const lost = "changes that were not synced are lost; see the log"
+	switch f.Step {
+	case daemon.Listen:
+		var at *iofs.PathError
+		if errors.Is(f.Err, daemon.ErrRunDir) {
+			return cli.Fail("use "+f.At, f.Err, "remove it, or set XDG_RUNTIME_DIR to a directory of yours")
+		} else if errors.As(f.Err, &at) && at.Op == "mkdir" {
+			return cli.Fail("make control socket", f.Err, "make the directory writable")
+		}
+		return cli.Fail("make control socket", f.Err, "")
+	case daemon.OpenVolume:
+		return o.explainOpen(ctx, m, f)
+	case daemon.TakePlace:
+		return cli.Fail("mount at "+f.At, f.Err, "unmount it first, or choose another directory")
+	case daemon.Mount:
+		if cli.IsRoot() && errors.Is(f.Err, exec.ErrNotFound) { // root needs fusermount3 only after a refusal
+			return cli.Fail("mount at "+f.At, errors.New("the kernel does not let this process mount"),
+				"give a container --privileged, or --cap-add sys_admin and no AppArmor rule against mounting")
+		}
+		if o.show.Others && !cli.IsRoot() {
+			return cli.Fail("mount at "+f.At, f.Err,
+				"leave out --allow-other, or as root add the line 'user_allow_other' to /etc/fuse.conf")
+		}
+		return cli.Fail("mount at "+f.At, f.Err, "see the log")
+	case daemon.Flush:
+		return cli.Fail("flush "+f.At, f.Err, lost)
+	case daemon.EndMounts:
+		return cli.Fail("flush the mounts", f.Err, lost)
+	case daemon.Hold:
+		return cli.Fail("give the mount to its holder", f.Err, "")
+	case daemon.TakeOver:
+		return cli.Fail("take over "+f.At, f.Err, "")
+	case daemon.Serve:
+		return cli.Fail("serve "+f.At, f.Err, "mount again, and restart the programs that had files open there")
+	case daemon.RunCluster:
+		return cli.Fail("run the cluster in "+f.At, f.Err, "check its disk, then mount again")
+	}
+	return f.Err
+}
+
+func (o *mountOptions) explainOpen(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
+	const what = "open the volume"
+	strange := lcfs.KindOf(f.Err) == lcfs.Unauthenticated
+	switch {
+	case errors.Is(f.Err, fs.ErrMade):
+		return cli.Fail(what, errors.New("the masters say that there is no volume, but this machine has the key of one"),
+			"check that the masters have all their data, or restore it with 'lcfs restore'; to begin a new volume, move "+
+				m.Dir+" away first")
+	case errors.Is(f.Err, fs.ErrOldKeyring):
+		return cli.Fail(what, f.Err, "check that the masters have all their data, and see 'The masters have an old keyring' in "+
+			"docs/TROUBLE.md; this machine's keyring is "+filepath.Join(m.Dir, membership.KeyringFile))
+	case errors.Is(f.Err, fs.ErrNoSlot):
+		again := "mount again"
+		if !o.hasOwnCluster() && o.memberDir == "" {
+			again = "mount here with " + membership.FormatMountFlags(o.stateDir, f.Masters)
+		}
+		return cli.Fail(what, errors.New("this machine has no key for it"),
+			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s', or here 'lcfs key restore' "+
+				"with a recovery copy; then %s", m.Keys.Recipient(), m.Keys.MemberKey(), again))
+	case strange && m.Keys.Volume == (lcfs.VolumeID{}):
+		return cli.Fail(what,
+			errors.New("this machine joined before the cluster had a volume, and cannot tell whether this is the right volume"),
+			"remove "+m.Dir+" and join with a new token")
+	case strange:
+		if m.IsAcceptedAt(ctx, f.Masters[0]) { // the identity is accepted, so the key is wrong
+			return cli.Fail(what, f.Err, membership.KeyRemedy)
+		}
+		return cli.Fail(what, f.Err, "if that is right, join again with a new token: lcfs mount --join - "+cli.QuoteForShell(f.At))
+	}
+	return cli.Fail(what, f.Err, "")
+}
+
+// suggestMove adds a remedy to the failure of a mount that found no master at the addresses that
+// this machine has noted: the masters may have been restored elsewhere.
+func (o *mountOptions) suggestMove(err error) error {
+	var f *cli.Failure
+	noted := slices.Concat(membership.MastersOfJoinedClusters(o.stateDir)...)
+	if lcfs.KindOf(err) == lcfs.Unavailable && errors.As(err, &f) && f.Remedy != "" &&
+		slices.ContainsFunc(o.masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
+		f.Remedy += "; if the masters have moved, name a new one with --master HOST"
+	}
+	return err
+}

@@ -1,0 +1,3 @@
+// Package projectcmd has the commands project and csi, which both give directories a quota and
+// rules through the process behind a mount.
+package projectcmd

@@ -1,0 +1,153 @@
+package projectcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+// listedProject is the JSON form of a project.
+type listedProject struct {
+	fs.Project
+	Path string `json:"path"` // "" if the directory is removed
+}
+
+func projectListCommand() *cobra.Command {
+	var mount target.Volume
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "list [DIR]", Short: "List the projects with their use, quota and rules",
+		Long: `Lists the projects of the volume in which the working directory lies, or of the only mounted volume. With
+DIR, it lists the projects around DIR and inside it. The use of a project includes the projects inside it. A project
+whose directory is removed stays in the list until programs have closed its files.`,
+		Example: "  lcfs project list\n  lcfs project list /mnt/team/films\n  lcfs project list --json",
+		Args:    cli.ArgsBetween(0, 1, "one DIR, or none"), ValidArgsFunction: cli.CompleteDir,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list, err := findProjects(cmd.Context(), mount, args)
+			switch {
+			case err != nil:
+				return err
+			case asJSON:
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(append([]listedProject{}, list...))
+			case len(list) == 0:
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "no projects; 'lcfs project create DIR' makes one")
+				return err
+			}
+			return printProjects(cmd.OutOrStdout(), list)
+		},
+	}
+	mount.DeclareFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// findProjects returns the projects that 'lcfs project list' shows.
+func findProjects(ctx context.Context, mount target.Volume, args []string) (list []listedProject, err error) {
+	const what = "list the projects"
+	d := &projectDir{what: what}
+	switch point := cmp.Or(mount.Point, daemon.MountAround(daemon.WorkingDir())); {
+	case len(args) > 0:
+		d, err = openProjectDir(ctx, what, args[0])
+	case point != "":
+		if d, err = openProjectDir(ctx, what, point); err == nil {
+			d.request.Project.Dir = lcfs.RootIno // point may be a bind mount
+		}
+	case len(daemon.Mounting(ctx)) == 0:
+		err = cli.Fail(what, errors.New("this user has no volume mounted on this machine"),
+			"mount it, or run the command as the user who mounted it")
+	default:
+		d.process, d.request, err = mount.FindProcess(ctx)
+		d.request.Project.Dir = lcfs.RootIno
+	}
+	if err == nil {
+		err = d.readProjects(ctx, true)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if d.ino() == lcfs.RootIno {
+		return d.sortedProjects(), nil
+	}
+	around, inside := d.projectsAroundAndInside()
+	return append(around, inside...), nil
+}
+
+// sortedProjects returns all projects of d.list, each before the projects inside it.
+func (d *projectDir) sortedProjects() (all []listedProject) {
+	for _, p := range d.list.Projects {
+		all = append(all, listedProject{p, d.pathOf(p.Inode)})
+	}
+	slices.SortStableFunc(all, func(a, b listedProject) int {
+		return slices.Compare(strings.Split(a.Path, "/"), strings.Split(b.Path, "/"))
+	})
+	return all
+}
+
+// pathOf returns the path of a directory that d.list names, or "".
+func (d *projectDir) pathOf(dir lcfs.Ino) string {
+	below, ok := d.list.Paths[dir]
+	if !ok {
+		return ""
+	}
+	return filepath.Join(d.request.Mount, string(below))
+}
+
+// projectsAroundAndInside returns the projects that contain the directory or begin at it, and the
+// projects inside it. d.list must have paths.
+func (d *projectDir) projectsAroundAndInside() (around, inside []listedProject) {
+	here := d.pathOf(d.ino())
+	for _, p := range d.sortedProjects() {
+		if p.Path == "" || here == "" {
+			continue
+		}
+		if _, ok := daemon.Below(p.Path, here); ok {
+			around = append(around, p)
+		} else if _, ok := daemon.Below(here, p.Path); ok {
+			inside = append(inside, p)
+		}
+	}
+	return around, inside
+}
+
+func printProjects(out io.Writer, list []listedProject) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "PATH\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tMETADATA\tID\tLABEL")
+	for _, p := range list {
+		quota, files, snapshots := "none", "none", "off"
+		if p.Bytes.Limit > 0 {
+			quota = cli.Size(uint64(p.Bytes.Limit))
+		}
+		if p.Files.Limit > 0 {
+			files = fmt.Sprint(p.Files.Limit)
+		}
+		if p.Snapshots {
+			snapshots = "on"
+		}
+		metadata := "-"
+		if p.Metadata.Used > 0 {
+			metadata = cli.Size(uint64(p.Metadata.Used))
+		}
+		if p.Metadata.Limit > 0 {
+			metadata = cli.Size(uint64(p.Metadata.Used)) + " of " + cli.Size(uint64(p.Metadata.Limit))
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", cmp.Or(cli.Escape(p.Path), "(removed)"),
+			cli.Size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, metadata, p.ID,
+			cmp.Or(cli.Escape(p.Label), "-"))
+	}
+	return w.Flush()
+}

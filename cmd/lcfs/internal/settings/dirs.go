@@ -1,0 +1,71 @@
+package settings
+
+import (
+	"os"
+	"path/filepath"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/pki"
+)
+
+func ConfigDir() string {
+	if cli.IsRoot() {
+		return "/etc/lcfs"
+	}
+	return userDir("XDG_CONFIG_HOME", ".config")
+}
+
+func DefaultDataDir() string {
+	if cli.IsRoot() {
+		return "/var/lib/lcfs"
+	}
+	return userDir("XDG_DATA_HOME", ".local/share")
+}
+
+func DefaultStateDir() string { return filepath.Join(ConfigDir(), "keys") }
+
+func LogDir() string {
+	if cli.IsRoot() {
+		return "/var/log/lcfs"
+	}
+	return userDir("XDG_STATE_HOME", ".local/state")
+}
+
+func userDir(variable, below string) string {
+	dir := os.Getenv(variable)
+	if dir == "" {
+		home, err := os.UserHomeDir()
+		if err != nil {
+			home = "/"
+		}
+		dir = filepath.Join(home, below)
+	}
+	return filepath.Join(dir, "lcfs")
+}
+
+// MakeAbsolute makes directory paths absolute, because a background process and a service have
+// another working directory.
+func MakeAbsolute(dirs ...*string) (err error) {
+	for _, dir := range dirs {
+		if *dir == "" { // an empty flag must not come to mean the working directory
+			continue
+		}
+		if *dir, err = filepath.Abs(*dir); err != nil {
+			return cli.Fail("find the working directory", err, "change to one that exists")
+		}
+	}
+	return nil
+}
+
+// DataFile holds the path of the data directory of a mount's own cluster.
+const DataFile = "data-dir"
+
+// ListMembershipDirs lists the directories of the clusters that this machine has joined.
+func ListMembershipDirs(dir string) []string {
+	// the pattern is well-formed
+	found, _ := filepath.Glob(filepath.Join(dir, "*", pki.IdentityFile))
+	for i := range found {
+		found[i] = filepath.Dir(found[i])
+	}
+	return found
+}

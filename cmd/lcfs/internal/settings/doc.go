@@ -1,0 +1,7 @@
+// Package settings finds the value of each flag: on the command line, else in the environment as
+// LCFS_KEY, else in the configuration file. It also knows the default directories, the settings
+// that this machine's services run with, and /etc/fstab.
+//
+// Every flag is a setting, unless CommandLineOnly names it. Configure refuses an unknown key or a
+// relative path in the file, so that a typing error never selects other data.
+package settings

@@ -1,0 +1,65 @@
+package settings
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/systemd"
+	"lcfs/pkg/lcfs"
+)
+
+// ServerRoles lists the roles that run as services, in the order in which they start.
+var ServerRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver}
+
+func UnitOf(role lcfs.Role) string { return "lcfs-" + role.String() }
+
+// HasServices reports whether this machine starts a master or a chunkserver at boot.
+func HasServices() bool {
+	return slices.ContainsFunc(ServerRoles, func(r lcfs.Role) bool { return systemd.Enabled(UnitOf(r)) })
+}
+
+func FilePath() string { return filepath.Join(ConfigDir(), "lcfs.toml") }
+
+// OfService returns a function that looks up a setting as the service of a command sees it.
+func OfService(cmd *cobra.Command, name string) (func(key string) string, error) {
+	service, _, err := cmd.Root().Find([]string{name})
+	if err != nil {
+		return nil, err
+	}
+	values, _, err := ReadConfig(service)
+	return func(key string) string {
+		if value, ok := values[key]; ok {
+			return FlagValueOf(value)
+		}
+		return strings.Trim(service.Flag(key).DefValue, "[]")
+	}, err
+}
+
+// ServiceDir returns the data directory that the configuration file names for this machine's
+// master, or "".
+func ServiceDir(cmd *cobra.Command) string {
+	service, _, err := cmd.Root().Find([]string{"master"})
+	if err != nil {
+		return ""
+	}
+	settings, _, _ := ReadConfig(service) // configure has already refused a broken file
+	dir, _ := settings["data-dir"].(string)
+	if dir, _ = ExpandHome(dir); !filepath.IsAbs(dir) { // the master refuses such a setting
+		return ""
+	}
+	return dir
+}
+
+// ServerDirs returns the directories that hold the identities of this machine's services.
+func ServerDirs(cmd *cobra.Command) (masterDir, firstDisk string) {
+	m, err1 := OfService(cmd, "master")
+	c, err2 := OfService(cmd, "chunkserver")
+	if err1 != nil || err2 != nil { // configure has already refused a broken file
+		return "", ""
+	}
+	firstDisk, _, _ = strings.Cut(c("disk"), ",")
+	return m("data-dir"), firstDisk
+}

@@ -1,0 +1,250 @@
+package target
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/chunkserver"
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/embedded"
+	"lcfs/internal/status"
+	"lcfs/master"
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+// Master connects to a master: through the control socket in the data directory if there is one,
+// otherwise over the network.
+type Master struct {
+	cmd      *cobra.Command // the command that owns these flags
+	dataDir  string
+	stateDir string
+	masters  []string
+	Mount    string // a path in a mount of the cluster
+	notLocal error  // set if the chosen mount's masters are not in dataDir
+}
+
+// MasterIn returns the master whose data is in dataDir, for a command that has no flags to choose
+// it.
+func MasterIn(cmd *cobra.Command, dataDir string) *Master { return &Master{cmd: cmd, dataDir: dataDir} }
+
+// DeclareClientFlags adds the flags of a command that also works on machines without a master.
+func (a *Master) DeclareClientFlags(cmd *cobra.Command) {
+	a.DeclareFlags(cmd)
+	settings.DeclareStateDir(cmd, &a.stateDir)
+	settings.DeclareMasters(cmd, &a.masters)
+}
+
+func (a *Master) DeclareFlags(cmd *cobra.Command) {
+	a.cmd = cmd
+	cmd.Flags().StringVar(&a.dataDir, "data-dir", settings.DefaultDataDir(),
+		"data directory of a master on this machine, or of a mount with its own cluster")
+	cmd.Flags().StringVar(&a.Mount, "mount", "", "mount point of the cluster, if this machine has several")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return a.chooseCluster(cmd) }
+}
+
+// listMasterDirs returns the directories in which a master on this machine may have its data:
+// --data-dir and, if that has its default value, the directory in the settings of the master's
+// service.
+func (a *Master) listMasterDirs() []string {
+	dirs := []string{a.dataDir, filepath.Join(a.dataDir, "master")}
+	if a.dataDir != settings.DefaultDataDir() {
+		return dirs
+	}
+	if dir := settings.ServiceDir(a.cmd); dir != "" {
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// DialLocal connects to the master whose data directory was given. The error has kind NotFound if
+// no master runs there.
+func (a *Master) DialLocal() (wire.AdminClient, func(), error) {
+	if a.notLocal != nil {
+		return nil, nil, a.notLocal
+	}
+	for _, dir := range a.listMasterDirs() {
+		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
+		// a killed master leaves its socket behind
+		if probe, err := net.Dial("unix", socket); errors.Is(err, os.ErrPermission) {
+			return nil, nil, cli.Fail(what, errors.New("only the user who runs the master may connect to it"), cli.PermissionRemedy(&fs.PathError{Path: dir}))
+		} else if err != nil {
+			continue
+		} else {
+			probe.Close()
+		}
+		conn, err := client.DialLocal(socket)
+		if err != nil {
+			return nil, nil, cli.Fail(what, err, "")
+		}
+		return wire.NewAdminClient(conn), func() { conn.Close() }, nil
+	}
+	return nil, nil, a.noMasterError()
+}
+
+// noMasterError returns the error for a data directory in which no master runs. The error says
+// where to find a master.
+func (a *Master) noMasterError() error {
+	f := &cli.Failure{What: "find a master", Why: "no master runs on this machine, in " + a.dataDir, Status: cli.ExitFailure,
+		Cause: lcfs.NotFound, Remedy: "run this on a master, as root or with its --data-dir"}
+	if embedded.Exists(a.dataDir) {
+		f.Why, f.Remedy = "the cluster in "+a.dataDir+" does not run", "mount it, or start its master if that is a service"
+		return f
+	}
+	for _, dir := range a.listMasterDirs() {
+		if master.Exists(dir) {
+			f.Why, f.Remedy = "the master in "+dir+" does not run", "start it, or run this on another master"
+			return f
+		}
+	}
+	if !cli.IsRoot() && settings.HasServices() {
+		f.Why, f.Remedy = "only root may ask the services of this machine", "run the command with sudo"
+		return f
+	}
+	var hosts []string
+	for _, addr := range slices.Concat(membership.MastersOfJoinedClusters(a.identitiesDir())...) {
+		host, _, _ := net.SplitHostPort(addr)
+		hosts = append(hosts, host)
+	}
+	if len(hosts) > 0 {
+		f.Why, f.Remedy = "no master runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
+	}
+	return f
+}
+
+// identitiesDir returns the directory of this machine's identities, also for commands without
+// --state-dir.
+func (a *Master) identitiesDir() string {
+	return cmp.Or(a.stateDir, os.Getenv("LCFS_STATE_DIR"), settings.DefaultStateDir())
+}
+
+// CallAnyMaster calls the master on this machine whose data directory was given. If that master
+// does not run, anywhere calls a master of the cluster that this machine has joined.
+func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, wire.AdminClient) error) error {
+	masters, missing := a.masters, error(nil)
+	if len(masters) == 0 {
+		c, done, err := a.DialLocal()
+		if err == nil {
+			defer done()
+			return wire.FromStatus(call(ctx, c))
+		}
+		joined := membership.MastersOfJoinedClusters(a.identitiesDir())
+		if !errors.Is(err, lcfs.NotFound) {
+			return err
+		}
+		if len(joined) == 0 {
+			return a.callAsChunkserver(ctx, err, call)
+		}
+		if len(joined) > 1 {
+			return cli.Fail("find a master", fmt.Errorf("this machine has joined %d clusters", len(joined)),
+				"choose one: --master "+strings.Join(joined[0], ",")+" or --master "+strings.Join(joined[1], ","))
+		}
+		masters, missing = joined[0], err
+	}
+	masters = membership.ReachableMasters(ctx, masters)
+	m, err := membership.Find(ctx, a.identitiesDir(), masters)
+	if errors.Is(err, lcfs.NotFound) {
+		return a.callAsChunkserver(ctx, err, call)
+	}
+	if err != nil {
+		return err
+	}
+	if missing != nil && a.isOtherCluster(m.Identity.CID) {
+		return missing
+	}
+	return m.CallMasters(ctx, masters, call)
+}
+
+// callAsChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
+// that has no identity for mounts. It returns otherwise if there is no chunkserver, or if the
+// machine has a stopped master and no other answers.
+func (a *Master) callAsChunkserver(ctx context.Context, otherwise error,
+	call func(context.Context, wire.AdminClient) error) error {
+	masterDir, disk := settings.ServerDirs(a.cmd)
+	identity, err := pki.Load(disk)
+	if err != nil || a.dataDir != settings.DefaultDataDir() || a.Mount != "" || a.notLocal != nil {
+		return otherwise
+	}
+	masters := a.masters
+	if len(masters) == 0 {
+		masters, _ = chunkserver.KnownMasters(disk)
+	}
+	err = (&membership.Membership{Identity: identity}).CallMasters(ctx, membership.ReachableMasters(ctx, masters), call)
+	if len(masters) == 0 || lcfs.KindOf(err) == lcfs.Unavailable && master.Exists(masterDir) {
+		return otherwise
+	}
+	return err
+}
+
+// isOtherCluster reports whether the given data directory belongs to a cluster other than joined.
+func (a *Master) isOtherCluster(joined lcfs.ClusterID) bool {
+	if a.dataDir == settings.DefaultDataDir() {
+		return false
+	}
+	for _, dir := range a.listMasterDirs() {
+		if identity, err := pki.Load(dir); err == nil && master.Exists(dir) {
+			return identity.CID != joined
+		}
+	}
+	return false
+}
+
+// Status returns the status, as JSON, from the first master that answers.
+func (a *Master) Status(ctx context.Context) (b []byte, err error) {
+	for _, alone := range []bool{false, true} { // without a leader, any master reports its own view
+		err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+			b, err = membership.FetchStatus(ctx, c, alone)
+			return err
+		})
+		if lcfs.KindOf(err) != lcfs.Unavailable {
+			break
+		}
+	}
+	return b, err
+}
+
+// HasLeader reports whether the master knows of a leader.
+func (a *Master) HasLeader(ctx context.Context) bool {
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	var s status.Cluster
+	b, err := a.Status(ctx)
+	return err == nil && json.Unmarshal(b, &s) == nil && s.Leader() != ""
+}
+
+// CreateToken gets a token through the control socket of a master on this machine. The error has
+// kind NotFound if no master runs here.
+func (a *Master) CreateToken(ctx context.Context, role lcfs.Role, ttl time.Duration, uses uint32) (string, error) {
+	const what = "make a token"
+	c, done, err := a.DialLocal()
+	if err != nil {
+		return "", err
+	}
+	defer done()
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	reply, err := c.CreateToken(ctx, &wire.CreateTokenRequest{Role: uint32(role), Ttl: int64(ttl), Uses: uses})
+	err = wire.FromStatus(err)
+	if role == lcfs.RoleMachine && lcfs.KindOf(err) == lcfs.Invalid && pki.CheckTokenLimits(ttl, int(uses)) == nil ||
+		err == nil && uses > max(reply.Uses, 1) {
+		return "", cli.Fail(what, errors.New("a master is of an older release, whose tokens are for one role and one use"),
+			"upgrade the masters, or give --role and no --uses")
+	}
+	return reply.GetToken(), cli.Fail(what, err, "")
+}

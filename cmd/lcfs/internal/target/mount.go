@@ -1,0 +1,85 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/fs"
+)
+
+// Post sends a request to the process behind a mount, and prints a hint if the answer takes long.
+func Post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
+	defer SayIfSlow().Stop()
+	return explainOlderProcess(p.Call(ctx, name, q, result))
+}
+
+// SayIfSlow returns a timer that tells the person about a request that takes long.
+func SayIfSlow() *time.Timer {
+	return time.AfterFunc(10*time.Second, func() {
+		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
+	})
+}
+
+// explainOlderProcess adds a remedy if the process is of an earlier release. It returns other
+// errors unchanged.
+func explainOlderProcess(err error) error {
+	if errors.Is(err, daemon.ErrOlder) {
+		return cli.Fail("ask the process behind the mount", err, "unmount, and mount again")
+	}
+	return err
+}
+
+// FindProcess finds the process behind the mount that contains path, and builds a request about
+// path.
+func FindProcess(ctx context.Context, path string) (*daemon.Client, daemon.Request, error) {
+	p, q, err := daemon.Serving(ctx, path)
+	return p, q, ExplainNoProcess(path, q, err)
+}
+
+// ExplainNoProcess explains why there is no process to ask about a path.
+func ExplainNoProcess(path string, q daemon.Request, err error) error {
+	switch {
+	case errors.Is(err, daemon.ErrNotMounted):
+		return NotMountedError(path)
+	case errors.Is(err, daemon.ErrNoAnswer):
+		return NoAnswerError(path, q.Mount)
+	}
+	return cli.Fail("find "+path, err, "")
+}
+
+// ExplainNoSnapshots replaces the error of a command that needs snapshots, if path lies in a mount
+// with
+// --snapshots=off. Only the user who has mounted it can find that out.
+func ExplainNoSnapshots(ctx context.Context, what, path string, err error) error {
+	if p, q, e := daemon.Serving(ctx, path); e == nil && p.HidesSnapshots(q.Mount) {
+		return cli.Fail(what, fs.ErrNoSnapshots, "")
+	}
+	return err
+}
+
+// NotMountedError returns the error for a path outside all mounts. The error lists the mounts.
+func NotMountedError(path string) error {
+	remedy := "nor anywhere else: 'lcfs mount --help' says how to mount"
+	if points := slices.Sorted(maps.Keys(daemon.Points())); len(points) > 0 {
+		remedy = "it has mounted " + strings.Join(points, ", ")
+	}
+	return cli.Fail(path, daemon.ErrNotMounted, remedy)
+}
+
+// NoAnswerError returns the error for a mount whose process does not answer this user.
+func NoAnswerError(path, mount string) error {
+	if owner, ok := daemon.Points()[mount]; ok && owner != os.Geteuid() {
+		return cli.Fail(path, fmt.Errorf("%s has mounted %s", cli.UserName(owner), mount), "run this as "+cli.UserName(owner))
+	}
+	return cli.Fail(path, errors.New("the process behind "+mount+" does not answer"),
+		"see its log, which says why a takeover fails; if the holder has died too, "+cli.QuoteCommand("lcfs umount", mount)+
+			" removes the dead mount")
+}

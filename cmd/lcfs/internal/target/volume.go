@@ -1,0 +1,74 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/fs"
+)
+
+// Volume holds the flags with which a key command finds a mount to ask.
+type Volume struct {
+	Point    string
+	StateDir string // only 'key list' has this flag
+}
+
+func (k *Volume) DeclareFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&k.Point, "mount", "", "mount point of the volume, if several volumes are mounted")
+}
+
+// FindProcess returns the process behind --mount. Without that flag, the volume is the one in which
+// the working directory lies, or the only one that this user has mounted. Several identities may
+// have mounted that volume: find prefers the identity in the state directory, then the volume's
+// creator, who alone may change keys.
+func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Request, error) {
+	if k.Point != "" {
+		return FindProcess(ctx, k.Point)
+	}
+	all, here := daemon.Mounting(ctx), daemon.MountAround(daemon.WorkingDir())
+	volumes := map[string]bool{}
+	for _, p := range all {
+		if slices.Contains(p.Mounts, here) {
+			volumes = map[string]bool{p.Volume: true}
+			break
+		}
+		volumes[p.Volume] = true
+	}
+	if len(volumes) == 0 {
+		return nil, daemon.Request{}, cli.Fail("find the volume",
+			errors.New("this user has no volume mounted on this machine"),
+			"run the command on the machine that made the volume, as the user who has mounted it there")
+	}
+	if len(volumes) > 1 {
+		return nil, daemon.Request{}, cli.Fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),
+			"choose one with --mount MOUNTPOINT")
+	}
+	all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return !volumes[p.Volume] })
+	i := slices.IndexFunc(all, func(p *daemon.Client) bool {
+		return settings.SameFile(filepath.Dir(p.IdentityDir),
+			k.StateDir)
+	})
+	if i < 0 && len(all) > 1 {
+		i = slices.IndexFunc(all, func(p *daemon.Client) bool { return isCreator(ctx, p) })
+	}
+	p := all[max(i, 0)]
+	return p, daemon.Request{Mount: p.Mounts[0]}, nil
+}
+
+// isCreator reports whether a process has mounted with the identity that made the volume.
+func isCreator(ctx context.Context, p *daemon.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	var slots []fs.Slot
+	return p.Call(ctx, "key-list", daemon.Request{Mount: p.Mounts[0]}, &slots) == nil &&
+		slices.ContainsFunc(slots, func(s fs.Slot) bool { return s.Here && s.Owner })
+}
