@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
@@ -96,12 +97,7 @@ func (b *batch) hasRoomFor(j *Job) bool {
 	return len(b.jobs) == 0 || b.cost+j.commitCost() <= maxCost && !j.alone && !b.jobs[0].alone
 }
 
-func (c *chunk) wakeUp() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
+func (c *chunk) wakeUp() { wait.Wake(c.wake) }
 
 // run is the chunk's goroutine: it opens the chunk, works until the chunk is done or fails, and
 // closes it.
@@ -117,12 +113,9 @@ func (c *chunk) run() {
 }
 
 func (c *chunk) open() *failure {
-	avoid, wait := c.w.avoidListAndBackoff()
-	if wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-c.w.ctx.Done():
-		}
+	avoid, backoff := c.w.avoidListAndBackoff()
+	if backoff > 0 {
+		_ = wait.Sleep(c.w.ctx, backoff) // Open reports the end of ctx
 	}
 	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts, c.replicas)
 	if err != nil {

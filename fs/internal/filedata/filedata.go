@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
+	"lcfs/internal/wait"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/lcfs"
 )
@@ -129,12 +130,7 @@ func (d *Data) Close() {
 }
 
 // requestFlushAll makes Run flush everything.
-func (d *Data) requestFlushAll() {
-	select {
-	case d.kick <- struct{}{}:
-	default:
-	}
-}
+func (d *Data) requestFlushAll() { wait.Wake(d.kick) }
 
 // Memory returns the bytes used by dirty data and data in flight, by the cache, and by free
 // buffers.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -230,10 +231,7 @@ func (d *Data) loadSegment(s *segment) {
 			break
 		}
 		if try > 0 {
-			select {
-			case <-time.After(min(time.Second, 10*time.Millisecond<<min(try, 10))):
-			case <-d.ctx.Done():
-			}
+			_ = wait.Sleep(d.ctx, min(time.Second, 10*time.Millisecond<<min(try, 10)))
 		}
 	}
 	d.cache.finishLoad(s, err)

@@ -3,6 +3,8 @@ package fusefs
 import (
 	"sync/atomic"
 	"time"
+
+	"lcfs/internal/wait"
 )
 
 const (
@@ -48,10 +50,8 @@ func (r *request) awaitCloses() {
 			r.conn.order.all.Store(r.unique) // an earlier request never arrives: its program was killed
 			return
 		}
-		select {
-		case <-r.Done():
+		if wait.Sleep(r, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

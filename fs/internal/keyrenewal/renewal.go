@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -81,8 +82,8 @@ func (w *Worker) Run(ctx context.Context) error {
 		}
 		w.cfg.Log.Warn("a part of the volume is still sealed with its old key", "inodes", failed, "err",
 			errors.Join(err, w.Progress().Err))
-		if err := rest(ctx, pause); err != nil {
-			return err
+		if wait.Sleep(ctx, pause) != nil {
+			return interruptedError(ctx)
 		}
 		pause = min(2*pause, lastRest)
 	}
@@ -143,7 +144,7 @@ func (t *pass) startInSlot(f func()) {
 func (t *pass) runThenRest(f func() error) error {
 	began := time.Now()
 	err := f()
-	_ = rest(t.ctx, min(time.Since(began), longestRest)) // the callers check ctx
+	_ = wait.Sleep(t.ctx, min(time.Since(began), longestRest)) // the callers check ctx
 	return err
 }
 
@@ -182,13 +183,4 @@ func (w *Worker) updateProgress(f func(*Progress)) {
 
 func interruptedError(ctx context.Context) error {
 	return lcfs.E("seal again", lcfs.Interrupted, ctx.Err())
-}
-
-func rest(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return interruptedError(ctx)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -187,10 +188,7 @@ func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lc
 			err = d.data.Reseal(ctx, ino, fid, run)
 		}
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(min(breaks*time.Since(began), mostBreak)):
-	}
+	_ = wait.Sleep(ctx, min(breaks*time.Since(began), mostBreak)) // the run is done either way
 	return err
 }
 

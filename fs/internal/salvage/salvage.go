@@ -11,6 +11,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -56,7 +57,7 @@ type incident struct {
 var _ metadata.UndoneHandler = (*Salvager)(nil)
 
 // New returns a Salvager. The metadata cache and the file data need it for their configuration, so
-// it gets them later, through Join.
+// it gets them later, through Connect.
 func New(cfg Config) *Salvager {
 	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		files: map[lcfs.Ino][]*filedata.Lost{}}
@@ -70,7 +71,7 @@ func (k *Salvager) AddLostBytes(l *filedata.Lost) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.files[l.Ino] = append(k.files[l.Ino], l)
-	k.poke()
+	wait.Wake(k.wake)
 }
 
 // AddUnmadeFiles has package filedata hand over the bytes of new files that the masters never
@@ -133,14 +134,7 @@ func (k *Salvager) AddUndone(u *metadata.Undone) {
 		}
 	}
 	k.incidents = append(k.incidents, w)
-	k.poke()
-}
-
-func (k *Salvager) poke() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(k.wake)
 }
 
 // Run saves undone changes until ctx ends.
@@ -152,7 +146,7 @@ func (k *Salvager) Run(ctx context.Context) error {
 		case <-k.wake:
 		}
 		for tries := 0; ; tries++ {
-			if pause(ctx, gatherDelay) != nil {
+			if wait.Sleep(ctx, gatherDelay) != nil {
 				return nil
 			}
 			if k.Save(ctx) == nil && !k.dropUnwantedBytes() {
@@ -166,17 +160,6 @@ func (k *Salvager) Run(ctx context.Context) error {
 				return nil
 			}
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -224,7 +207,7 @@ func (k *Salvager) Save(ctx context.Context) error {
 // Finish is like Save, but tries a few times. A mount calls it when it ends.
 func (k *Salvager) Finish(ctx context.Context) (err error) {
 	for tries := range 3 {
-		if err = k.Save(ctx); err == nil || pause(ctx, gatherDelay<<tries) != nil {
+		if err = k.Save(ctx); err == nil || wait.Sleep(ctx, gatherDelay<<tries) != nil {
 			break
 		}
 	}
