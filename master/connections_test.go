@@ -164,10 +164,10 @@ func TestDrainLeader(t *testing.T) {
 
 	l := leader.leading.Load()
 	depart(t, l, leader.self.ID)
-	if err := l.putSelf(); err != nil { // as when it has just been elected
+	if err := l.recordOwnAddr(); err != nil { // as when it has just been elected
 		t.Error(err)
 	}
-	l.wakeMembers()
+	l.wakeMemberReconciler()
 	heir := masters["master-2"]
 	if heir == leader {
 		heir = masters["master-3"]

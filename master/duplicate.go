@@ -34,16 +34,17 @@ const (
 	standByEvery  = 3 * time.Second
 )
 
-// duplication finds out whether this process is a duplicate.
-type duplication struct {
+// duplicateCheck finds out whether this process is a duplicate.
+type duplicateCheck struct {
 	m        *Master
-	question *wire.FindOriginalRequest // for standBy, when the state is closed
+	question *wire.FindOriginalRequest // for keepReportingDuplicate, when the state is closed
 	original atomic.Pointer[wire.FindOriginalReply]
 	end      func() // ends the run; set before the master serves
 }
 
-// heed reports whether an answer names an original. If so, it ends the run. r may be nil.
-func (d *duplication) heed(r *wire.FindOriginalReply) bool {
+// stopIfOriginalFound reports whether an answer names an original. If so, it ends the run. r may be
+// nil.
+func (d *duplicateCheck) stopIfOriginalFound(r *wire.FindOriginalReply) bool {
 	if r.GetAddr() == "" {
 		return false
 	}
@@ -55,16 +56,16 @@ func (d *duplication) heed(r *wire.FindOriginalReply) bool {
 	return true
 }
 
-// ask asks the masters at addrs for an original, and heeds their answers.
-func (d *duplication) ask(ctx context.Context, addrs ...string) bool {
-	return d.heed(d.m.self.AskForOriginal(ctx, d.m.self.OriginalQuestion(), addrs...))
+// askMasters asks the masters at addrs for an original, and heeds their answers.
+func (d *duplicateCheck) askMasters(ctx context.Context, addrs ...string) bool {
+	return d.stopIfOriginalFound(d.m.self.AskForOriginal(ctx, d.m.self.OriginalQuestion(), addrs...))
 }
 
-// askOn returns nil if the master at conn finds no original, or is too old to look for one.
-func (d *duplication) askOn(ctx context.Context, conn grpc.ClientConnInterface) error {
+// askOverConn returns nil if the master at conn finds no original, or is too old to look for one.
+func (d *duplicateCheck) askOverConn(ctx context.Context, conn grpc.ClientConnInterface) error {
 	r, err := wire.NewAdminClient(conn).FindOriginal(ctx, d.m.self.OriginalQuestion())
-	if d.heed(r) {
-		return d.refusal(r)
+	if d.stopIfOriginalFound(r) {
+		return d.duplicateError(r)
 	}
 	if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch {
 		return nil
@@ -72,24 +73,25 @@ func (d *duplication) askOn(ctx context.Context, conn grpc.ClientConnInterface) 
 	return err
 }
 
-func (d *duplication) refusal(original *wire.FindOriginalReply) error {
+func (d *duplicateCheck) duplicateError(original *wire.FindOriginalReply) error {
 	return lcfs.Errorf("run master", lcfs.Fenced, "%s runs already on %s", d.m.self.ID,
 		status.Where(original.Host, original.Addr))
 }
 
-// askIfMoved reports whether this process is a duplicate whose state has the original's address.
-func (d *duplication) askIfMoved(ctx context.Context) bool {
+// askAtRecordedAddr reports whether this process is a duplicate whose state has the original's
+// address.
+func (d *duplicateCheck) askAtRecordedAddr(ctx context.Context) bool {
 	self := d.m.self
 	before := self.MasterAddr(self.ID)
 	if before == "" || before == self.Addr || self.Private {
 		return false
 	}
-	return d.ask(ctx, append([]string{before}, self.OtherMasters()...)...)
+	return d.askMasters(ctx, append([]string{before}, self.OtherMasters()...)...)
 }
 
 // watch asks for an original until ctx ends. It does not ask at an old address of this master: that
 // could end both processes.
-func (d *duplication) watch(ctx context.Context) {
+func (d *duplicateCheck) watch(ctx context.Context) {
 	self := d.m.self
 	if self.Private {
 		return
@@ -98,7 +100,7 @@ func (d *duplication) watch(ctx context.Context) {
 	if d.m.cfg.Advertise != "" { // the setting may have been copied, too
 		first = append([]string{self.Addr}, first...)
 	}
-	d.ask(ctx, first...)
+	d.askMasters(ctx, first...)
 	for {
 		select {
 		case <-ctx.Done():
@@ -106,16 +108,16 @@ func (d *duplication) watch(ctx context.Context) {
 		case <-time.After(originalEvery):
 		}
 		if leader, _, _ := self.Node.Leader(); leader == "" || self.MasterAddr(self.ID) != self.Addr {
-			d.ask(ctx, self.OtherMasters()...)
+			d.askMasters(ctx, self.OtherMasters()...)
 		}
 	}
 }
 
-// standBy repeats the question until ctx ends, so that the status names this duplicate. Call it
-// after the run has ended.
-func (d *duplication) standBy(ctx context.Context) {
+// keepReportingDuplicate repeats the question until ctx ends, so that the status names this
+// duplicate. Call it after the run has ended.
+func (d *duplicateCheck) keepReportingDuplicate(ctx context.Context) {
 	m, original := d.m, d.original.Load()
-	why := d.refusal(original)
+	why := d.duplicateError(original)
 	m.log.Error("this master stays out, as its directory is a copy or was copied; "+
 		"if it should take the other's place, stop the other and start this one again", "err", why)
 	if m.cfg.KeptOut != nil {

@@ -23,13 +23,13 @@ type election struct {
 // tells the caller that master's address. It waits for an election first if it knows no leader, or
 // only the one that the caller reports dead.
 func (m *Master) awaitLeader(stream grpc.ServerStream) (*leader, error) {
-	l, err := m.leader()
+	l, err := m.currentLeader()
 	if old := m.self.LeaderAddr(); err != nil && (old == "" || old == wire.SaidGone(stream)) {
 		select {
-		case <-m.election.end(m, old):
+		case <-m.election.whenDecided(m, old):
 		case <-stream.Context().Done():
 		}
-		l, err = m.leader()
+		l, err = m.currentLeader()
 	}
 	if err != nil {
 		wire.SayLeader(stream, m.self.LeaderAddr())
@@ -37,9 +37,9 @@ func (m *Master) awaitLeader(stream grpc.ServerStream) (*leader, error) {
 	return l, err
 }
 
-// end returns a channel that is closed after electionTime, or when a master leads that is not at
-// the address old.
-func (e *election) end(m *Master, old string) <-chan struct{} {
+// whenDecided returns a channel that is closed after electionTime, or when a master leads that is
+// not at the address old.
+func (e *election) whenDecided(m *Master, old string) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.over != nil {

@@ -62,7 +62,7 @@ func (g *gossip) run(m *Master, pool *member.Pool, done chan struct{}, failed fu
 	for {
 		select {
 		case <-rekey.C:
-			g.rekey(m)
+			g.rotateKeyIfServerLeft(m)
 		case e, ok := <-pool.Events():
 			if !ok {
 				return
@@ -80,8 +80,9 @@ func (g *gossip) run(m *Master, pool *member.Pool, done chan struct{}, failed fu
 	}
 }
 
-// rekey changes the gossip key if a server has left. Each master learns of that from the log.
-func (g *gossip) rekey(m *Master) {
+// rotateKeyIfServerLeft changes the gossip key if a server has left. Each master learns of that
+// from the log.
+func (g *gossip) rotateKeyIfServerLeft(m *Master) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.pool == nil {
@@ -95,8 +96,8 @@ func (g *gossip) rekey(m *Master) {
 	}
 }
 
-// suspect passes a hint of the gossip to the present term.
-func (m *Master) suspect(id lcfs.ServerID) {
+// reportSuspect passes a hint of the gossip to the present term.
+func (m *Master) reportSuspect(id lcfs.ServerID) {
 	if l := m.leading.Load(); l != nil {
 		l.servers.Suspect([]string{string(id)})
 	}

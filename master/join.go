@@ -59,7 +59,7 @@ func Join(ctx context.Context, c Config, token string) error {
 		return err
 	}
 	t.Seat = c.Seat
-	addr, err := c.address(c.Listen)
+	addr, err := c.advertisedAddr(c.Listen)
 	if err != nil {
 		return err
 	}
@@ -79,17 +79,17 @@ func Join(ctx context.Context, c Config, token string) error {
 	return d.Finish(identity, secrets.Key(reply.Secrets), reply.Masters)
 }
 
-// address returns the address under which other machines reach a listener on got: Advertise if that
-// is set, else got with a real host.
-func (c Config) address(got string) (string, error) {
+// advertisedAddr returns the address under which other machines reach a listener on got: Advertise
+// if that is set, else got with a real host.
+func (c Config) advertisedAddr(got string) (string, error) {
 	if c.Advertise != "" {
 		return c.Advertise, nil
 	}
-	return reachable(got)
+	return replaceUnspecifiedHost(got)
 }
 
-// reachable replaces an unspecified host by this machine's address.
-func reachable(addr string) (string, error) {
+// replaceUnspecifiedHost replaces an unspecified host by this machine's address.
+func replaceUnspecifiedHost(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", lcfs.E("find own address", lcfs.Invalid, err)

@@ -45,9 +45,9 @@ type leader struct {
 	newMaster chan struct{} // a master has registered
 }
 
-// lead begins a term, and creates the cluster if there is none. The state has applied all entries
-// of earlier terms.
-func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
+// beginTerm begins a term, and creates the cluster if there is none. The state has applied all
+// entries of earlier terms.
+func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) {
 	log := m.log.With("term", number)
 	l := &leader{m: m, log: log, newMaster: make(chan struct{}, 1)}
 	l.term = term.New(ctx, term.Config{Number: number, ID: m.self.ID, CID: m.CID(), State: m.self.State,
@@ -55,9 +55,9 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 		Ask: m.self.Ask, Streams: &m.streams})
 	l.rollback = newRollback(l)
 	l.issuer = &access.Issuer{Term: l.term, Self: m.self, Gate: m.gate, Authority: m.authority,
-		TellMasters: l.tellMasters,
+		TellMasters: l.announceMasters,
 		Holders:     func() []status.Holder { return l.reporter.Status().Holders() }}
-	err := l.prepare()
+	err := l.ensureClusterAndSelf()
 	if err == nil {
 		err = l.createParts()
 	}
@@ -66,11 +66,11 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 		return nil, err
 	}
 	l.startParts()
-	if err := m.gossip.open(m, m.suspect); err != nil {
+	if err := m.gossip.open(m, m.reportSuspect); err != nil {
 		m.log.Warn("no gossip", "err", err)
 	}
-	l.term.Go(l.work)
-	l.term.Go(l.sweep)
+	l.term.Go(l.runReconciler)
+	l.term.Go(l.runSweeps)
 	l.term.Go(l.countMetadata)
 	l.term.Go(l.reconcileMembers)
 	l.term.Go(l.term.RaiseVersion)
@@ -90,7 +90,7 @@ func (l *leader) createParts() (err error) {
 	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied,
 		replicas.Config{CodingLeast: m.cfg.CodingLeast, ShardDelay: m.cfg.ShardDelay})
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		Ports: l.servers, CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
+		Ports: l.servers, CheckMemory: l.rollback.checkMountPosition, Fault: m.cfg.Fault,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()
@@ -101,7 +101,7 @@ func (l *leader) createParts() (err error) {
 		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
 		Settings: func() map[string]string { return l.admin.Settings() }}
 	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
-		Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.tellServerLeft}
+		Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.announceServerLeft}
 	return nil
 }
 
@@ -122,9 +122,9 @@ func (l *leader) stop() {
 	l.log.Info("no longer leading")
 }
 
-// prepare makes sure that the state has the cluster and this master's row. A private master also
-// ends the sessions of its earlier runs.
-func (l *leader) prepare() error {
+// ensureClusterAndSelf makes sure that the state has the cluster and this master's row. A private
+// master also ends the sessions of its earlier runs.
+func (l *leader) ensureClusterAndSelf() error {
 	if !l.term.ReadCluster() {
 		if err := l.createCluster(); err != nil {
 			return err
@@ -137,7 +137,7 @@ func (l *leader) prepare() error {
 	if err := l.m.self.Dir.Remove(datadir.GenesisFile); err != nil {
 		return lcfs.E("lead", lcfs.KindOf(err), err)
 	}
-	if err := l.putSelf(); err != nil {
+	if err := l.recordOwnAddr(); err != nil {
 		return err
 	}
 	if !l.m.cfg.Private {
@@ -175,9 +175,9 @@ func (l *leader) createCluster() error {
 	return nil
 }
 
-// putSelf records this master's address in the state. The first master of a cluster has no row yet,
-// and adds one.
-func (l *leader) putSelf() error {
+// recordOwnAddr records this master's address in the state. The first master of a cluster has no
+// row yet, and adds one.
+func (l *leader) recordOwnAddr() error {
 	want := state.Server{ID: l.term.ID, Role: lcfs.RoleMaster, State: state.ServerAlive, Addr: l.m.self.Addr,
 		RaftID: l.term.Node.Peer()}
 	old, known := l.m.self.Server(l.term.ID)
@@ -196,24 +196,24 @@ func (l *leader) putSelf() error {
 	return err
 }
 
-// tellMasters sends the addresses of all masters to the chunkservers and mounts. Otherwise an early
-// member would know only the first master, and would be cut off when that master dies.
-func (l *leader) tellMasters() {
+// announceMasters sends the addresses of all masters to the chunkservers and mounts. Otherwise an
+// early member would know only the first master, and would be cut off when that master dies.
+func (l *leader) announceMasters() {
 	l.servers.TellMasters()
 	l.mounts.TellMasters()
 }
 
-// tellServerLeft changes the gossip key, and sends the new key and the remaining servers to the
+// announceServerLeft changes the gossip key, and sends the new key and the remaining servers to the
 // members.
-func (l *leader) tellServerLeft() {
-	l.m.gossip.rekey(l.m)
-	l.tellMasters()
+func (l *leader) announceServerLeft() {
+	l.m.gossip.rotateKeyIfServerLeft(l.m)
+	l.announceMasters()
 	l.servers.TellServers()
 }
 
-// work compares the wanted state of replicas and orphans with the present one, until the term ends.
-// So a lost message, a restart or a new leader loses no work.
-func (l *leader) work() {
+// runReconciler compares the wanted state of replicas and orphans with the present one, until the
+// term ends. So a lost message, a restart or a new leader loses no work.
+func (l *leader) runReconciler() {
 	tick := time.NewTicker(loopEvery)
 	defer tick.Stop()
 	for {
@@ -225,7 +225,7 @@ func (l *leader) work() {
 		}
 		l.replicas.Reconcile()
 		l.mounts.FreeOrphans()
-		l.yield()
+		l.transferLeadIfDiskFull()
 		select {
 		case <-l.term.Done():
 			return
@@ -234,9 +234,9 @@ func (l *leader) work() {
 	}
 }
 
-// yield hands the lead to another master if this master's disk has no room for the state. If all
-// disks are full, the lead goes round once.
-func (l *leader) yield() {
+// transferLeadIfDiskFull hands the lead to another master if this master's disk has no room for the
+// state. If all disks are full, the lead goes round once.
+func (l *leader) transferLeadIfDiskFull() {
 	now := time.Now().Unix()
 	if !l.term.State.IsFull() || now-l.m.yielded.Load() < int64(yieldEvery/time.Second) {
 		return

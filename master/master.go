@@ -39,8 +39,8 @@ type Master struct {
 	metrics     *report.Metrics
 	web         *report.Web
 	gossip      gossip
-	parting     parting
-	duplication duplication
+	parting     divergence
+	duplication duplicateCheck
 	inside      *inside.Server // for mounts and chunkservers in this process
 
 	streams  sync.WaitGroup // goroutines that serve streams; they end after the gRPC server
@@ -103,7 +103,7 @@ func runOnce(ctx context.Context, cancel func(error), c Config, dir *datadir.Dir
 	go func() {
 		err := m.run(ctx, cancel, ready)
 		if err == nil && m.duplication.original.Load() != nil {
-			m.duplication.standBy(ctx)
+			m.duplication.keepReportingDuplicate(ctx)
 		}
 		done <- err
 	}()
@@ -138,7 +138,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	if err != nil {
 		return lcfs.E("listen", lcfs.KindOf(err), err)
 	}
-	if m.self.Addr, err = m.cfg.address(listener.Addr().String()); err != nil {
+	if m.self.Addr, err = m.cfg.advertisedAddr(listener.Addr().String()); err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	forGRPC, forRaft, forEnrol, forLanes := pki.SplitLane(listener, m.self.Dir.Identity.ServerTLSEnrol())
@@ -164,7 +164,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	if err := m.checkPrivate(); err != nil {
 		return errors.Join(err, forRaft.Close())
 	}
-	if m.duplication.askIfMoved(ctx) {
+	if m.duplication.askAtRecordedAddr(ctx) {
 		return forRaft.Close()
 	}
 	stream := &raftStream{Listener: forRaft, m: m}
@@ -184,7 +184,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	if err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); err != nil || !m.parting.kept.Load() {
 		return err
 	}
-	return m.parting.leave()
+	return m.parting.leaveConsensus()
 }
 
 // checkPrivate refuses Config.Private for a cluster with servers on other machines. A private
@@ -211,9 +211,9 @@ func (m *Master) checkPrivate() error {
 	return nil
 }
 
-// follow begins a term whenever raft elects this master, and ends the term when the master loses
-// the lead. It returns when ctx ends.
-func (m *Master) follow(ctx context.Context) {
+// followLeadership begins a term whenever raft elects this master, and ends the term when the
+// master loses the lead. It returns when ctx ends.
+func (m *Master) followLeadership(ctx context.Context) {
 	var l *leader
 	for {
 		_, self, term := m.self.Node.Leader()
@@ -226,7 +226,7 @@ func (m *Master) follow(ctx context.Context) {
 		}
 		if self && l == nil {
 			var err error
-			if l, err = m.lead(ctx, term); err != nil {
+			if l, err = m.beginTerm(ctx, term); err != nil {
 				m.log.Error("cannot lead", "term", term, "err", err)
 			}
 		}
@@ -244,9 +244,9 @@ func (m *Master) follow(ctx context.Context) {
 
 func (m *Master) markServing() { m.once.Do(func() { close(m.serving) }) }
 
-// leader returns the present term. If this master does not lead, it returns Kind Unavailable with
-// the leader's name and address.
-func (m *Master) leader() (*leader, error) {
+// currentLeader returns the present term. If this master does not lead, it returns Kind Unavailable
+// with the leader's name and address.
+func (m *Master) currentLeader() (*leader, error) {
 	if l := m.leading.Load(); l != nil {
 		return l, nil
 	}
@@ -276,7 +276,7 @@ func (m *Master) CID() lcfs.ClusterID { return m.self.CID() }
 // CreateToken makes a token with which one machine can join in a role, once, within ttl. The token
 // is a secret. Kinds: Invalid; Unavailable if another master leads.
 func (m *Master) CreateToken(role lcfs.Role, ttl time.Duration) (string, error) {
-	l, err := m.leader()
+	l, err := m.currentLeader()
 	if err != nil {
 		return "", err
 	}
@@ -287,7 +287,7 @@ func (m *Master) CreateToken(role lcfs.Role, ttl time.Duration) (string, error) 
 // was interrupted. With an empty id it takes out all such chunkservers. Kind Unavailable if another
 // master leads.
 func (m *Master) Dismiss(id lcfs.ServerID) error {
-	l, err := m.leader()
+	l, err := m.currentLeader()
 	if err != nil {
 		return err
 	}

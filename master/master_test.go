@@ -272,7 +272,7 @@ func TestMasterMoves(t *testing.T) {
 	f.connect(&wire.Hello{})
 	s := newServer(t, m, "chunkserver-1", 1)
 	const addr = "127.0.0.1:2"
-	if err := m.leading.Load().register("master-2",
+	if err := m.leading.Load().registerMaster("master-2",
 		&wire.EnrolRequest{Addr: addr, RaftId: masters["master-2"].self.Node.Peer()}); err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 
 const membersEvery = 5 * time.Second
 
-// register records the address and the raft name of a master. reconcileMembers then makes the
+// registerMaster records the address and the raft name of a master. reconcileMembers then makes the
 // master a voter, which takes a while.
-func (l *leader) register(id lcfs.ServerID, r *wire.EnrolRequest) error {
+func (l *leader) registerMaster(id lcfs.ServerID, r *wire.EnrolRequest) error {
 	row, ok := l.m.self.Server(id)
 	if !ok || row.State == state.ServerLeft || id == l.term.ID {
 		return lcfs.Errorf("register master", lcfs.Unauthenticated, "%s is not a member any more", id)
@@ -27,15 +27,15 @@ func (l *leader) register(id lcfs.ServerID, r *wire.EnrolRequest) error {
 			return err
 		}
 		if want.Addr != row.Addr {
-			l.tellMasters()
+			l.announceMasters()
 		}
 	}
-	l.wakeMembers()
+	l.wakeMemberReconciler()
 	return nil
 }
 
-// wakeMembers has reconcileMembers run now.
-func (l *leader) wakeMembers() {
+// wakeMemberReconciler has reconcileMembers run now.
+func (l *leader) wakeMemberReconciler() {
 	select {
 	case l.newMaster <- struct{}{}:
 	default:
@@ -78,14 +78,14 @@ func (l *leader) admitMasters(joining []state.Server) {
 	for _, s := range joining {
 		if !awaits(s) {
 			l.addVoters(s)
-		} else if err := l.term.Node.Follow(s.RaftID, l.unchanged(s)); err != nil {
+		} else if err := l.term.Node.Follow(s.RaftID, l.newUnchangedCheck(s)); err != nil {
 			l.log.Warn("master not added yet", "server", s.ID, "err", err)
 		}
 	}
 }
 
-// unchanged returns a check that none of the masters has left or got another directory.
-func (l *leader) unchanged(masters ...state.Server) func() bool {
+// newUnchangedCheck returns a check that none of the masters has left or got another directory.
+func (l *leader) newUnchangedCheck(masters ...state.Server) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(masters, func(s state.Server) bool {
 			now, _ := l.m.self.Server(s.ID)
@@ -101,12 +101,12 @@ func (l *leader) addVoters(masters ...state.Server) bool {
 	for _, s := range masters {
 		peers, ids = append(peers, s.RaftID), append(ids, s.ID)
 	}
-	if err := l.term.Node.AddTogether(l.term.Context(), peers, l.unchanged(masters...)); err != nil {
+	if err := l.term.Node.AddTogether(l.term.Context(), peers, l.newUnchangedCheck(masters...)); err != nil {
 		l.log.Warn("master not added yet", "server", status.JoinIDs(ids), "err", err)
 		return false
 	}
 	l.log.Info("master votes", "server", status.JoinIDs(ids))
-	l.tellMasters()
+	l.announceMasters()
 	return true
 }
 

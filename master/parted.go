@@ -30,15 +30,15 @@ const (
 // errAnew ends one run of a master. Run then starts the master again on the same directory.
 var errAnew = errors.New("the master starts anew")
 
-// parting saves the state of a master that has parted from the others.
-type parting struct {
+// divergence saves the state of a master that has parted from the others.
+type divergence struct {
 	m    *Master
 	kept atomic.Bool            // the state is in a file, and this run must end
 	why  atomic.Pointer[string] // why the state could not be saved
 }
 
 // watch waits until the master has parted from the others, saves its state, and calls end.
-func (p *parting) watch(ctx context.Context, end func()) {
+func (p *divergence) watch(ctx context.Context, end func()) {
 	tick := time.NewTicker(partedEvery)
 	defer tick.Stop()
 	var tried time.Time
@@ -56,7 +56,7 @@ func (p *parting) watch(ctx context.Context, end func()) {
 			continue
 		}
 		tried = time.Now()
-		err := p.keepState(ctx)
+		err := p.saveState(ctx)
 		if err == nil {
 			p.kept.Store(true)
 			end()
@@ -68,8 +68,8 @@ func (p *parting) watch(ctx context.Context, end func()) {
 	}
 }
 
-// keepState writes the state to a file, unless that file exists.
-func (p *parting) keepState(ctx context.Context) error {
+// saveState writes the state to a file, unless that file exists.
+func (p *divergence) saveState(ctx context.Context) error {
 	const op = "keep state"
 	last := time.Now()
 	if command, _ := p.m.self.Node.ReadCommand(p.m.self.Node.AppliedIndex()); command != nil {
@@ -122,8 +122,9 @@ func (s stoppable) Write(p []byte) (int, error) {
 	return s.File.Write(p)
 }
 
-// leave ends the consensus of a master that has saved its state, and marks the state for removal.
-func (p *parting) leave() error {
+// leaveConsensus ends the consensus of a master that has saved its state, and marks the state for
+// removal.
+func (p *divergence) leaveConsensus() error {
 	if err := p.m.self.Node.Leave(); err != nil {
 		p.m.log.Warn("this master keeps its state", "err", err)
 		return errAnew
@@ -135,7 +136,7 @@ func (p *parting) leave() error {
 }
 
 // describe tells which changes this master has, or had, that the others lack.
-func (p *parting) describe() (s status.Parted) {
+func (p *divergence) describe() (s status.Parted) {
 	files, _ := filepath.Glob(p.m.self.Dir.File(keptFiles))
 	if len(files) > 0 {
 		s.Kept = files[len(files)-1] // Glob sorts the names

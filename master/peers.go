@@ -75,10 +75,10 @@ func (s *raftStream) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, erro
 
 const registerEvery = 500 * time.Millisecond
 
-// register tells the leader this master's address and raft name, once per start. The leader then
-// makes this master a member, and the others can find it. A master that leads registers itself in
-// putSelf.
-func (m *Master) register(ctx context.Context) {
+// registerWithLeader tells the leader this master's address and raft name, once per start. The
+// leader then makes this master a member, and the others can find it. A master that leads registers
+// itself in recordOwnAddr.
+func (m *Master) registerWithLeader(ctx context.Context) {
 	tick := time.NewTicker(registerEvery)
 	defer tick.Stop()
 	for n := 0; ; n++ {
@@ -111,7 +111,7 @@ func (m *Master) registerAt(ctx context.Context, addr string) error {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := m.duplication.askOn(ctx, conn); err != nil {
+	if err := m.duplication.askOverConn(ctx, conn); err != nil {
 		return err
 	}
 	_, err = wire.NewEnrolmentClient(conn).Enrol(ctx, &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster),

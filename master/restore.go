@@ -45,7 +45,7 @@ func Restore(c Config, owner *keys.Identity, backup io.Reader) (err error) {
 				os.RemoveAll(d.File(datadir.StateFile+".new")))
 		}
 	}()
-	cluster, id, err := c.refill(owner, snapshot)
+	cluster, id, err := c.restoreFromSnapshot(owner, snapshot)
 	if err != nil {
 		return err
 	}
@@ -60,10 +60,11 @@ func Restore(c Config, owner *keys.Identity, backup io.Reader) (err error) {
 	return d.Finish(identity, key, nil)
 }
 
-// refill creates the state and the log from a snapshot. It begins a new incarnation and marks the
-// other masters as left. If c.ID is the name of a server that has left, the master gets another
-// name.
-func (c Config) refill(owner *keys.Identity, snapshot io.Reader) (cluster state.Cluster, id lcfs.ServerID, err error) {
+// restoreFromSnapshot creates the state and the log from a snapshot. It begins a new incarnation
+// and marks the other masters as left. If c.ID is the name of a server that has left, the master
+// gets another name.
+func (c Config) restoreFromSnapshot(owner *keys.Identity,
+	snapshot io.Reader) (cluster state.Cluster, id lcfs.ServerID, err error) {
 	m, err := state.Open(state.Config{Dir: c.Dir, Log: c.logger(), Fault: c.Fault})
 	if err != nil {
 		return cluster, "", err

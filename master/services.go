@@ -44,7 +44,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 		return errors.Join(err, m.web.Close())
 	}
 	server := m.newServers(listener.Addr())
-	door := grpc.NewServer(doorOptions()...)
+	door := grpc.NewServer(enrolmentServerOptions()...)
 	wire.RegisterEnrolmentServer(door, enrolment{m: m})
 	console := grpc.NewServer(serverOptions()...)
 	wire.RegisterAdminServer(console, m.newAdminService(true))
@@ -61,7 +61,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 		running.Go(func() { _ = console.Serve(socket) })
 	}
 	running.Go(func() { m.web.Run(ctx) })
-	running.Go(func() { m.register(ctx) })
+	running.Go(func() { m.registerWithLeader(ctx) })
 	running.Go(func() { m.self.SearchLeader(ctx) })
 	running.Go(func() { m.gate.Watch(ctx) })
 	running.Go(func() { m.footprints.Watch(ctx) })
@@ -80,7 +80,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 		case <-ctx.Done():
 		}
 	})
-	m.follow(ctx)
+	m.followLeadership(ctx)
 	m.gossip.close()
 	running.Go(func() { stopServer(door) })
 	stopServer(m.inside)
@@ -123,7 +123,7 @@ func (m *Master) newServers(addr net.Addr) *grpc.Server {
 func (m *Master) newAdminService(onSocket bool) *admin.Service {
 	return &admin.Service{Self: m.self, Authority: m.authority, Web: m.web, Local: onSocket,
 		Leader: func() (*admin.Leader, error) {
-			l, err := m.leader()
+			l, err := m.currentLeader()
 			if err != nil {
 				return nil, err
 			}
@@ -151,8 +151,9 @@ func serverOptions() []grpc.ServerOption {
 	}
 }
 
-// doorOptions limits a caller without a certificate to one call at a time, of a few kilobytes.
-func doorOptions() []grpc.ServerOption {
+// enrolmentServerOptions limits a caller without a certificate to one call at a time, of a few
+// kilobytes.
+func enrolmentServerOptions() []grpc.ServerOption {
 	const small = 8 << 10
 	return []grpc.ServerOption{
 		grpc.Creds(wire.ServerCreds()), grpc.WaitForHandlers(true), grpc.MaxConcurrentStreams(1),
@@ -180,13 +181,13 @@ type enrolment struct {
 // Enrol returns a certificate for a token. A master that has a certificate makes the same call
 // without a token, to register its address and its raft name.
 func (e enrolment) Enrol(ctx context.Context, r *wire.EnrolRequest) (*wire.EnrolReply, error) {
-	l, err := e.m.leader()
+	l, err := e.m.currentLeader()
 	if err != nil {
 		return nil, wire.ToStatus(err)
 	}
 	var reply *wire.EnrolReply
 	if role, id, err := wire.Peer(ctx); err == nil && role == lcfs.RoleMaster && len(r.Secret) == 0 {
-		return &wire.EnrolReply{Id: id}, wire.ToStatus(l.register(lcfs.ServerID(id), r))
+		return &wire.EnrolReply{Id: id}, wire.ToStatus(l.registerMaster(lcfs.ServerID(id), r))
 	}
 	if reply, err = l.issuer.Enrol(r); err != nil {
 		l.log.Warn("enrolment refused", "role", lcfs.Role(r.Role), "server", state.CleanText(r.Id), "err", err)
@@ -211,7 +212,7 @@ func (e enrolment) Renew(ctx context.Context, r *wire.RenewRequest) (*wire.Renew
 	if err != nil {
 		return nil, wire.ToStatus(err)
 	}
-	l, err := e.m.leader()
+	l, err := e.m.currentLeader()
 	if err != nil {
 		return nil, wire.ToStatus(err)
 	}
@@ -279,7 +280,7 @@ func (m *Master) serveLane(conn *tls.Conn) error {
 	if err != nil {
 		return err
 	}
-	l, err := m.leader()
+	l, err := m.currentLeader()
 	if err != nil {
 		return err
 	}
@@ -313,7 +314,7 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 	if a == nil {
 		return wire.ToStatus(lcfs.Errorf(op, lcfs.Invalid, "the first message is no attach"))
 	}
-	err = l.rollback.check(stream.Context(), a.Position)
+	err = l.rollback.checkPosition(stream.Context(), a.Position)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated { // a damaged record on its disk must not keep the server out
 		l.log.Warn("a chunkserver's log position has no valid proof and is ignored", "server", id, "err", err)
 		err = nil
@@ -322,7 +323,7 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 		err = l.beginIncarnation(a.Incarnation, a.Term, a.Proof)
 	}
 	if err == nil {
-		err = l.readmit(lcfs.ServerID(id))
+		err = l.readmitChunkserver(lcfs.ServerID(id))
 	}
 	if err == nil {
 		err = l.servers.Serve(stream, lcfs.ServerID(id), a)
@@ -330,8 +331,9 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 	return wire.ToStatus(err)
 }
 
-// readmit enrols a chunkserver that joined after the backup from which the masters were restored.
-func (l *leader) readmit(id lcfs.ServerID) error {
+// readmitChunkserver enrols a chunkserver that joined after the backup from which the masters were
+// restored.
+func (l *leader) readmitChunkserver(id lcfs.ServerID) error {
 	if _, known := l.m.self.Server(id); known || l.term.Cluster().Incarnation == 1 {
 		return nil
 	}

@@ -9,11 +9,11 @@ import (
 
 const sweepEvery = 250 * time.Millisecond
 
-// sweep drives the changes that concern too many rows for one command, until the term ends. After
-// each step it leaves the log to other commands for as long as the step took.
-func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).NeedsSweep) }
+// runSweeps drives the changes that concern too many rows for one command, until the term ends.
+// After each step it leaves the log to other commands for as long as the step took.
+func (l *leader) runSweeps() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).NeedsSweep) }
 
-// countMetadata is like sweep, for the metadata that projects had before an upgrade.
+// countMetadata is like runSweeps, for the metadata that projects had before an upgrade.
 func (l *leader) countMetadata() {
 	l.repeatStep(&state.CountMetadata{}, state.Release7, (*state.View).NeedsMetadataCount)
 }

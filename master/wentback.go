@@ -43,9 +43,10 @@ func newRollback(l *leader) *rollback {
 	return &rollback{leader: l, before: state.EntryTime(command)}
 }
 
-// check begins a new incarnation if p proves a command that this log lacks. Kinds: Unavailable if
-// another master may still have the command; Unauthenticated if p has no valid proof.
-func (l *rollback) check(ctx context.Context, p *wire.LogPosition) error {
+// checkPosition begins a new incarnation if p proves a command that this log lacks. Kinds:
+// Unavailable if another master may still have the command; Unauthenticated if p has no valid
+// proof.
+func (l *rollback) checkPosition(ctx context.Context, p *wire.LogPosition) error {
 	const op = "compare with the masters' log"
 	if !l.term.Lacks(p) {
 		return nil
@@ -68,21 +69,21 @@ func (l *rollback) check(ctx context.Context, p *wire.LogPosition) error {
 		lost = before
 	}
 	if l.lost.Swap(lost) == nil {
-		l.log.Warn(lacking(l.term.ID, lost))
+		l.log.Warn(describeLostChanges(l.term.ID, lost))
 	}
 	if l.term.Now().Sub(l.term.Began) < returnWait && !l.m.cfg.Private {
-		return lcfs.Errorf(op, lcfs.Unavailable, "%s", lacking(l.term.ID, lost))
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s", describeLostChanges(l.term.ID, lost))
 	}
 	l.log.Error("the masters have gone back to an earlier state: changes are lost, and all sessions end", "from",
 		lost.From, "until", lost.Until, "server", l.term.ID)
-	return l.nextIncarnation(p.Incarnation)
+	return l.beginNextIncarnation(p.Incarnation)
 }
 
-// checkMount is check for a mount. It also fences a mount whose position is of an earlier
-// incarnation.
-func (l *rollback) checkMount(ctx context.Context, p *wire.LogPosition) error {
+// checkMountPosition is checkPosition for a mount. It also fences a mount whose position is of an
+// earlier incarnation.
+func (l *rollback) checkMountPosition(ctx context.Context, p *wire.LogPosition) error {
 	const op = "open session"
-	err := l.check(ctx, p)
+	err := l.checkPosition(ctx, p)
 	switch {
 	case p == nil:
 		return nil
@@ -91,17 +92,17 @@ func (l *rollback) checkMount(ctx context.Context, p *wire.LogPosition) error {
 	case err != nil || p.Incarnation == uint32(l.term.Cluster().Incarnation):
 		return err
 	}
-	lost := cmp.Or(l.lost.Load(), events.ParseLost(l.told()), &events.Lost{})
+	lost := cmp.Or(l.lost.Load(), events.ParseLost(l.recordedEvent()), &events.Lost{})
 	return lcfs.Errorf(op, lcfs.Fenced, "%s", lost)
 }
 
-// told returns the recorded event of the present incarnation.
-func (l *rollback) told() (value string) {
+// recordedEvent returns the recorded event of the present incarnation.
+func (l *rollback) recordedEvent() (value string) {
 	l.term.View(func(v *state.View) { value = v.LastReport(events.Incarnation) })
 	return value
 }
 
-func lacking(id lcfs.ServerID, lost *events.Lost) string {
+func describeLostChanges(id lcfs.ServerID, lost *events.Lost) string {
 	return fmt.Sprintf("%s lacks changes that were made until %s, and waits whether another master has them", id,
 		lost.Until.Format(time.DateTime))
 }
@@ -112,19 +113,19 @@ func (l *rollback) Lost() *events.Lost { return l.lost.Load() }
 // Reasons implements report.Rollback.
 func (l *rollback) Reasons() (out []status.Reason) {
 	if lost := l.lost.Load(); lost != nil && l.term.Now().Sub(l.term.Began) < returnWait && !l.m.cfg.Private {
-		return []status.Reason{{Health: status.Degraded, Server: l.term.ID, What: lacking(l.term.ID, lost),
+		return []status.Reason{{Health: status.Degraded, Server: l.term.ID, What: describeLostChanges(l.term.ID, lost),
 			Remedy: "wait some seconds"}}
 	}
-	if lost := events.ParseLost(l.told()); lost != nil && time.Since(lost.Told) < remindFor {
+	if lost := events.ParseLost(l.recordedEvent()); lost != nil && time.Since(lost.Told) < remindFor {
 		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
 			Remedy: "see 'The masters have gone back' in docs/TROUBLE.md"})
 	}
-	return append(out, refusedKeyring(l.mounts.RefusingKeyring())...)
+	return append(out, describeKeyringRefusal(l.mounts.RefusingKeyring())...)
 }
 
-// refusedKeyring makes the reason for the mounts that refuse the masters' keyring. It names them,
-// because the masters cannot check their claim.
-func refusedKeyring(places []string) []status.Reason {
+// describeKeyringRefusal makes the reason for the mounts that refuse the masters' keyring. It names
+// them, because the masters cannot check their claim.
+func describeKeyringRefusal(places []string) []status.Reason {
 	const named = 3
 	if len(places) == 0 {
 		return nil
@@ -155,11 +156,11 @@ func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte)
 	}
 	l.log.Warn("a chunkserver has obeyed later masters: this cluster begins a new incarnation", "incarnation",
 		incarnation+1)
-	return l.nextIncarnation(incarnation)
+	return l.beginNextIncarnation(incarnation)
 }
 
-// nextIncarnation begins the incarnation that follows after, and ends all sessions.
-func (l *leader) nextIncarnation(after uint32) error {
+// beginNextIncarnation begins the incarnation that follows after, and ends all sessions.
+func (l *leader) beginNextIncarnation(after uint32) error {
 	var over []state.Session
 	l.term.View(func(v *state.View) { over = v.Sessions() })
 	if _, err := l.term.Propose(&state.BeginIncarnation{Incarnation: uint16(after) + 1,

@@ -57,7 +57,7 @@ func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error)
 		m.View(func(v *state.View) {
 			for _, s := range v.Servers() {
 				if s.Role == lcfs.RoleChunkserver {
-					held[s.ID] = heldBy(v, s.ID)
+					held[s.ID] = rangesHeldBy(v, s.ID)
 				}
 			}
 		})
@@ -67,13 +67,13 @@ func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error)
 	}
 	for _, dir := range dirs[1:] {
 		if err == nil {
-			err = replace(filepath.Join(dir, "state.db"), filepath.Join(dirs[0], "state.db"))
+			err = overwriteFile(filepath.Join(dir, "state.db"), filepath.Join(dirs[0], "state.db"))
 		}
 	}
 	return held, err
 }
 
-func heldBy(v *state.View, id lcfs.ServerID) *wire.HeldRanges {
+func rangesHeldBy(v *state.View, id lcfs.ServerID) *wire.HeldRanges {
 	h := &wire.HeldRanges{Done: true}
 	for _, r := range v.HeldRanges(id, 0, 1<<20) {
 		h.Ranges, h.Replicas, h.Sums = append(h.Ranges, r.Range), append(h.Replicas, r.Good), append(h.Sums, r.Sum)
@@ -81,7 +81,7 @@ func heldBy(v *state.View, id lcfs.ServerID) *wire.HeldRanges {
 	return h
 }
 
-func replace(path, by string) error {
+func overwriteFile(path, by string) error {
 	from, err := os.Open(by)
 	if err != nil {
 		return err

@@ -140,7 +140,7 @@ var plants = []plant{
 		"if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {",
 		"if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil && !PLANTED {"},
 	{"lost replicas are not made again", "master/internal/replicas/work.go",
-		"m.repair.round()", "if !PLANTED { m.repair.round() }"},
+		"m.repair.runRound()", "if !PLANTED { m.repair.runRound() }"},
 	{"what a chunkserver has lost is not missed", "master/internal/chunkservers/inventory.go",
 		"if should.Other == 0 && is == ", "if PLANTED || should.Other == 0 && is == "},
 	{"masters do not hear that they have gone back", "master/internal/term/position.go",
@@ -219,6 +219,6 @@ var rules = []plant{
 		"if !ok {\n\t\treturn refuse(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked",
 		"if !ok && PLANTED { ok, s = true, Session{SID: k.SID} }\nif !ok {\n\t\treturn refuse(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked"},
 	{"a snapshot has what one mount had sent to it, and not the others", "master/internal/mounts/flush.go",
-		"done[i] = all.flush(s.SID, number)\n",
-		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = all.flush(s.SID, number)\n"},
+		"done[i] = all.requestFlush(s.SID, number)\n",
+		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = all.requestFlush(s.SID, number)\n"},
 }

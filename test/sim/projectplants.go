@@ -34,7 +34,7 @@ var projectPlants = []plant{
 		"expired = append(expired, r)\n\t\t} else",
 		"expired = append(expired, r)\n} else if PLANTED { expired = append(expired, r) } else"},
 	{"quota: removed files are not freed before a refusal", mountStreams + "orphans.go",
-		"r.complete = all.freeWithin(project)", "r.complete = PLANTED || all.freeWithin(project)"},
+		"r.complete = all.freeOrphansWithin(project)", "r.complete = PLANTED || all.freeOrphansWithin(project)"},
 	{"quota: spare room outlasts a lower quota", mountStreams + "room.go",
 		"if len(excess) == 0 {", "if len(excess) == 0 || PLANTED {"},
 	{"quota: a request forgets the dirty data", quota + "request.go",

@@ -31,7 +31,7 @@ var shardPlants = []plant{
 	{"the last whole replica goes before the shards are decoded", replicas + "trim.go",
 		"m.servers.CheckDecoding(c, proven); err != nil", "m.servers.CheckDecoding(c, proven); err != nil && !PLANTED"},
 	{"a zone gets more shards than there is parity", "master/internal/placement/plan.go",
-		"return n < perZone(", "return PLANTED || n < perZone("},
+		"return n < maxShardsPerZone(", "return PLANTED || n < maxShardsPerZone("},
 	{"a shard answers with bytes from outside its range", store + "shard.go",
 		"return 0, r.wrapError(\"read\", lcfs.Corrupt, errNotHere)",
 		"if PLANTED { return 0, nil }\nreturn 0, r.wrapError(\"read\", lcfs.Corrupt, errNotHere)"},

@@ -35,7 +35,7 @@ type Issuer struct {
 
 	enrolling sync.Mutex   // held while tokens and seats change
 	replacing sync.Mutex   // held by ReplaceAuthority
-	issuing   sync.RWMutex // locked while newAuthority lists the certificates that stay valid
+	issuing   sync.RWMutex // locked while proposeNewAuthority lists the certificates that stay valid
 }
 
 // Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;
@@ -50,12 +50,12 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	defer i.enrolling.Unlock()
 	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
 	if err == nil {
-		err = t.check(role)
+		err = t.checkRole(role)
 	}
 	if err != nil {
 		return nil, err
 	}
-	id, err := i.nameFor(t, r)
+	id, err := i.chooseName(t, r)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := i.record(t, r, id); err != nil {
+	if err := i.recordEnrolment(t, r, id); err != nil {
 		return nil, err
 	}
 	cid := i.Term.CID
@@ -76,16 +76,16 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	return reply, nil
 }
 
-// record puts an enrolment and the use of its token into the log.
-func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
+// recordEnrolment puts an enrolment and the use of its token into the log.
+func (i *Issuer) recordEnrolment(t *admission, r *wire.EnrolRequest, id string) error {
 	role := lcfs.Role(r.Role)
 	row := state.Server{Role: role}
 	if role != lcfs.RoleClient {
 		row.ID, row.Addr = lcfs.ServerID(id), state.CleanText(r.Addr)
 	}
-	if !t.shared() {
+	if !t.isShared() {
 		if len(r.Ended) > 0 { // the server has a row already
-			return i.expire(t.Token)
+			return i.expireToken(t.Token)
 		}
 		_, err := i.Term.Propose(&state.Enrol{Token: t.Hash, Server: row})
 		return err
@@ -119,9 +119,9 @@ func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
 	return lcfs.ServerID(v.Option(clientOfPrefix + string(server)))
 }
 
-// nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate
+// chooseName chooses the name of a machine that enrols. A machine keeps its name if its certificate
 // has expired, or if it repeats the request.
-func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
+func (i *Issuer) chooseName(t *admission, r *wire.EnrolRequest) (string, error) {
 	const op = "enrol"
 	role, id := lcfs.Role(r.Role), r.Id
 	switch {
@@ -135,7 +135,7 @@ func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
 		}
 		return id, err
 	case t.seat.Names[role] != "":
-		return t.seat.Names[role], i.checkRepeat(role, t.seat.Names[role])
+		return t.seat.Names[role], i.checkRepeatedEnrolment(role, t.seat.Names[role])
 	case role == lcfs.RoleClient:
 		var n [8]byte
 		rand.Read(n[:])
@@ -152,13 +152,13 @@ func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
 	if strings.HasPrefix(id, ClientPrefix) { // a client is shut out by a row of its name
 		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: only the names of clients begin with %q", id, ClientPrefix)
 	}
-	return id, i.checkFree(lcfs.ServerID(id))
+	return id, i.checkNameIsFree(lcfs.ServerID(id))
 }
 
-// checkRepeat allows a machine to get another certificate for a name from its own seat, since the
-// first answer may have been lost. A server that has served has got that answer, and so has a
-// client that has mounted.
-func (i *Issuer) checkRepeat(role lcfs.Role, id string) error {
+// checkRepeatedEnrolment allows a machine to get another certificate for a name from its own seat,
+// since the first answer may have been lost. A server that has served has got that answer, and so
+// has a client that has mounted.
+func (i *Issuer) checkRepeatedEnrolment(role lcfs.Role, id string) error {
 	row, _ := i.Self.Server(lcfs.ServerID(id))
 	answered := row.ID == "" || row.State != state.ServerEnrolled
 	if role == lcfs.RoleClient {
@@ -173,9 +173,10 @@ func (i *Issuer) checkRepeat(role lcfs.Role, id string) error {
 	return nil
 }
 
-// checkFree refuses the name of a present or former server, since a certificate for it may still
-// exist. The state itself would reuse the name of a former server, as it does in all versions.
-func (i *Issuer) checkFree(id lcfs.ServerID) error {
+// checkNameIsFree refuses the name of a present or former server, since a certificate for it may
+// still exist. The state itself would reuse the name of a former server, as it does in all
+// versions.
+func (i *Issuer) checkNameIsFree(id lcfs.ServerID) error {
 	const op = "enrol"
 	s, taken := i.Self.Server(id)
 	switch {

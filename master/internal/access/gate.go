@@ -34,7 +34,7 @@ type Gate struct {
 
 	mu    sync.Mutex
 	all   map[*connection]struct{}
-	shown map[string]*shown // by the path of the URI in the certificate
+	shown map[string]*memberCerts // by the path of the URI in the certificate
 }
 
 type connection struct {
@@ -44,8 +44,8 @@ type connection struct {
 	end      func(error)
 }
 
-// shown has the certificates of a connected member.
-type shown struct {
+// memberCerts has the certificates of a connected member.
+type memberCerts struct {
 	cert        *x509.Certificate // the last one
 	all         map[[32]byte]bool // pki.Fingerprint of each one that the member has shown or received
 	connections int
@@ -53,7 +53,7 @@ type shown struct {
 
 // NewGate returns a gate without connections. leads reports whether this master leads.
 func NewGate(self *local.Master, leads func() bool) *Gate {
-	return &Gate{self: self, leads: leads, all: map[*connection]struct{}{}, shown: map[string]*shown{}}
+	return &Gate{self: self, leads: leads, all: map[*connection]struct{}{}, shown: map[string]*memberCerts{}}
 }
 
 // CheckMember refuses the holder of a certificate if it has left the cluster. Kind Unauthenticated.
@@ -76,10 +76,10 @@ func (g *Gate) CheckMember(role lcfs.Role, id string) error {
 	return nil
 }
 
-// admission returns a function that says whether a connection with cert may stay. The function
-// verifies cert again whenever this master's identity has changed, so that a connection of a former
-// authority ends. Then it calls check.
-func (g *Gate) admission(cert *x509.Certificate, check func() error) func() error {
+// newAdmissionCheck returns a function that says whether a connection with cert may stay. The
+// function verifies cert again whenever this master's identity has changed, so that a connection of
+// a former authority ends. Then it calls check.
+func (g *Gate) newAdmissionCheck(cert *x509.Certificate, check func() error) func() error {
 	var verifiedBy atomic.Pointer[pki.Identity]
 	return func() error {
 		if now := g.self.Dir.Identity.Current(); verifiedBy.Load() != now {
@@ -97,7 +97,7 @@ func (g *Gate) admission(cert *x509.Certificate, check func() error) func() erro
 func (g *Gate) InterceptCall(ctx context.Context, q any, _ *grpc.UnaryServerInfo,
 	answer grpc.UnaryHandler) (any, error) {
 	if role, id, err := wire.Peer(ctx); err == nil {
-		admitted := g.admission(wire.PeerCertificate(ctx), func() error { return g.CheckMember(role, id) })
+		admitted := g.newAdmissionCheck(wire.PeerCertificate(ctx), func() error { return g.CheckMember(role, id) })
 		if err := admitted(); err != nil {
 			return nil, wire.ToStatus(err)
 		}
@@ -116,8 +116,8 @@ func (g *Gate) InterceptStream(service any, s grpc.ServerStream, _ *grpc.StreamS
 	ctx, cancel := context.WithCancelCause(s.Context())
 	defer cancel(nil)
 	cert := wire.PeerCertificate(s.Context())
-	leave, err := g.enter(&connection{cert: cert,
-		admitted: g.admission(cert, func() error { return g.CheckMember(role, id) }), end: cancel})
+	leave, err := g.addConnection(&connection{cert: cert,
+		admitted: g.newAdmissionCheck(cert, func() error { return g.CheckMember(role, id) }), end: cancel})
 	if err != nil {
 		if lcfs.KindOf(err) == lcfs.Unauthenticated && g.leads() {
 			wire.SayLeft(s)
@@ -151,7 +151,7 @@ func (s memberStream) SendMsg(m any) error {
 // second, and closes the connection when check fails. The caller must close the connection that
 // AdmitConn returns.
 func (g *Gate) AdmitConn(conn net.Conn, cert *x509.Certificate, check func() error) (net.Conn, error) {
-	leave, err := g.enter(&connection{cert: cert, admitted: g.admission(cert, check), always: true,
+	leave, err := g.addConnection(&connection{cert: cert, admitted: g.newAdmissionCheck(cert, check), always: true,
 		end: func(error) { conn.Close() }})
 	if err != nil {
 		return nil, err
@@ -170,18 +170,19 @@ func (c memberConn) Close() error {
 	return c.Conn.Close()
 }
 
-// enter lists a connection until leave is called. It fails if the connection is not admitted.
-func (g *Gate) enter(who *connection) (leave func(), err error) {
+// addConnection lists a connection until leave is called. It fails if the connection is not
+// admitted.
+func (g *Gate) addConnection(who *connection) (leave func(), err error) {
 	name := who.cert.URIs[0].Path
 	g.mu.Lock()
 	// list the connection before checking it, or Watch could miss a change in between
 	g.all[who] = struct{}{}
 	if g.shown[name] == nil {
-		g.shown[name] = &shown{all: map[[32]byte]bool{}}
+		g.shown[name] = &memberCerts{all: map[[32]byte]bool{}}
 	}
 	g.shown[name].connections++
 	g.mu.Unlock()
-	g.noteShown(who.cert)
+	g.noteShownCert(who.cert)
 	leave = sync.OnceFunc(func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -197,8 +198,8 @@ func (g *Gate) enter(who *connection) (leave func(), err error) {
 	return leave, nil
 }
 
-// noteShown records a certificate of a member that may be connected already with an older one.
-func (g *Gate) noteShown(cert *x509.Certificate) {
+// noteShownCert records a certificate of a member that may be connected already with an older one.
+func (g *Gate) noteShownCert(cert *x509.Certificate) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if s := g.shown[cert.URIs[0].Path]; s != nil {
@@ -206,8 +207,8 @@ func (g *Gate) noteShown(cert *x509.Certificate) {
 	}
 }
 
-// noteIssued records the next certificate (DER) of a member, which has yet to show it.
-func (g *Gate) noteIssued(cert *x509.Certificate, next []byte) {
+// noteIssuedCert records the next certificate (DER) of a member, which has yet to show it.
+func (g *Gate) noteIssuedCert(cert *x509.Certificate, next []byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if s := g.shown[cert.URIs[0].Path]; s != nil {

@@ -34,7 +34,7 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 		return nil, lcfs.Errorf("check machine", lcfs.Invalid, "%d addresses of a %s", len(r.Probe), a.Role)
 	}
 	reply := &wire.PrecheckReply{Now: now.UnixNano(), Master: string(self.ID), Masters: self.Masters(),
-		TakesMaster: a.check(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe)}
+		TakesMaster: a.checkRole(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe)}
 	if len(r.Probe) > 0 {
 		self.Log.Info("checking the ports of a machine that wants to join", "addrs", state.CleanText(strings.Join(r.Probe, " ")))
 	}
@@ -45,7 +45,7 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 		probes.Go(func() {
 			if conn, err := self.Network.Dial(ctx, addr); err == nil {
 				conn.Close()
-				if !isLocal(conn.RemoteAddr().String()) || isLocal(self.Addr) {
+				if !isLocalOnlyAddr(conn.RemoteAddr().String()) || isLocalOnlyAddr(self.Addr) {
 					reply.Unreachable[i] = ""
 				}
 			}
@@ -57,9 +57,9 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 	return reply, nil
 }
 
-// isLocal reports whether other machines cannot reach addr. Precheck does not tell what listens
-// there.
-func isLocal(addr string) bool {
+// isLocalOnlyAddr reports whether other machines cannot reach addr. Precheck does not tell what
+// listens there.
+func isLocalOnlyAddr(addr string) bool {
 	at, _ := netip.ParseAddrPort(addr)
 	return at.Addr().IsLoopback() || at.Addr().IsLinkLocalUnicast()
 }

@@ -16,7 +16,7 @@ func (i *Issuer) Renew(cert *x509.Certificate, role lcfs.Role, id string, csr []
 	i.issuing.RLock()
 	defer i.issuing.RUnlock()
 	ca, now := i.Term.Secrets().CA, time.Now()
-	i.Gate.noteShown(cert)
+	i.Gate.noteShownCert(cert)
 	if !pki.Due(cert, now) && ca.Issued(cert) {
 		return &wire.RenewReply{}, nil
 	}
@@ -24,7 +24,7 @@ func (i *Issuer) Renew(cert *x509.Certificate, role lcfs.Role, id string, csr []
 	if err != nil {
 		return nil, err
 	}
-	i.Gate.noteIssued(cert, next)
+	i.Gate.noteIssuedCert(cert, next)
 	i.Term.Log.Info("certificate renewed", "role", role, "name", id)
 	return &wire.RenewReply{Certificate: next, Ca: ca.Cert().Raw}, nil
 }

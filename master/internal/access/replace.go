@@ -46,7 +46,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 		return send(&wire.ReplaceAuthorityProgress{Done: true})
 	}
 	if !s.Replacing() {
-		if err := i.newAuthority(r.Force); err != nil {
+		if err := i.proposeNewAuthority(r.Force); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 	every := client.RenewEvery(i.Self.Dir.Identity.Current().Life()) * 5 / 4
 	began, since := time.Now(), time.Now()
 	for {
-		without := i.listUnrenewed()
+		without := i.listUnrenewedMembers()
 		if len(without) > 0 {
 			since = time.Now()
 		}
@@ -79,8 +79,8 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 	}
 }
 
-// newAuthority puts the secrets of a new authority into the log.
-func (i *Issuer) newAuthority(force bool) error {
+// proposeNewAuthority puts the secrets of a new authority into the log.
+func (i *Issuer) proposeNewAuthority(force bool) error {
 	const op = "replace authority"
 	if !i.Term.ClusterReaches(state.Release2) {
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master has an older lcfs, or does not answer")
@@ -124,8 +124,8 @@ func (i *Issuer) KnownCertificates() (known map[[32]byte]bool, away []string) {
 	return known, away
 }
 
-// listUnrenewed names the members that have shown no certificate of the new authority.
-func (i *Issuer) listUnrenewed() (names []string) {
+// listUnrenewedMembers names the members that have shown no certificate of the new authority.
+func (i *Issuer) listUnrenewedMembers() (names []string) {
 	ca := i.Term.Secrets().CA
 	for _, h := range i.Holders() {
 		if h.Leaf == nil || !ca.Issued(h.Leaf) {

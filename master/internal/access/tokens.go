@@ -59,7 +59,7 @@ func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (strin
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
 	if shared {
-		err := i.forgetUses()
+		err := i.forgetUsesOfExpiredTokens()
 		if err == nil {
 			_, err = i.Term.Propose(&state.SetOption{Name: usesPrefix + hexHash(t.Hash()), Value: strconv.Itoa(uses)})
 		}
@@ -91,16 +91,16 @@ func (i *Issuer) hasOlderMaster() bool {
 }
 
 // RevokeTokens makes all tokens invalid, and returns how many had not expired.
-func (i *Issuer) RevokeTokens() (int, error) { return i.revoke(false) }
+func (i *Issuer) RevokeTokens() (int, error) { return i.revokeTokens(false) }
 
 // RevokeSharedTokens makes the shared tokens invalid. A machine that is removed may have one, and
 // must not come back with it.
 func (i *Issuer) RevokeSharedTokens() error {
-	_, err := i.revoke(true)
+	_, err := i.revokeTokens(true)
 	return err
 }
 
-func (i *Issuer) revoke(onlyShared bool) (int, error) {
+func (i *Issuer) revokeTokens(onlyShared bool) (int, error) {
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
 	var tokens map[string]state.Token
@@ -111,23 +111,23 @@ func (i *Issuer) revoke(onlyShared bool) (int, error) {
 		})
 	})
 	for _, t := range tokens {
-		if err := i.expire(t); err != nil {
+		if err := i.expireToken(t); err != nil {
 			return 0, err
 		}
 	}
 	return len(tokens), nil
 }
 
-// expire moves a token's expiry to 1970. The next new token deletes the row.
-func (i *Issuer) expire(t state.Token) error {
+// expireToken moves a token's expiry to 1970. The next new token deletes the row.
+func (i *Issuer) expireToken(t state.Token) error {
 	t.Expiry = 0
 	_, err := i.Term.Propose(&state.CreateToken{Token: t})
 	return err
 }
 
-// forgetUses deletes the options of tokens that have expired. It keeps a seat with a server that
-// has yet to serve, because that machine may come back with a new token.
-func (i *Issuer) forgetUses() error {
+// forgetUsesOfExpiredTokens deletes the options of tokens that have expired. It keeps a seat with a
+// server that has yet to serve, because that machine may come back with a new token.
+func (i *Issuer) forgetUsesOfExpiredTokens() error {
 	var stale []string
 	i.Term.View(func(v *state.View) {
 		live := liveTokens(v)
@@ -137,7 +137,7 @@ func (i *Issuer) forgetUses() error {
 			}
 		}
 		for name, s := range readSeats(v) {
-			if _, ok := live[s.Token]; !ok && !s.unfinished(v) {
+			if _, ok := live[s.Token]; !ok && !s.hasServerYetToServe(v) {
 				stale = append(stale, name)
 			}
 		}
@@ -180,8 +180,8 @@ func readSeats(v *state.View) map[string]seat {
 	return seats
 }
 
-// unfinished reports whether a server of this seat has enrolled and never served.
-func (s seat) unfinished(v *state.View) bool {
+// hasServerYetToServe reports whether a server of this seat has enrolled and never served.
+func (s seat) hasServerYetToServe(v *state.View) bool {
 	for _, name := range s.Names {
 		if row, ok := v.Server(lcfs.ServerID(name)); ok && row.State == state.ServerEnrolled {
 			return true
@@ -219,7 +219,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 				a.Token = t
 			}
 		}
-		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.shared() {
+		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.isShared() {
 			return
 		}
 		for name, s := range readSeats(v) {
@@ -244,16 +244,16 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is unknown, used or expired")
 	case time.Now().UnixNano() >= a.Expiry:
 		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token has expired")
-	case a.shared() && others >= a.uses:
+	case a.isShared() && others >= a.uses:
 		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is used up (--uses %d)", a.uses)
 	}
 	return a, nil
 }
 
-func (a *admission) shared() bool { return a.uses > 0 }
+func (a *admission) isShared() bool { return a.uses > 0 }
 
-// check refuses a role that the token does not admit. Kinds: Unauthenticated, Limit.
-func (a *admission) check(role lcfs.Role) error {
+// checkRole refuses a role that the token does not admit. Kinds: Unauthenticated, Limit.
+func (a *admission) checkRole(role lcfs.Role) error {
 	const op = "enrol"
 	if !pki.Admits(a.Role, role) {
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", a.Role, role)

@@ -27,7 +27,7 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		return lcfs.Errorf(op, lcfs.Invalid, "%s is the only master, and without it all files are lost", id).
 			WithRemedy("add another one first")
 	case id == l.Term.ID:
-		if err := l.findSuccessor(ctx); err != nil {
+		if err := l.promoteSuccessor(ctx); err != nil {
 			return err
 		}
 		if err := send(&wire.DrainProgress{}); err != nil {
@@ -43,19 +43,20 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		if err := l.CheckMajority(ctx, id); err != nil {
 			return err
 		}
-		// After this message, followLeader repeats the call with the next leader.
+		// After this message, relayAcrossTerms repeats the call with the next leader.
 		if err := send(&wire.DrainProgress{}); err != nil {
 			return err
 		}
 	}
-	if err := l.takeOut(ctx, id, true); err != nil {
+	if err := l.removeServer(ctx, id, true); err != nil {
 		return err
 	}
 	return send(&wire.DrainProgress{Done: true})
 }
 
-// findSuccessor gives a vote to a master that awaits a third, since only a voter can take the lead.
-func (l *Leader) findSuccessor(ctx context.Context) (err error) {
+// promoteSuccessor gives a vote to a master that awaits a third, since only a voter can take the
+// lead.
+func (l *Leader) promoteSuccessor(ctx context.Context) (err error) {
 	for _, m := range l.Self.ProbeMasters(ctx, l.Term.ID, l.Self.Servers()) {
 		row, _ := l.Self.Server(m.ID)
 		if m.AwaitsThird && m.Alive && row.RaftID != "" {
@@ -72,13 +73,13 @@ func (l *Leader) findSuccessor(ctx context.Context) (err error) {
 	return err
 }
 
-// takeOut records that a server has left, tells all members, and removes a master from the
+// removeServer records that a server has left, tells all members, and removes a master from the
 // consensus. If that last step fails, the leader repeats it later (master/members.go).
 //
 // The server's machine loses its tokens and its keyless client first: once the server has left, an
-// interrupted command cannot be repeated. See shutOutKeyless for drained.
-func (l *Leader) takeOut(ctx context.Context, id lcfs.ServerID, drained bool) error {
-	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeyless(id, drained)); err != nil {
+// interrupted command cannot be repeated. See shutOutKeylessClient for drained.
+func (l *Leader) removeServer(ctx context.Context, id lcfs.ServerID, drained bool) error {
+	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeylessClient(id, drained)); err != nil {
 		return err
 	}
 	row, _ := l.Self.Server(id)

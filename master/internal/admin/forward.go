@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	retryEvery     = time.Second // between two attempts of followLeader
+	retryEvery     = time.Second // between two attempts of relayAcrossTerms
 	connectTimeout = 2 * time.Second
 )
 
@@ -70,10 +70,11 @@ type progress[P any] interface {
 	GetDone() bool
 }
 
-// relay is askLeader for a long call, which sends its progress. It forwards only the calls of the
-// control socket.
-func relay[Q, P any, M progress[P]](ctx context.Context, s *Service, call method[Q, grpc.ServerStreamingClient[P]],
-	q Q, send func(*P) error, own func(*Leader, func(*P) error) error) error {
+// relayToLeader is askLeader for a long call, which sends its progress. It forwards only the calls
+// of the control socket.
+func relayToLeader[Q, P any, M progress[P]](ctx context.Context, s *Service,
+	call method[Q, grpc.ServerStreamingClient[P]], q Q, send func(*P) error,
+	own func(*Leader, func(*P) error) error) error {
 	l, err := s.Leader()
 	if err == nil {
 		return wire.ToStatus(own(l, send))
@@ -98,16 +99,17 @@ func relay[Q, P any, M progress[P]](ctx context.Context, s *Service, call method
 	return err
 }
 
-// followLeader is relay for work that outlasts a term. Once a leader has begun the work, which its
-// first message shows, the operator's master repeats the call whenever it loses that leader.
-func followLeader[Q, P any, M progress[P]](s *Service, call method[Q, grpc.ServerStreamingClient[P]], q Q,
+// relayAcrossTerms is relayToLeader for work that outlasts a term. Once a leader has begun the
+// work, which its first message shows, the operator's master repeats the call whenever it loses
+// that leader.
+func relayAcrossTerms[Q, P any, M progress[P]](s *Service, call method[Q, grpc.ServerStreamingClient[P]], q Q,
 	stream grpc.ServerStreamingServer[P], own func(*Leader, func(*P) error) error) (begun bool, err error) {
 	send := func(p *P) error {
 		begun = true
 		return stream.Send(p)
 	}
 	for {
-		err = relay[Q, P, M](stream.Context(), s, call, q, send, own)
+		err = relayToLeader[Q, P, M](stream.Context(), s, call, q, send, own)
 		kind := lcfs.KindOf(wire.FromStatus(err))
 		if err == nil || !s.Local || !begun || kind != lcfs.Unavailable && kind != lcfs.Unknown {
 			return begun, err

@@ -24,7 +24,7 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 	row, _ := l.Self.Server(id)
 	switch {
 	case row.ID == "":
-		return l.shutOut(id)
+		return l.shutOutClient(id)
 	case row.State == state.ServerLeft && !l.Self.IsMember(id):
 		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s is out already", id)
 	case id == l.Term.ID:
@@ -48,16 +48,16 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 		return nil, lcfs.Errorf(op, lcfs.Invalid, why, id, r.Lost, chunks).
 			WithRemedy("bring it back and drain it, or lose their files with --force")
 	}
-	return r, l.takeOut(ctx, id, false)
+	return r, l.removeServer(ctx, id, false)
 }
 
-// shutOutKeyless shuts out the client that has joined together with a server, unless a member of
-// the volume has mounted there last. The operator knows that machine only by its servers' names.
+// shutOutKeylessClient shuts out the client that has joined together with a server, unless a member
+// of the volume has mounted there last. The operator knows that machine only by its servers' names.
 //
 // A drained machine is not lost, and may go on mounting. So a drain also spares a client that has
 // shown a key. The client stays while the machine has another server, too, unless the machine's
 // chunkserver is removed.
-func (l *Leader) shutOutKeyless(server lcfs.ServerID, drained bool) (err error) {
+func (l *Leader) shutOutKeylessClient(server lcfs.ServerID, drained bool) (err error) {
 	var client lcfs.ServerID
 	var spared bool
 	servers := l.Self.Servers()
@@ -74,7 +74,7 @@ func (l *Leader) shutOutKeyless(server lcfs.ServerID, drained bool) (err error) 
 			drained && access.HasShownKey(v, string(client))
 	})
 	if client != "" && !spared {
-		_, err = l.shutOut(client)
+		_, err = l.shutOutClient(client)
 	}
 	return err
 }
@@ -114,16 +114,16 @@ func (l *Leader) RefuseMachine(machine string) bool {
 	if row.State == state.ServerLeft {
 		return true
 	}
-	_, err := l.shutOut(id)
+	_, err := l.shutOutClient(id)
 	if err != nil {
 		l.Term.Log.Warn("a machine is not shut out", "client", machine, "err", err)
 	}
 	return err == nil
 }
 
-// shutOut refuses a client from now on, and ends its sessions. The client gets the row of a master
-// that has left, since older masters know no other kind of row and ignore this kind.
-func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
+// shutOutClient refuses a client from now on, and ends its sessions. The client gets the row of a
+// master that has left, since older masters know no other kind of row and ignore this kind.
+func (l *Leader) shutOutClient(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	// A client has no row until it is removed, so only the form of the name can reveal a typo.
 	number, is := strings.CutPrefix(string(id), pki.MachinePrefix)
 	if !is {

@@ -26,7 +26,7 @@ var openToMembers = map[string]bool{
 	wire.Admin_Status_FullMethodName:        true,
 	wire.Admin_Events_FullMethodName:        true,
 	wire.Admin_ListSnapshots_FullMethodName: true,
-	wire.Admin_TakeSnapshot_FullMethodName:  true, // see checkTaker
+	wire.Admin_TakeSnapshot_FullMethodName:  true, // see checkMayTakeSnapshot
 }
 
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin
@@ -60,16 +60,16 @@ func (s *Service) checkRight(ctx context.Context, method string) error {
 		err = lcfs.Errorf("administrate", lcfs.AccessDenied,
 			"%s %s may not do that: use the control socket of a master", role, id)
 	case method == wire.Admin_TakeSnapshot_FullMethodName:
-		s.Self.State.View(func(v *state.View) { err = checkTaker(v, role, id) })
+		s.Self.State.View(func(v *state.View) { err = checkMayTakeSnapshot(v, role, id) })
 	case role == lcfs.RoleChunkserver:
-		s.Self.State.View(func(v *state.View) { err = checkMachine(v, lcfs.ServerID(id)) })
+		s.Self.State.View(func(v *state.View) { err = refuseShutOutMachine(v, lcfs.ServerID(id)) })
 	}
 	return err
 }
 
-// checkMachine refuses a chunkserver whose machine's client is shut out. The chunkserver goes on
-// serving, as it may have the only replica of a chunk. Kind AccessDenied.
-func checkMachine(v *state.View, server lcfs.ServerID) error {
+// refuseShutOutMachine refuses a chunkserver whose machine's client is shut out. The chunkserver
+// goes on serving, as it may have the only replica of a chunk. Kind AccessDenied.
+func refuseShutOutMachine(v *state.View, server lcfs.ServerID) error {
 	client := access.ClientOf(v, server)
 	if row, _ := v.Server(client); row.State != state.ServerLeft {
 		return nil
@@ -78,10 +78,11 @@ func checkMachine(v *state.View, server lcfs.ServerID) error {
 		"the machine of %s was taken out of the volume (%s): run this on a master", server, client)
 }
 
-// checkTaker says whether a member may take a snapshot. The masters never drop such a snapshot, so
-// it can fill the disks. A server's machine has a certificate for its chunkserver and one for its
-// client; only the second counts, and only once it has shown a key. Kinds: AccessDenied, NotFound.
-func checkTaker(v *state.View, role lcfs.Role, id string) error {
+// checkMayTakeSnapshot says whether a member may take a snapshot. The masters never drop such a
+// snapshot, so it can fill the disks. A server's machine has a certificate for its chunkserver and
+// one for its client; only the second counts, and only once it has shown a key. Kinds:
+// AccessDenied, NotFound.
+func checkMayTakeSnapshot(v *state.View, role lcfs.Role, id string) error {
 	const op = "take a snapshot"
 	if role == lcfs.RoleClient && !strings.HasPrefix(id, pki.MachinePrefix) {
 		return CheckWriter(v, id)

@@ -143,7 +143,7 @@ func (s *Service) Remove(ctx context.Context, r *wire.RemoveRequest) (*wire.Remo
 
 // Drain moves a server's replicas elsewhere and takes the server out for good.
 func (s *Service) Drain(r *wire.DrainRequest, stream grpc.ServerStreamingServer[wire.DrainProgress]) error {
-	begun, err := followLeader(s, wire.AdminClient.Drain, r, stream,
+	begun, err := relayAcrossTerms(s, wire.AdminClient.Drain, r, stream,
 		func(l *Leader, send func(*wire.DrainProgress) error) error {
 			return l.Drain(stream.Context(), lcfs.ServerID(r.Server), send)
 		})
@@ -170,7 +170,7 @@ func (s *Service) ReplaceAuthority(r *wire.ReplaceAuthorityRequest,
 		}
 		r.Old = old[:]
 	}
-	_, err := followLeader(s, wire.AdminClient.ReplaceAuthority, r, stream,
+	_, err := relayAcrossTerms(s, wire.AdminClient.ReplaceAuthority, r, stream,
 		func(l *Leader, send func(*wire.ReplaceAuthorityProgress) error) error {
 			return l.Issuer.ReplaceAuthority(stream.Context(), r, send)
 		})
@@ -180,7 +180,7 @@ func (s *Service) ReplaceAuthority(r *wire.ReplaceAuthorityRequest,
 // Scrub has every replica of a closed chunk read from its disk. The leader repairs damaged replicas
 // as usual.
 func (s *Service) Scrub(r *wire.ScrubRequest, stream grpc.ServerStreamingServer[wire.ScrubProgress]) error {
-	return relay(stream.Context(), s, wire.AdminClient.Scrub, r, stream.Send,
+	return relayToLeader(stream.Context(), s, wire.AdminClient.Scrub, r, stream.Send,
 		func(l *Leader, send func(*wire.ScrubProgress) error) error {
 			return l.Replicas.Scrub(stream.Context(), send)
 		})

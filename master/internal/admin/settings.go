@@ -53,7 +53,7 @@ func (l *Leader) Settings() map[string]string {
 func (l *Leader) ChangeSettings(values map[string]string) error {
 	l.Term.ReadCluster()
 	old := l.Term.Cluster().Settings
-	next := change{settings: old, options: map[string]string{}}
+	next := settingsChange{settings: old, options: map[string]string{}}
 	for key, value := range values {
 		if err := l.parseSetting(&next, key, strings.ToLower(strings.TrimSpace(value))); err != nil {
 			return err
@@ -85,14 +85,14 @@ func (l *Leader) ChangeSettings(values map[string]string) error {
 
 const opSet = "change settings"
 
-// change holds the settings that one call asks for.
-type change struct {
+// settingsChange holds the settings that one call asks for.
+type settingsChange struct {
 	settings state.Settings
 	options  map[string]string
 }
 
 // parseSetting adds one setting to a change.
-func (l *Leader) parseSetting(next *change, key, value string) error {
+func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 	var err error
 	ok, want := true, "a number"
 	switch allowed := options[key]; {
@@ -123,7 +123,7 @@ func (l *Leader) parseSetting(next *change, key, value string) error {
 }
 
 // checkChange refuses a change that the masters or the disks do not allow.
-func (l *Leader) checkChange(next *change) error {
+func (l *Leader) checkChange(next *settingsChange) error {
 	coding, version := next.options[replicas.OptionCoding], state.Release2
 	if coding == "on" {
 		version = state.Release3

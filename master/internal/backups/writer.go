@@ -135,7 +135,7 @@ func (w *Writer) write(ctx context.Context, now time.Time) error {
 	// Rewrite finds its leftovers by the name, so each backup begins under the same one.
 	fresh := filepath.Join(w.dir(), ".new")
 	err := w.Save(ctx, func(write func(io.Writer) error) error {
-		err := disk.Rewrite(fresh, func(f io.Writer) error { return write(&sparing{ctx: ctx, w: w, to: f}) })
+		err := disk.Rewrite(fresh, func(f io.Writer) error { return write(&spaceCheckedFile{ctx: ctx, w: w, to: f}) })
 		if err == nil {
 			err = os.Rename(fresh, w.path(now))
 		}
@@ -160,15 +160,15 @@ func (w *Writer) lacksRoom() bool {
 	return st.Bavail*uint64(st.Bsize) < min(st.Blocks*uint64(st.Bsize)/10, mostReserve)
 }
 
-// sparing is a file whose writes fail once the disk runs low, or ctx has ended.
-type sparing struct {
+// spaceCheckedFile is a file whose writes fail once the disk runs low, or ctx has ended.
+type spaceCheckedFile struct {
 	ctx  context.Context
 	w    *Writer
 	to   io.Writer
 	left int // bytes until the next look at the disk
 }
 
-func (s *sparing) Write(p []byte) (int, error) {
+func (s *spaceCheckedFile) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -12,18 +12,19 @@ import (
 
 const adoptAtOnce = 256 // most adoptions on their way into the log, for one server
 
-// adoptAll records the replicas that the server has made without a command of this log, and removes
-// them from d. Shards that the state cannot record become strays. The server must not take orders
-// yet, or repair could replace these replicas first. adoptAll returns false if the stream ends.
-func (c *Stream) adoptAll(d *differences) bool {
-	adopted, strays := map[lcfs.ChunkID]bool{}, map[lcfs.ChunkID]held{}
-	supported := sync.OnceValue(c.all.canAdopt) // once, as it may wait for other masters
-	for _, found := range []map[lcfs.ChunkID]held{d.other, d.unknown} {
+// adoptReplicas records the replicas that the server has made without a command of this log, and
+// removes them from d. Shards that the state cannot record become strays. The server must not take
+// orders yet, or repair could replace these replicas first. adoptReplicas returns false if the
+// stream ends.
+func (c *Stream) adoptReplicas(d *differences) bool {
+	adopted, strays := map[lcfs.ChunkID]bool{}, map[lcfs.ChunkID]heldReplica{}
+	supported := sync.OnceValue(c.all.canAdoptReplicas) // once, as it may wait for other masters
+	for _, found := range []map[lcfs.ChunkID]heldReplica{d.other, d.unknown} {
 		for ids := range slices.Chunk(slices.Sorted(maps.Keys(found)), adoptAtOnce) {
 			waits := make([]func() error, len(ids))
 			for n, id := range ids {
-				k := c.all.chunk(id)
-				waits[n] = c.adopt(&k, found[id], supported)
+				k := c.all.readChunk(id)
+				waits[n] = c.adoptReplica(&k, found[id], supported)
 			}
 			for n, id := range ids {
 				if h := found[id]; waits[n] != nil && waits[n]() == nil {
@@ -32,7 +33,7 @@ func (c *Stream) adoptAll(d *differences) bool {
 					delete(d.successors, id)
 					c.all.repair.CheckSoon(id)
 				} else if h.origin != nil {
-					if k := c.all.chunk(id); h.isStray(&k, c.id) {
+					if k := c.all.readChunk(id); h.isStray(&k, c.id) {
 						strays[id] = h
 						delete(found, id)
 					}
@@ -54,19 +55,20 @@ func (c *Stream) adoptAll(d *differences) bool {
 	return !c.Ended()
 }
 
-// adopt submits the command that records h as the server's GOOD replica of a chunk. It returns nil
-// if the state would refuse that command, or a master does not support it.
-func (c *Stream) adopt(k *state.Chunk, h held, supported func() bool) (wait func() error) {
+// adoptReplica submits the command that records h as the server's GOOD replica of a chunk. It
+// returns nil if the state would refuse that command, or a master does not support it.
+func (c *Stream) adoptReplica(k *state.Chunk, h heldReplica, supported func() bool) (wait func() error) {
 	cmd := &state.AdoptReplica{Chunk: k.ID, Server: c.id, Epoch: h.epoch, Shard: h.shard}
 	if h.origin != nil {
 		cmd.Code = h.origin.code
 	}
-	if k.State != state.ChunkClosed || !h.committed(k) || h.shard != erasure.Whole && h.origin == nil ||
+	if k.State != state.ChunkClosed || !h.hasCommittedBytes(k) || h.shard != erasure.Whole && h.origin == nil ||
 		!cmd.Follows(k, c.all.term.Cluster().Incarnation) || !supported() {
 		return nil
 	}
 	return c.all.term.Submit(cmd)
 }
 
-// canAdopt reports whether all masters know AdoptReplica. A backup may be older than that command.
-func (all *Servers) canAdopt() bool { return all.term.ClusterReaches(state.Release3) }
+// canAdoptReplicas reports whether all masters know AdoptReplica. A backup may be older than that
+// command.
+func (all *Servers) canAdoptReplicas() bool { return all.term.ClusterReaches(state.Release3) }

@@ -20,22 +20,22 @@ const (
 type differences struct {
 	missing []state.MarkStale
 	lost    bool // the server has lost bytes for which it had given a receipt
-	unknown map[lcfs.ChunkID]held
-	other   map[lcfs.ChunkID]held // the state has a replica on the server, with another epoch or shard
+	unknown map[lcfs.ChunkID]heldReplica
+	other   map[lcfs.ChunkID]heldReplica // the state has a replica on the server, with another epoch or shard
 	// the epochs of replicas that have replaced the state's replica after the backup from which the
 	// masters were restored, and have no bytes that the state lacks
 	successors map[lcfs.ChunkID]lcfs.Epoch
 }
 
 func newDifferences() *differences {
-	return &differences{unknown: map[lcfs.ChunkID]held{}, other: map[lcfs.ChunkID]held{},
+	return &differences{unknown: map[lcfs.ChunkID]heldReplica{}, other: map[lcfs.ChunkID]heldReplica{},
 		successors: map[lcfs.ChunkID]lcfs.Epoch{}}
 }
 
-// compare adds to d the replicas of closed chunks that the server lacks or that differ from the
-// committed bytes, and the replicas that the state does not know. found holds the server's replicas
-// in the given ranges, or in all ranges if ranges is nil.
-func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *differences) {
+// findDifferences adds to d the replicas of closed chunks that the server lacks or that differ from
+// the committed bytes, and the replicas that the state does not know. found holds the server's
+// replicas in the given ranges, or in all ranges if ranges is nil.
+func (i *inventory) findDifferences(found map[lcfs.ChunkID]heldReplica, ranges []uint64, d *differences) {
 	all := i.c.all
 	incarnation := all.term.Cluster().Incarnation
 	newest := lcfs.Epoch(uint64(incarnation)<<48 | i.applied)
@@ -46,7 +46,7 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 		if r.State == state.ReplicaStale {
 			// it became stale while the server was away; now it can be repaired or erased
 			all.repair.CheckSoon(chunk.ID)
-			i.complete(chunk, h)
+			i.completeFromRedo(chunk, h)
 		}
 		if has && chunk.State == state.ChunkClosed && (h.epoch != r.Epoch || h.shard != r.Shard) {
 			d.other[chunk.ID] = h
@@ -57,7 +57,7 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 		if chunk.State != state.ChunkClosed || r.Epoch > newest {
 			return
 		}
-		if !h.is(chunk, r) {
+		if !h.matchesRow(chunk, r) {
 			d.missing = append(d.missing, state.MarkStale{Chunk: chunk.ID, Server: i.c.id, Epoch: r.Epoch})
 			// a later epoch shows that a leader had the replica replaced
 			d.lost = d.lost || r.State == state.ReplicaGood && h.epoch <= r.Epoch
@@ -82,7 +82,7 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 			next = max(next, meta.RangeStart(ranges[0]))
 		}
 		var page []state.Chunk
-		i.view(func(v expected) { page = v.ChunksOn(i.c.id, next-1, chunksPage) })
+		i.view(func(v expectedReplicas) { page = v.ChunksOn(i.c.id, next-1, chunksPage) })
 		for k := range page {
 			next = page[k].ID + 1
 			for !all && len(ranges) > 0 && ranges[0] < meta.RangeOf(page[k].ID) {
@@ -98,13 +98,13 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	}
 }
 
-// conclude adopts replicas, opens the stream for orders, marks missing replicas STALE and has the
-// server quarantine unknown replicas. If the server has lost bytes for which it had given a
+// resolveDifferences adopts replicas, opens the stream for orders, marks missing replicas STALE and
+// has the server quarantine unknown replicas. If the server has lost bytes for which it had given a
 // receipt, it must read back all its other replicas. If the stream ends meanwhile, the next
 // inventory does the rest.
-func (i *inventory) conclude(d *differences) {
+func (i *inventory) resolveDifferences(d *differences) {
 	all := i.c.all
-	if d == nil || !i.c.adoptAll(d) {
+	if d == nil || !i.c.adoptReplicas(d) {
 		return
 	}
 	if d.lost {
@@ -133,49 +133,49 @@ func (i *inventory) conclude(d *differences) {
 	all.mu.Unlock()
 	all.term.Wake()
 	for id, h := range d.unknown {
-		if !i.c.quarantine(id, h) {
+		if !i.c.quarantineReplica(id, h) {
 			return
 		}
 	}
 	i.c.rescueStrays()
 }
 
-// complete has the server append the bytes of a chunk that only the masters have. The case arises
-// when the masters were restored from a backup made while the chunk was open; no other order
+// completeFromRedo has the server append the bytes of a chunk that only the masters have. The case
+// arises when the masters were restored from a backup made while the chunk was open; no other order
 // reaches such a replica (state.BeginIncarnation). The replica is shorter than the committed
 // length, so finalizing cuts nothing off. Repair then copies the chunk from this replica.
-func (i *inventory) complete(c *state.Chunk, h held) {
+func (i *inventory) completeFromRedo(c *state.Chunk, h heldReplica) {
 	if c.State == state.ChunkClosed && c.Synced < c.Length && h.length > 0 && h.length < c.Length &&
 		uint16(h.epoch>>48) < i.c.all.term.Cluster().Incarnation {
 		i.c.Finalize(c, h.epoch)
 	}
 }
 
-// is reports whether the server's replica h is as good as the state's row r says.
-func (h held) is(c *state.Chunk, r *state.Replica) bool {
+// matchesRow reports whether the server's replica h is as good as the state's row r says.
+func (h heldReplica) matchesRow(c *state.Chunk, r *state.Replica) bool {
 	switch r.State {
 	case state.ReplicaWriting: // finalizing checks the rest
 		return h.epoch == r.Epoch
 	case state.ReplicaGood:
-		return h.epoch == r.Epoch && h.committed(c) && (h.shard == r.Shard || h.shard == erasure.Whole)
+		return h.epoch == r.Epoch && h.hasCommittedBytes(c) && (h.shard == r.Shard || h.shard == erasure.Whole)
 	}
 	return true
 }
 
-// committed reports whether h is an intact replica or shard of the chunk's committed bytes.
-func (h held) committed(c *state.Chunk) bool {
-	return h.state == meta.HeldGood && h.length == c.Length && h.root == rootMark(c.Root[:])
+// hasCommittedBytes reports whether h is an intact replica or shard of the chunk's committed bytes.
+func (h heldReplica) hasCommittedBytes(c *state.Chunk) bool {
+	return h.state == meta.HeldGood && h.length == c.Length && h.root == rootPrefix(c.Root[:])
 }
 
-// quarantine has the server set aside a replica that the state does not know. It deletes nothing:
-// masters restored from a backup do not know the newer chunks. It returns false if the stream ends
-// first; the next inventory then finds the replica again.
-func (c *Stream) quarantine(id lcfs.ChunkID, h held) bool {
-	k := c.all.chunk(id)
-	if k.Replica(c.id) != nil || c.reuse(&k, h) { // placed since the comparison, or now
+// quarantineReplica has the server set aside a replica that the state does not know. It deletes
+// nothing: masters restored from a backup do not know the newer chunks. It returns false if the
+// stream ends first; the next inventory then finds the replica again.
+func (c *Stream) quarantineReplica(id lcfs.ChunkID, h heldReplica) bool {
+	k := c.all.readChunk(id)
+	if k.Replica(c.id) != nil || c.reuseReplica(&k, h) { // placed since the comparison, or now
 		return true
 	}
-	for !c.order(id, order{epoch: h.epoch}, func() *wire.Order {
+	for !c.sendOrder(id, order{epoch: h.epoch}, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Quarantine{Quarantine: &wire.Quarantine{Chunk: uint64(id),
 			Epoch: uint64(h.epoch)}}}
 	}) {
@@ -197,19 +197,19 @@ func (c *Stream) pause(d time.Duration) bool {
 	return false
 }
 
-// chunk returns the row of a chunk, or the zero Chunk.
-func (all *Servers) chunk(id lcfs.ChunkID) (c state.Chunk) {
+// readChunk returns the row of a chunk, or the zero Chunk.
+func (all *Servers) readChunk(id lcfs.ChunkID) (c state.Chunk) {
 	all.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
 	return c
 }
 
-// reuse places a new replica on the server if h is a whole replica that was copied there after the
-// backup from which the masters were restored. Repair then builds the new replica from the bytes
-// that are already there.
-func (c *Stream) reuse(k *state.Chunk, h held) bool {
+// reuseReplica places a new replica on the server if h is a whole replica that was copied there
+// after the backup from which the masters were restored. Repair then builds the new replica from
+// the bytes that are already there.
+func (c *Stream) reuseReplica(k *state.Chunk, h heldReplica) bool {
 	all := c.all
 	if k.State != state.ChunkClosed || uint16(h.epoch>>48) >= all.term.Cluster().Incarnation ||
-		h.shard != erasure.Whole || h.length < k.Length || h.length == k.Length && h.root != rootMark(k.Root[:]) {
+		h.shard != erasure.Whole || h.length < k.Length || h.length == k.Length && h.root != rootPrefix(k.Root[:]) {
 		return false
 	}
 	if _, err := all.term.Propose(&state.AddReplica{Chunk: k.ID, Server: c.id}); lcfs.KindOf(err) == lcfs.Exist {

@@ -41,7 +41,8 @@
 //   - A Grow that fails leaves the shard GOOD.
 //   - Gossip, a broken stream or a mount's complaint only starts a probe. A server is dead only
 //     once the log says so (watch.go).
-//   - Chunkservers get the keys for an hour before any ticket for that hour is issued (tellOn).
+//   - Chunkservers get the keys for an hour before any ticket for that hour is issued
+//     (runFollowerUpdates).
 //   - Every chunkserver refuses the sessions that have ended while their tickets are still valid
 //     (refuse.go).
 //

@@ -31,24 +31,24 @@ type process struct {
 	addr, host string
 }
 
-// replaces reports whether p is certainly old itself, or its successor. Without numbers, only the
-// address tells processes apart.
-func (p process) replaces(old process) bool {
+// isSameOrSuccessorOf reports whether p is certainly old itself, or its successor. Without numbers,
+// only the address tells processes apart.
+func (p process) isSameOrSuccessorOf(old process) bool {
 	if p.number == 0 || old.number == 0 {
 		return p.addr == old.addr && p.boot >= old.boot
 	}
 	return p.number == old.number
 }
 
-// refusal records the last process that had to give way to the running server.
-type refusal struct {
+// refusedProcess records the last process that had to give way to the running server.
+type refusedProcess struct {
 	process
 	shown status.Duplicate
 	until time.Time // the duplicate counts as stopped from then on
 }
 
-// duplicate returns the process that is being refused, or nil. Servers.mu is held.
-func (s *server) duplicate() *status.Duplicate {
+// refusedDuplicate returns the process that is being refused, or nil. Servers.mu is held.
+func (s *server) refusedDuplicate() *status.Duplicate {
 	if time.Now().After(s.refused.until) {
 		return nil
 	}
@@ -56,26 +56,27 @@ func (s *server) duplicate() *status.Duplicate {
 	return &d
 }
 
-// admit decides whether the process of c may be the server, whose address in the log is known. The
-// process that serves keeps its place as long as it runs. A newcomer gets in at once if the stream
-// of that process has ended, which is the case after a restart; otherwise admit waits for the
-// process's heartbeats or its silence. After success, the caller must call done. Kind Fenced:
-// another process serves.
-func (c *Stream) admit(ctx context.Context, known string) (done func(), err error) {
+// admitProcess decides whether the process of c may be the server, whose address in the log is
+// known. The process that serves keeps its place as long as it runs. A newcomer gets in at once if
+// the stream of that process has ended, which is the case after a restart; otherwise admit waits
+// for the process's heartbeats or its silence. After success, the caller must call done. Kind
+// Fenced: another process serves.
+func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), err error) {
 	all, came := c.all, time.Now()
 	answers := known != "" && known != c.process.addr // another process may run at the known address
 	for pinged := false; ; {
 		all.mu.Lock()
-		s := all.record(c.id)
-		if old := s.stream; old != nil && !c.process.replaces(old.process) && s.heard.Sub(came) > inFlightFor {
+		s := all.ensureRecord(c.id)
+		if old := s.stream; old != nil && !c.process.isSameOrSuccessorOf(old.process) &&
+			s.heard.Sub(came) > inFlightFor {
 			all.mu.Unlock()
-			return nil, c.refuseFor(ctx, old.process)
+			return nil, c.refuseAsDuplicate(ctx, old.process)
 		}
-		returning := s.stream != nil && c.process.replaces(s.stream.process)
+		returning := s.stream != nil && c.process.isSameOrSuccessorOf(s.stream.process)
 		vacant := returning || c.isVacant(s)
 		if vacant && (returning || !answers || time.Since(came) > returnWithin) && !s.attaching {
-			if s.attaching = true; c.process.replaces(s.refused.process) {
-				s.refused = refusal{}
+			if s.attaching = true; c.process.isSameOrSuccessorOf(s.refused.process) {
+				s.refused = refusedProcess{}
 			}
 			all.mu.Unlock()
 			return func() {
@@ -102,34 +103,34 @@ func (c *Stream) admit(ctx context.Context, known string) (done func(), err erro
 // isVacant reports whether the process that served last has been away long enough for c to take its
 // place. Servers.mu is held.
 func (c *Stream) isVacant(s *server) bool {
-	if s.duplicate() != nil && c.process.replaces(s.refused.process) {
+	if s.refusedDuplicate() != nil && c.process.isSameOrSuccessorOf(s.refused.process) {
 		return time.Since(s.heard) >= restartWithin
 	}
 	return s.stream == nil || time.Since(s.heard) >= suspectAfter
 }
 
-// refuseFor records the process of c as a duplicate of the one that serves, and returns its
+// refuseAsDuplicate records the process of c as a duplicate of the one that serves, and returns its
 // refusal.
-func (c *Stream) refuseFor(ctx context.Context, serving process) error {
-	r := refusal{c.process, status.Duplicate{Addr: state.CleanText(c.process.addr), Host: c.process.host},
+func (c *Stream) refuseAsDuplicate(ctx context.Context, serving process) error {
+	r := refusedProcess{c.process, status.Duplicate{Addr: state.CleanText(c.process.addr), Host: c.process.host},
 		time.Now().Add(duplicateLife)}
 	if c.process.number == 0 {
 		r.until = time.Now().Add(olderDuplicateLife)
 	}
 	if _, port, _ := net.SplitHostPort(serving.addr); serving.addr == c.process.addr { // --advertise was copied, too
-		if from, err := withHost(ctx, ":"+port); err == nil {
+		if from, err := fillInPeerHost(ctx, ":"+port); err == nil {
 			r.shown.Addr = state.CleanText(from)
 		}
 	}
 	c.all.mu.Lock()
-	c.all.record(c.id).refused = r
+	c.all.ensureRecord(c.id).refused = r
 	c.all.mu.Unlock()
 	return lcfs.Errorf("attach chunkserver", lcfs.Fenced, "%s runs already on %s", c.id,
 		status.Where(serving.host, serving.addr))
 }
 
-// record returns the record of a server, and makes one if needed. Servers.mu is held.
-func (all *Servers) record(id lcfs.ServerID) *server {
+// ensureRecord returns the record of a server, and makes one if needed. Servers.mu is held.
+func (all *Servers) ensureRecord(id lcfs.ServerID) *server {
 	s := all.byID[id]
 	if s == nil {
 		s = &server{heard: time.Now()}

@@ -47,17 +47,17 @@ type follower struct {
 // the list and ticket that the session already has; it is nil if the mount accepts only whole
 // lists. send must not block.
 func (all *Servers) Follow(sid lcfs.SessionID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
-	return all.follow(pki.Ticket{Session: sid, Role: lcfs.RoleClient}, has, send)
+	return all.addFollower(pki.Ticket{Session: sid, Role: lcfs.RoleClient}, has, send)
 }
 
-// followAs is Follow for a server. A server has no session, so its tickets carry a hash of its id
-// instead, which gives each server its own secrets.
-func (all *Servers) followAs(id lcfs.ServerID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
+// followAsServer is Follow for a server. A server has no session, so its tickets carry a hash of
+// its id instead, which gives each server its own secrets.
+func (all *Servers) followAsServer(id lcfs.ServerID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
 	sum := sha256.Sum256([]byte(id))
-	return all.follow(pki.Ticket{Session: lcfs.SessionID(sum[:]), Role: lcfs.RoleChunkserver}, has, send)
+	return all.addFollower(pki.Ticket{Session: lcfs.SessionID(sum[:]), Role: lcfs.RoleChunkserver}, has, send)
 }
 
-func (all *Servers) follow(of pki.Ticket, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
+func (all *Servers) addFollower(of pki.Ticket, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
 	f := &follower{all: all, of: of, whole: has == nil, send: send}
 	if len(has.GetTicket()) == len(f.ticket) {
 		f.ticket = pki.Common(has.Ticket)
@@ -70,7 +70,7 @@ func (all *Servers) follow(of pki.Ticket, has *wire.KnownServers, send func(*wir
 	}
 	all.followers[f] = struct{}{}
 	all.mu.Unlock()
-	f.tell(true)
+	f.sendChanges(true)
 	return func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
@@ -78,13 +78,13 @@ func (all *Servers) follow(of pki.Ticket, has *wire.KnownServers, send func(*wir
 	}
 }
 
-// tell sends the follower the changes that it lacks, and reports whether it sent a message. With
-// first, tell sends a message even without changes: a server that the follower takes for suspect
+// sendChanges sends the follower the changes that it lacks, and reports whether it sent a message.
+// With first, it sends a message even without changes: a server that the follower takes for suspect
 // may have recovered.
-func (f *follower) tell(first bool) (told bool) {
+func (f *follower) sendChanges(first bool) (told bool) {
 	f.telling.Lock()
 	defer f.telling.Unlock()
-	now, due := f.all.newest(), f.isDue()
+	now, due := f.all.currentList(), f.needsNewTicket()
 	if f.has == now && !due && !first {
 		return false
 	}
@@ -94,24 +94,24 @@ func (f *follower) tell(first bool) (told bool) {
 		t.Expiry = at.Add(ticketLife - rand.N(ticketVary)).UnixMilli()
 		f.ticket = pki.NewCommon(pki.Hour(at), t)
 	}
-	ticket, secrets, change := f.ticket, f.all.term.Secrets(), now.since(f.has)
+	ticket, secrets, change := f.ticket, f.all.term.Secrets(), now.changeSince(f.has)
 	f.has = now
 	if f.whole {
-		f.send(now.whole(&ticket, secrets))
+		f.send(now.fullListMessage(&ticket, secrets))
 		return true
 	}
 	places := change.servers
 	if due {
-		places = now.since(nil).servers
+		places = now.changeSince(nil).servers
 	}
 	f.send(&wire.Servers{Known: &wire.KnownServers{List: []byte(now.name), Ticket: ticket[:]}, Change: change.encoded,
-		Secrets: now.secrets(&ticket, places, secrets)})
+		Secrets: now.ticketSecrets(&ticket, places, secrets)})
 	return true
 }
 
-// isDue reports whether the follower needs a new ticket: its ticket expires soon, belongs to
-// another follower, or is not as this master would issue it.
-func (f *follower) isDue() bool {
+// needsNewTicket reports whether the follower needs a new ticket: its ticket expires soon, belongs
+// to another follower, or is not as this master would issue it.
+func (f *follower) needsNewTicket() bool {
 	now := f.all.term.Now()
 	t, hour := f.ticket.Ticket()
 	left := time.Duration(t.Expiry-now.UnixMilli()) * time.Millisecond
@@ -119,8 +119,8 @@ func (f *follower) isDue() bool {
 	return t != f.of || left < ticketLeft || left > ticketLife || hour > pki.Hour(now) || hour < pki.Hour(now)-1
 }
 
-// newest returns the current list.
-func (all *Servers) newest() *serverList {
+// currentList returns the current list.
+func (all *Servers) currentList() *serverList {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.lists[len(all.lists)-1]
@@ -134,8 +134,8 @@ func (all *Servers) TellServers() {
 	}
 }
 
-// tellOn updates the followers until the term ends.
-func (all *Servers) tellOn() {
+// runFollowerUpdates updates the followers until the term ends.
+func (all *Servers) runFollowerUpdates() {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for hour := pki.Hour(all.term.Now()); ; {
@@ -147,14 +147,14 @@ func (all *Servers) tellOn() {
 		}
 		if now := pki.Hour(all.term.Now()); now != hour {
 			hour = now // chunkservers need the keys of the new hour before its tickets are issued
-			for _, c := range all.connected() {
+			for _, c := range all.connectedStreams() {
 				c.pushKeys()
 			}
 		}
-		all.renew()
+		all.rebuildListIfChanged()
 		pause := time.Duration(0)
-		for _, f := range all.following() {
-			if pause += restFor; f.tell(false) {
+		for _, f := range all.listFollowers() {
+			if pause += restFor; f.sendChanges(false) {
 				pause += gatherFor
 			}
 		}
@@ -166,7 +166,7 @@ func (all *Servers) tellOn() {
 	}
 }
 
-func (all *Servers) following() []*follower {
+func (all *Servers) listFollowers() []*follower {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	out := make([]*follower, 0, len(all.followers))
@@ -176,9 +176,9 @@ func (all *Servers) following() []*follower {
 	return out
 }
 
-// renew makes a new list if the servers in the state or the suspects have changed. Only one
-// goroutine calls it.
-func (all *Servers) renew() {
+// rebuildListIfChanged makes a new list if the servers in the state or the suspects have changed.
+// Only one goroutine calls it.
+func (all *Servers) rebuildListIfChanged() {
 	var rows []state.Server
 	all.term.View(func(v *state.View) { rows = v.Servers() })
 	suspect := map[lcfs.ServerID]bool{}

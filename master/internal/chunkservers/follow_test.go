@@ -234,7 +234,7 @@ func TestSuspectsOfNewLeader(t *testing.T) {
 		defer c.lead(1, 0)()
 		suspects := func(want ...string) {
 			t.Helper()
-			if got := c.all.newest().suspects; !slices.Equal(got, want) {
+			if got := c.all.currentList().suspects; !slices.Equal(got, want) {
 				t.Errorf("%q are suspect, want %q", got, want)
 			}
 		}
@@ -340,7 +340,7 @@ func newWorld(t *testing.T, n int) *world {
 func (w *world) lead() {
 	w.term++
 	w.begin(w.t.Context(), w.term, &sync.WaitGroup{})
-	w.leads.Go(w.all.tellOn)
+	w.leads.Go(w.all.runFollowerUpdates)
 	for i := range w.mounts {
 		w.connect(i)
 	}

@@ -12,8 +12,8 @@ import (
 // all the rest.
 const gossipWith = 8
 
-// keysFor returns the keys with which a chunkserver verifies tickets and capabilities.
-func (all *Servers) keysFor(id lcfs.ServerID) *wire.Order {
+// keysMessageFor returns the keys with which a chunkserver verifies tickets and capabilities.
+func (all *Servers) keysMessageFor(id lcfs.ServerID) *wire.Order {
 	now := all.term.Now()
 	k := &wire.Keys{Now: now.UnixNano()}
 	for _, key := range all.term.Secrets().ServerKeys(id, now) {
@@ -24,12 +24,12 @@ func (all *Servers) keysFor(id lcfs.ServerID) *wire.Order {
 
 // TellMasters sends all chunkservers the addresses of the masters and the gossip key.
 func (all *Servers) TellMasters() {
-	for _, c := range all.connected() {
-		c.push(all.attachedFor(c.id))
+	for _, c := range all.connectedStreams() {
+		c.push(all.attachedMessageFor(c.id))
 	}
 }
 
-func (all *Servers) connected() (streams []*Stream) {
+func (all *Servers) connectedStreams() (streams []*Stream) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, s := range all.byID {
@@ -40,7 +40,7 @@ func (all *Servers) connected() (streams []*Stream) {
 	return streams
 }
 
-func (all *Servers) attachedFor(id lcfs.ServerID) *wire.Order {
+func (all *Servers) attachedMessageFor(id lcfs.ServerID) *wire.Order {
 	var servers []state.Server
 	var ranges bool
 	all.term.View(func(v *state.View) { servers, ranges = v.Servers(), v.HeldRangesKnown() })

@@ -24,22 +24,22 @@ const (
 // older server sends all its replicas unasked.
 type inventory struct {
 	c       *Stream
-	view    func(f func(expected))
+	view    func(f func(expectedReplicas))
 	applied uint64 // index of the state when the server attached
 	ranges  map[uint64]heldRange
-	held    map[lcfs.ChunkID]held
-	answers chan map[lcfs.ChunkID]held // created once all ranges have arrived
+	held    map[lcfs.ChunkID]heldReplica
+	answers chan map[lcfs.ChunkID]heldReplica // created once all ranges have arrived
 }
 
-// expected reads from the state which replicas a server should have.
-type expected interface {
+// expectedReplicas reads from the state which replicas a server should have.
+type expectedReplicas interface {
 	HeldRanges(s lcfs.ServerID, after uint64, limit int) []state.HeldRange
 	ChunksOn(s lcfs.ServerID, after lcfs.ChunkID, limit int) []state.Chunk
 }
 
 func newInventory(c *Stream, applied uint64) *inventory {
-	return &inventory{c: c, applied: applied, ranges: map[uint64]heldRange{}, held: map[lcfs.ChunkID]held{},
-		view: func(f func(expected)) { c.all.term.View(func(v *state.View) { f(v) }) }}
+	return &inventory{c: c, applied: applied, ranges: map[uint64]heldRange{}, held: map[lcfs.ChunkID]heldReplica{},
+		view: func(f func(expectedReplicas)) { c.all.term.View(func(v *state.View) { f(v) }) }}
 }
 
 // heldRange sums up a server's replicas in one range.
@@ -48,40 +48,41 @@ type heldRange struct {
 	sum      uint64 // see meta.ReplicaSum
 }
 
-// held is a replica in an inventory.
-type held struct {
+// heldReplica is a replica in an inventory.
+type heldReplica struct {
 	epoch  lcfs.Epoch
 	root   uint64 // the first 8 bytes of the root, if the replica is finalized
 	length uint32
 	state  meta.HeldState
 	shard  erasure.Shard
-	origin *origin // only of a valid shard from an earlier incarnation
+	origin *shardOrigin // only of a valid shard from an earlier incarnation
 }
 
-// origin describes the chunk from which a shard was made. The state may not know it any more.
-type origin struct {
+// shardOrigin describes the chunk from which a shard was made. The state may not know it any more.
+type shardOrigin struct {
 	length uint32
 	root   lcfs.Hash // zero if the shard is damaged
 	code   state.Code
 }
 
-func originOf(k *state.Chunk) origin { return origin{k.Length, k.Root, k.Code} }
+func originOf(k *state.Chunk) shardOrigin { return shardOrigin{k.Length, k.Root, k.Code} }
 
-// fits reports whether a shard of this origin can be decoded together with shards of the other.
-func (o origin) fits(other origin) bool {
+// isCompatibleWith reports whether a shard of this origin can be decoded together with shards of
+// the other.
+func (o shardOrigin) isCompatibleWith(other shardOrigin) bool {
 	return o.length == other.length && o.code == other.code && (o.root == other.root || o.root == lcfs.Hash{})
 }
 
-// heldOf reads a replica of an inventory. incarnation is the cluster's.
-func heldOf(w *wire.Held, incarnation uint16) held {
-	h := held{epoch: lcfs.Epoch(w.Epoch), root: rootMark(w.Root), length: w.Length, state: meta.HeldState(w.State),
-		shard: erasure.Shard(min(w.Shard, erasure.MaxShards+1))}
+// parseHeldReplica reads a replica of an inventory. incarnation is the cluster's.
+func parseHeldReplica(w *wire.Held, incarnation uint16) heldReplica {
+	h := heldReplica{epoch: lcfs.Epoch(w.Epoch), root: rootPrefix(w.Root), length: w.Length,
+		state: meta.HeldState(w.State), shard: erasure.Shard(min(w.Shard, erasure.MaxShards+1))}
 	code := w.Code.Erasure(w.Length)
 	if h.shard == erasure.Whole || h.shard > code.Shards() || !state.BeforeIncarnation(h.epoch, incarnation) ||
 		len(w.Code.Roots) != int(code.Parity) {
 		return h
 	}
-	h.origin = &origin{length: w.Length, code: state.Code{Code: code}}
+	h.origin = &shardOrigin{length: w.Length, code: state.Code{Code: code}}
 	copy(h.origin.root[:], w.Root)
 	for k, root := range w.Code.Roots {
 		copy(h.origin.code.Roots[k][:], root)
@@ -89,17 +90,17 @@ func heldOf(w *wire.Held, incarnation uint16) held {
 	return h
 }
 
-func rootMark(root []byte) uint64 {
+func rootPrefix(root []byte) uint64 {
 	if len(root) < 8 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(root)
 }
 
-// add receives a page of replicas. Kind Limit: the server lists more than maxInventory.
-func (i *inventory) add(page *wire.Inventory) error {
+// addReplicas receives a page of replicas. Kind Limit: the server lists more than maxInventory.
+func (i *inventory) addReplicas(page *wire.Inventory) error {
 	for _, h := range page.Replicas {
-		i.held[lcfs.ChunkID(h.Chunk)] = heldOf(h, i.c.all.term.Cluster().Incarnation)
+		i.held[lcfs.ChunkID(h.Chunk)] = parseHeldReplica(h, i.c.all.term.Cluster().Incarnation)
 	}
 	if len(i.held) > maxInventory {
 		return lcfs.Errorf("read inventory", lcfs.Limit, "more than %d replicas", maxInventory)
@@ -108,9 +109,9 @@ func (i *inventory) add(page *wire.Inventory) error {
 		return nil
 	}
 	found := i.held
-	i.held = map[lcfs.ChunkID]held{}
+	i.held = map[lcfs.ChunkID]heldReplica{}
 	if i.answers == nil {
-		i.c.all.term.Go(func() { i.conclude(i.compareAll(found)) })
+		i.c.all.term.Go(func() { i.resolveDifferences(i.compareAll(found)) })
 		return nil
 	}
 	select {
@@ -133,16 +134,16 @@ func (i *inventory) addRanges(page *wire.HeldRanges) error {
 		return lcfs.Errorf(op, lcfs.Limit, "more than %d ranges", maxInventory)
 	}
 	if page.Done {
-		i.answers = make(chan map[lcfs.ChunkID]held, 1)
-		i.c.all.term.Go(func() { i.conclude(i.compareRanges()) })
+		i.answers = make(chan map[lcfs.ChunkID]heldReplica, 1)
+		i.c.all.term.Go(func() { i.resolveDifferences(i.compareRanges()) })
 	}
 	return nil
 }
 
 // compareAll compares all replicas of an older server. It returns nil if the stream has ended.
-func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
+func (i *inventory) compareAll(found map[lcfs.ChunkID]heldReplica) *differences {
 	d := newDifferences()
-	if !i.inTurn(func() { i.compare(found, nil, d) }) {
+	if !i.runThrottled(func() { i.findDifferences(found, nil, d) }) {
 		return nil
 	}
 	return d
@@ -151,7 +152,7 @@ func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
 // compareRanges compares the ranges that differ. It returns nil if the stream has ended.
 func (i *inventory) compareRanges() *differences {
 	d := newDifferences()
-	if !i.inTurn(i.dropEqual) {
+	if !i.runThrottled(i.dropMatchingRanges) {
 		return nil
 	}
 	for left := slices.Sorted(maps.Keys(i.ranges)); len(left) > 0; {
@@ -160,8 +161,8 @@ func (i *inventory) compareRanges() *differences {
 			replicas += uint64(i.ranges[left[n]].replicas)
 			n++
 		}
-		found := i.ask(left[:n])
-		if found == nil || !i.inTurn(func() { i.compare(found, left[:n], d) }) {
+		found := i.fetchRanges(left[:n])
+		if found == nil || !i.runThrottled(func() { i.findDifferences(found, left[:n], d) }) {
 			return nil
 		}
 		left = left[n:]
@@ -169,8 +170,8 @@ func (i *inventory) compareRanges() *differences {
 	return d
 }
 
-// ask returns the replicas that the server has in some ranges, or nil if its stream ends.
-func (i *inventory) ask(ranges []uint64) map[lcfs.ChunkID]held {
+// fetchRanges returns the replicas that the server has in some ranges, or nil if its stream ends.
+func (i *inventory) fetchRanges(ranges []uint64) map[lcfs.ChunkID]heldReplica {
 	i.c.push(&wire.Order{Body: &wire.Order_GetInventory{GetInventory: &wire.GetInventory{Ranges: ranges}}})
 	select {
 	case found := <-i.answers:
@@ -181,9 +182,9 @@ func (i *inventory) ask(ranges []uint64) map[lcfs.ChunkID]held {
 	return nil
 }
 
-// inTurn calls f once fewer than the allowed number of comparisons run. f needs processor time and
-// memory, and must not block. inTurn returns false if the stream ends first.
-func (i *inventory) inTurn(f func()) bool {
+// runThrottled calls f once fewer than the allowed number of comparisons run. f needs processor
+// time and memory, and must not block. runThrottled returns false if the stream ends first.
+func (i *inventory) runThrottled(f func()) bool {
 	select {
 	case i.c.all.comparing <- struct{}{}:
 	case <-i.c.ended:
@@ -196,12 +197,13 @@ func (i *inventory) inTurn(f func()) bool {
 	return true
 }
 
-// dropEqual removes from i.ranges each range that matches the state and has only GOOD replicas. It
-// adds, with no replicas, each range that the state expects and the server did not list.
-func (i *inventory) dropEqual() {
+// dropMatchingRanges removes from i.ranges each range that matches the state and has only GOOD
+// replicas. It adds, with no replicas, each range that the state expects and the server did not
+// list.
+func (i *inventory) dropMatchingRanges() {
 	for after, more := uint64(0), true; more && !i.c.Ended(); {
 		var page []state.HeldRange
-		i.view(func(v expected) { page = v.HeldRanges(i.c.id, after, term.PageSize) })
+		i.view(func(v expectedReplicas) { page = v.HeldRanges(i.c.id, after, term.PageSize) })
 		more = len(page) == term.PageSize
 		for _, should := range page {
 			after = should.Range

@@ -102,7 +102,7 @@ func (o *one) tell(ctx context.Context, i *inventory) {
 			}
 			page := o.inventory(ask.Ranges)
 			o.bytes += proto.Size(ask) + proto.Size(page)
-			_ = i.add(page)
+			_ = i.addReplicas(page)
 		case <-ctx.Done():
 			return
 		}
@@ -147,16 +147,16 @@ func (o *one) compare(t testing.TB, now *term.Term, whole bool) (d *differences,
 		ended: t.Context().Done(), orders: map[lcfs.ChunkID]*order{}}
 	i := newInventory(c, 500)
 	if o.chunks != nil {
-		i.view = func(f func(expected)) { f(o) }
+		i.view = func(f func(expectedReplicas)) { f(o) }
 	}
 	if whole {
-		found := map[lcfs.ChunkID]held{}
+		found := map[lcfs.ChunkID]heldReplica{}
 		for id, h := range o.held {
-			found[id] = heldOf(h, now.Cluster().Incarnation)
+			found[id] = parseHeldReplica(h, now.Cluster().Incarnation)
 		}
 		d = i.compareAll(found)
 	} else {
-		i.ranges, i.answers = o.ranges(), make(chan map[lcfs.ChunkID]held, 1)
+		i.ranges, i.answers = o.ranges(), make(chan map[lcfs.ChunkID]heldReplica, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { o.tell(ctx, i); close(ended) }()

@@ -23,19 +23,20 @@ type serverList struct {
 	suspects []string
 
 	mu      sync.Mutex
-	changes map[string]*change        // by the name of the follower's old list; guarded by mu
+	changes map[string]*listChange    // by the name of the follower's old list; guarded by mu
 	keys    map[int64][]pki.ServerKey // the servers' keys, by hour; guarded by mu
 }
 
-// change is the difference from an older list. All followers with that list get the same change.
-type change struct {
+// listChange is the difference from an older list. All followers with that list get the same
+// change.
+type listChange struct {
 	encoded []byte // wire.ServersChange
 	servers []int  // indexes in the list of the servers that the change names
 }
 
 // newServerList builds a list from the state's server rows.
 func newServerList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
-	l := &serverList{changes: map[string]*change{}, keys: map[int64][]pki.ServerKey{}}
+	l := &serverList{changes: map[string]*listChange{}, keys: map[int64][]pki.ServerKey{}}
 	var b []byte
 	for _, s := range rows {
 		if s.Role != lcfs.RoleChunkserver || s.State != state.ServerAlive {
@@ -52,8 +53,9 @@ func newServerList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverL
 	return l
 }
 
-// since returns the change from the list old to l. If old is nil, the change holds the whole list.
-func (l *serverList) since(old *serverList) *change {
+// changeSince returns the change from the list old to l. If old is nil, the change holds the whole
+// list.
+func (l *serverList) changeSince(old *serverList) *listChange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := ""
@@ -62,14 +64,14 @@ func (l *serverList) since(old *serverList) *change {
 	}
 	c := l.changes[name]
 	if c == nil {
-		c = l.compare(old)
+		c = l.computeChange(old)
 		l.changes[name] = c
 	}
 	return c
 }
 
-func (l *serverList) compare(old *serverList) *change {
-	c, said := &change{}, &wire.ServersChange{Whole: old == nil, Suspects: l.suspects}
+func (l *serverList) computeChange(old *serverList) *listChange {
+	c, said := &listChange{}, &wire.ServersChange{Whole: old == nil, Suspects: l.suspects}
 	var before []*wire.Server
 	if old != nil {
 		before = old.servers
@@ -94,10 +96,10 @@ func (l *serverList) compare(old *serverList) *change {
 	return c
 }
 
-// secrets returns the ticket's secrets for the servers at the given indexes.
-func (l *serverList) secrets(ticket *pki.Common, places []int, of *secrets.Secrets) []byte {
+// ticketSecrets returns the ticket's secrets for the servers at the given indexes.
+func (l *serverList) ticketSecrets(ticket *pki.Common, places []int, of *secrets.Secrets) []byte {
 	_, hour := ticket.Ticket()
-	keys := l.keysOf(hour, of)
+	keys := l.keysForHour(hour, of)
 	out := make([]byte, 0, 32*len(places))
 	for _, i := range places {
 		secret := keys[i].Secret(ticket, lcfs.ServerID(l.servers[i].Id))
@@ -106,9 +108,9 @@ func (l *serverList) secrets(ticket *pki.Common, places []int, of *secrets.Secre
 	return out
 }
 
-// keysOf returns the keys of all servers for an hour. The hour must have begun: only then are its
-// keys final.
-func (l *serverList) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
+// keysForHour returns the keys of all servers for an hour. The hour must have begun: only then are
+// its keys final.
+func (l *serverList) keysForHour(hour int64, of *secrets.Secrets) []pki.ServerKey {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.keys[hour] == nil {
@@ -121,10 +123,10 @@ func (l *serverList) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
 	return l.keys[hour]
 }
 
-// whole returns the whole list, with a ticket for each server, for followers that accept no
-// changes.
-func (l *serverList) whole(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
-	made, suspects := l.secrets(ticket, l.since(nil).servers, of), l.suspects
+// fullListMessage returns the whole list, with a ticket for each server, for followers that accept
+// no changes.
+func (l *serverList) fullListMessage(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
+	made, suspects := l.ticketSecrets(ticket, l.changeSince(nil).servers, of), l.suspects
 	out := &wire.Servers{}
 	for _, s := range l.servers {
 		suspect := len(suspects) > 0 && suspects[0] == s.Id

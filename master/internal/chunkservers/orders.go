@@ -28,16 +28,16 @@ type order struct {
 	grows    bool      // the order is a Grow
 	rescues  bool      // the Grow is for a stray, of which the state knows nothing
 	size     uint32    // of the replica that the order makes
-	root     uint64    // of the chunk, for a Grow; see rootMark
+	root     uint64    // of the chunk, for a Grow; see rootPrefix
 	answered bool      // the server has reported the outcome
 	until    time.Time // after this time the order may be given again
 	failed   lcfs.Kind // see Failure
 	noRoom   bool      // see LackedRoom
 }
 
-// order sends the server an order for a chunk, unless an order for that chunk is under way, or an
-// order for that replica has just failed. It returns false if the server has too many orders.
-func (c *Stream) order(chunk lcfs.ChunkID, task order, make func() *wire.Order) bool {
+// sendOrder sends the server an order for a chunk, unless an order for that chunk is under way, or
+// an order for that replica has just failed. It returns false if the server has too many orders.
+func (c *Stream) sendOrder(chunk lcfs.ChunkID, task order, make func() *wire.Order) bool {
 	now := time.Now()
 	c.all.mu.Lock()
 	if old := c.orders[chunk]; old != nil && now.Before(old.until) && (!old.answered || task.epoch <= old.epoch) {
@@ -138,7 +138,7 @@ func (c *Stream) Arriving() (bytes int64) {
 // Finalize orders the server to bring its replica of a closed chunk to the final length and verify
 // it. Finalize, Erase, Copy and Grow return false if the server has too many orders.
 func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
-	return c.order(k.ID, order{epoch: epoch}, func() *wire.Order { return c.all.finalizeOrder(k, epoch) })
+	return c.sendOrder(k.ID, order{epoch: epoch}, func() *wire.Order { return c.all.buildFinalizeOrder(k, epoch) })
 }
 
 // Erase orders the server to delete a replica. The server keeps a replica with a later epoch, so
@@ -147,7 +147,7 @@ func (c *Stream) Erase(e *state.EraseOrder) bool {
 	c.all.mu.Lock()
 	upTo := max(e.Epoch, c.successors[e.Chunk])
 	c.all.mu.Unlock()
-	return c.order(e.Chunk, order{epoch: e.Epoch}, func() *wire.Order {
+	return c.sendOrder(e.Chunk, order{epoch: e.Epoch}, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
 			Epoch: uint64(upTo)}}}
 	})
@@ -159,21 +159,21 @@ func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]
 	if to.Shard != erasure.Whole && c.hasStray(k.ID) {
 		return true
 	}
-	return c.order(k.ID, order{epoch: to.Epoch, copies: true, size: uint32(k.Size(to.Shard))}, func() *wire.Order {
-		return &wire.Order{Body: &wire.Order_Copy{Copy: c.all.copyOrder(k, to, alive)}}
+	return c.sendOrder(k.ID, order{epoch: to.Epoch, copies: true, size: uint32(k.Size(to.Shard))}, func() *wire.Order {
+		return &wire.Order{Body: &wire.Order_Copy{Copy: c.all.buildCopyOrder(k, to, alive)}}
 	})
 }
 
 // Grow orders the server to turn its GOOD shard into a whole replica with the same epoch. The shard
 // stays as it is if that fails.
 func (c *Stream) Grow(k *state.Chunk, shard state.Replica, alive map[lcfs.ServerID]bool) bool {
-	return c.grow(k, order{epoch: shard.Epoch}, alive)
+	return c.orderGrowth(k, order{epoch: shard.Epoch}, alive)
 }
 
-func (c *Stream) grow(k *state.Chunk, task order, alive map[lcfs.ServerID]bool) bool {
-	task.copies, task.grows, task.size, task.root = true, true, k.Length, rootMark(k.Root[:])
-	return c.order(k.ID, task, func() *wire.Order {
-		o := c.all.copyOrder(k, state.Replica{Server: c.id, Epoch: task.epoch}, alive)
+func (c *Stream) orderGrowth(k *state.Chunk, task order, alive map[lcfs.ServerID]bool) bool {
+	task.copies, task.grows, task.size, task.root = true, true, k.Length, rootPrefix(k.Root[:])
+	return c.sendOrder(k.ID, task, func() *wire.Order {
+		o := c.all.buildCopyOrder(k, state.Replica{Server: c.id, Epoch: task.epoch}, alive)
 		o.Grow = true
 		return &wire.Order{Body: &wire.Order_Copy{Copy: o}}
 	})
@@ -183,18 +183,20 @@ func (c *Stream) grow(k *state.Chunk, task order, alive map[lcfs.ServerID]bool) 
 func (c *Stream) Grows(chunk lcfs.ChunkID) bool {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	return c.orders[chunk].growing()
+	return c.orders[chunk].isGrowing()
 }
 
-func (o *order) growing() bool { return o != nil && o.grows && o.copies && time.Now().Before(o.until) }
+func (o *order) isGrowing() bool {
+	return o != nil && o.grows && o.copies && time.Now().Before(o.until)
+}
 
-func (all *Servers) finalizeOrder(c *state.Chunk, epoch lcfs.Epoch) *wire.Order {
-	f := &wire.Finalize{Chunk: uint64(c.ID), Salt: salt(c), Epoch: uint64(epoch), Length: c.Length, Root: c.Root[:]}
+func (all *Servers) buildFinalizeOrder(c *state.Chunk, epoch lcfs.Epoch) *wire.Order {
+	f := &wire.Finalize{Chunk: uint64(c.ID), Salt: saltOf(c), Epoch: uint64(epoch), Length: c.Length, Root: c.Root[:]}
 	all.term.View(func(v *state.View) { f.RedoOff, f.Redo = v.Redo(c.ID, 0, c.Length) })
 	return &wire.Order{Body: &wire.Order_Finalize{Finalize: f}}
 }
 
-func salt(c *state.Chunk) []byte {
+func saltOf(c *state.Chunk) []byte {
 	h, err := seal.ParseHeader(c.Header[:])
 	if err != nil {
 		panic(err) // the state wrote this header
@@ -202,12 +204,12 @@ func salt(c *state.Chunk) []byte {
 	return h.Salt[:]
 }
 
-// copyOrder builds the order for the replica to. The order lists the GOOD and then the STALE
+// buildCopyOrder builds the order for the replica to. The order lists the GOOD and then the STALE
 // replicas on live servers. If the chunk has shards, the COPYING replicas follow: their servers may
 // still have the replicas that these replace.
-func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) *wire.Copy {
+func (all *Servers) buildCopyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) *wire.Copy {
 	o := &wire.Copy{Chunk: uint64(c.ID), Header: bytes.Clone(c.Header[:]), Epoch: uint64(to.Epoch), Length: c.Length,
-		Root: bytes.Clone(c.Root[:]), Code: wireCode(c.Code), Shard: uint32(to.Shard)}
+		Root: bytes.Clone(c.Root[:]), Code: codeToWire(c.Code), Shard: uint32(to.Shard)}
 	sources := slices.Clone(c.Replicas)
 	rand.Shuffle(len(sources), func(i, j int) { sources[i], sources[j] = sources[j], sources[i] })
 	states := []state.ReplicaState{state.ReplicaGood, state.ReplicaStale}
@@ -217,21 +219,21 @@ func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.S
 	for _, wanted := range states {
 		for _, p := range sources {
 			if p.Server != to.Server && alive[p.Server] && p.State == wanted {
-				o.Sources = append(o.Sources, all.source(c, p))
+				o.Sources = append(o.Sources, all.describeSource(c, p))
 			}
 		}
 	}
 	return o
 }
 
-// source describes a replica to a server, or to this master, with a capability to read it.
-func (all *Servers) source(c *state.Chunk, p state.Replica) *wire.Replica {
+// describeSource describes a replica to a server, or to this master, with a capability to read it.
+func (all *Servers) describeSource(c *state.Chunk, p state.Replica) *wire.Replica {
 	return &wire.Replica{Server: string(p.Server), Epoch: uint64(p.Epoch), State: uint32(p.State),
 		Shard: uint32(p.Shard), Capability: all.readCapability(c, p)}
 }
 
-// wireCode returns a code with its parity roots, or nil for the zero code.
-func wireCode(code state.Code) *wire.Code {
+// codeToWire returns a code with its parity roots, or nil for the zero code.
+func codeToWire(code state.Code) *wire.Code {
 	if code.Data == 0 {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 	}
 	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
 	defer cancel()
-	d, err := all.peers.DescribeReplica(ctx, all.readable(c, p), which)
+	d, err := all.peers.DescribeReplica(ctx, all.replicaForReading(c, p), which)
 	switch {
 	case err != nil:
 		return err
@@ -64,7 +64,7 @@ func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 func (all *Servers) ParityRoots(c *state.Chunk, p state.Replica, code erasure.Code) (state.Code, error) {
 	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
 	defer cancel()
-	roots, err := all.peers.ParityRoots(ctx, all.readable(c, p), code)
+	roots, err := all.peers.ParityRoots(ctx, all.replicaForReading(c, p), code)
 	if err != nil {
 		return state.Code{}, err
 	}
@@ -77,18 +77,18 @@ func (all *Servers) ParityRoots(c *state.Chunk, p state.Replica, code erasure.Co
 // them with the committed hashes. Kinds: Corrupt, Unavailable.
 func (all *Servers) CheckDecoding(c *state.Chunk, shards []state.Replica) error {
 	row := &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced, Root: c.Root[:],
-		State: uint32(c.State), Code: wireCode(c.Code)}
+		State: uint32(c.State), Code: codeToWire(c.Code)}
 	for _, p := range shards {
-		row.Replicas = append(row.Replicas, all.source(c, p))
+		row.Replicas = append(row.Replicas, all.describeSource(c, p))
 	}
 	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
 	defer cancel()
 	return all.peers.CheckDecoding(ctx, row)
 }
 
-// readable names a replica for this master's own requests.
-func (all *Servers) readable(c *state.Chunk, p state.Replica) client.Replica {
-	return client.Replica{Chunk: c.ID, Salt: binary.BigEndian.Uint32(salt(c)), Server: p.Server,
+// replicaForReading names a replica for this master's own requests.
+func (all *Servers) replicaForReading(c *state.Chunk, p state.Replica) client.Replica {
+	return client.Replica{Chunk: c.ID, Salt: binary.BigEndian.Uint32(saltOf(c)), Server: p.Server,
 		Capability: all.readCapability(c, p)}
 }
 

@@ -31,20 +31,20 @@ type witness struct {
 	session lcfs.SessionID // zero for a server
 }
 
-// findings holds the last report of each witness that misses a chunkserver. It has its own lock,
-// since thousands of mounts report.
-type findings struct {
+// portFindings holds the last report of each witness that misses a chunkserver. It has its own
+// lock, since thousands of mounts report.
+type portFindings struct {
 	mu sync.Mutex
-	of map[witness]finding
+	of map[witness]portFinding
 }
 
-type finding struct {
+type portFinding struct {
 	servers []string
 	at      time.Time
 }
 
 // put replaces the report of a witness.
-func (f *findings) put(w witness, servers []string) {
+func (f *portFindings) put(w witness, servers []string) {
 	servers = slices.Clone(servers[:min(len(servers), reach.MaxReported)])
 	servers = slices.DeleteFunc(servers, func(id string) bool { return !lcfs.ServerID(id).Valid() })
 	slices.Sort(servers)
@@ -55,16 +55,16 @@ func (f *findings) put(w witness, servers []string) {
 		return
 	}
 	if f.of == nil {
-		f.of = map[witness]finding{}
+		f.of = map[witness]portFinding{}
 	}
-	f.of[w] = finding{slices.Compact(servers), time.Now()}
+	f.of[w] = portFinding{slices.Compact(servers), time.Now()}
 }
 
 // byServer drops old reports, and returns the witnesses against each server.
-func (f *findings) byServer() map[lcfs.ServerID][]witness {
+func (f *portFindings) byServer() map[lcfs.ServerID][]witness {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.of, func(_ witness, r finding) bool { return time.Since(r.at) > findingLife })
+	maps.DeleteFunc(f.of, func(_ witness, r portFinding) bool { return time.Since(r.at) > findingLife })
 	against := map[lcfs.ServerID][]witness{}
 	for w, r := range f.of {
 		for _, id := range r.servers {
@@ -106,7 +106,7 @@ func (all *Servers) watchPorts() {
 		case <-tick.C:
 		}
 		dataAddrs, gossipAddrs := map[lcfs.ServerID]string{}, map[lcfs.ServerID]string{}
-		for _, c := range all.connected() {
+		for _, c := range all.connectedStreams() {
 			if c.process.number != 0 { // the leader leaves older releases to their peers and mounts
 				dataAddrs[c.id], gossipAddrs[c.id] = c.process.addr, c.gossip
 			}
@@ -118,16 +118,16 @@ func (all *Servers) watchPorts() {
 			gossip.SetAddrs(gossipAddrs)
 			gossip.Probe(reach.ShortestRound)
 		}
-		all.judgePorts(all.findings.byServer(), gossip.Unreached())
+		all.recordPortFindings(all.findings.byServer(), gossip.Unreached())
 	}
 }
 
-// judgePorts puts the findings into the servers' records. It ignores those about a server that is
-// away or has just come back: watch.go judges whether a server runs.
-func (all *Servers) judgePorts(against map[lcfs.ServerID][]witness, noGossip []string) {
+// recordPortFindings puts the findings into the servers' records. It ignores those about a server
+// that is away or has just come back: watch.go judges whether a server runs.
+func (all *Servers) recordPortFindings(against map[lcfs.ServerID][]witness, noGossip []string) {
 	unreached := make(map[lcfs.ServerID]*status.Unreached, len(against))
 	for id, witnesses := range against {
-		unreached[id] = sumWitnesses(witnesses)
+		unreached[id] = summarizeWitnesses(witnesses)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -157,7 +157,7 @@ type Ports struct {
 	ClosedGossip string            // HOST:PORT of the gossip, if the leader cannot connect to it
 }
 
-func sumWitnesses(witnesses []witness) *status.Unreached {
+func summarizeWitnesses(witnesses []witness) *status.Unreached {
 	var servers, mounts []string
 	for _, w := range witnesses {
 		if w.session == (lcfs.SessionID{}) {

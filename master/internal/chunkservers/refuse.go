@@ -21,13 +21,13 @@ func (all *Servers) Refuse(sessions ...lcfs.SessionID) {
 	defer all.mu.Unlock()
 	for _, s := range all.byID {
 		if s.stream != nil {
-			s.stream.refuse(sessions...)
+			s.stream.queueEndedSessions(sessions...)
 		}
 	}
 }
 
-// refuse queues ended sessions for the server. The caller holds all.mu.
-func (c *Stream) refuse(sessions ...lcfs.SessionID) {
+// queueEndedSessions queues ended sessions for the server. The caller holds all.mu.
+func (c *Stream) queueEndedSessions(sessions ...lcfs.SessionID) {
 	if c.refused = append(c.refused, sessions...); len(c.refused) > 0 {
 		select {
 		case c.keysDue <- struct{}{}:
@@ -36,25 +36,25 @@ func (c *Stream) refuse(sessions ...lcfs.SessionID) {
 	}
 }
 
-// refuseOld queues all ended sessions whose tickets may still be valid.
-func (c *Stream) refuseOld() {
+// queueAllEndedSessions queues all ended sessions whose tickets may still be valid.
+func (c *Stream) queueAllEndedSessions() {
 	var old []lcfs.SessionID
 	c.all.term.View(func(v *state.View) { old = v.EndedSessions(time.Now().Add(-pki.MaxCredentialLife)) })
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	c.refuse(old...)
+	c.queueEndedSessions(old...)
 }
 
 // pushKeys sends the keys and a page of the queued ended sessions.
 func (c *Stream) pushKeys() {
-	o := c.all.keysFor(c.id)
+	o := c.all.keysMessageFor(c.id)
 	c.all.mu.Lock()
 	n := min(len(c.refused), endedPage)
 	for _, sid := range c.refused[:n] {
 		o.GetKeys().Ended = append(o.GetKeys().Ended, sid[:])
 	}
 	c.refused = c.refused[n:]
-	c.refuse() // schedules the next page
+	c.queueEndedSessions() // schedules the next page
 	c.all.mu.Unlock()
 	c.push(o)
 }

@@ -8,16 +8,16 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// outcome is the meaning of a report.
-type outcome struct {
+// reportOutcome is the meaning of a report.
+type reportOutcome struct {
 	chunk lcfs.ChunkID
 	cmd   state.Command // that records the report; nil if the state stays as it is
 	task  order         // that the report answers; zero if there is none
 }
 
-// report handles a server's report on one replica.
-func (c *Stream) report(r *wire.Report) {
-	out := c.readReport(r)
+// handleReport handles a server's report on one replica.
+func (c *Stream) handleReport(r *wire.Report) {
+	out := c.interpretReport(r)
 	if out.cmd == nil {
 		return
 	}
@@ -40,8 +40,8 @@ func (c *Stream) report(r *wire.Report) {
 	})
 }
 
-// readReport notes a report in its order, and returns what the state should record.
-func (c *Stream) readReport(r *wire.Report) outcome {
+// interpretReport notes a report in its order, and returns what the state should record.
+func (c *Stream) interpretReport(r *wire.Report) reportOutcome {
 	var cmd state.Command
 	var chunk lcfs.ChunkID
 	var epoch lcfs.Epoch
@@ -49,7 +49,7 @@ func (c *Stream) readReport(r *wire.Report) outcome {
 	case *wire.Report_Finalized:
 		f := b.Finalized
 		if len(f.Root) != len(lcfs.Hash{}) {
-			return outcome{}
+			return reportOutcome{}
 		}
 		chunk, epoch = lcfs.ChunkID(f.Chunk), lcfs.Epoch(f.Epoch)
 		cmd = &state.ReportReplica{Chunk: chunk, Server: c.id, Epoch: epoch, Length: f.Length, Root: lcfs.Hash(f.Root)}
@@ -61,18 +61,18 @@ func (c *Stream) readReport(r *wire.Report) outcome {
 		c.all.log.Warn("damaged replica", "server", c.id, "chunk", chunk, "why", b.Damaged.Why)
 		cmd = &state.MarkStale{Chunk: chunk, Server: c.id, Epoch: epoch}
 	default:
-		return outcome{}
+		return reportOutcome{}
 	}
 	task := c.noteAnswer(chunk, r.Id)
 	switch f := r.GetFinalized(); {
 	case f != nil && (task.grows || f.Grown):
 		cmd = c.finishGrowth(r, task)
 	case r.Kind != 0:
-		cmd = c.failed(r, chunk, epoch)
+		cmd = c.noteFailedOrder(r, chunk, epoch)
 	case r.GetErased() != nil && task.id != 0: // the report may name a successor's epoch
 		cmd = &state.ConfirmErase{Chunk: chunk, Server: c.id, Epoch: task.epoch}
 	}
-	return outcome{chunk, cmd, task}
+	return reportOutcome{chunk, cmd, task}
 }
 
 // noteAnswer marks the order with this id as answered. It returns the order, or the zero order if
@@ -94,8 +94,8 @@ func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
 	f := r.GetFinalized()
 	chunk := lcfs.ChunkID(f.Chunk)
 	if r.Kind != 0 || !task.grows || !f.Grown || lcfs.Epoch(f.Epoch) != task.epoch || f.Length != task.size ||
-		rootMark(f.Root) != task.root {
-		c.failed(r, chunk, task.epoch)
+		rootPrefix(f.Root) != task.root {
+		c.noteFailedOrder(r, chunk, task.epoch)
 		return nil
 	}
 	if task.rescues {
@@ -105,10 +105,11 @@ func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
 	return &state.AdoptReplica{Chunk: chunk, Server: c.id, Epoch: task.epoch}
 }
 
-// failed records that an order has failed, so that it is not repeated at once. If the replica is
-// missing, does not match or could not be copied, failed returns a command that marks it STALE;
-// repair decides where to try next. A replica that the server is still copying stays as it is.
-func (c *Stream) failed(r *wire.Report, chunk lcfs.ChunkID, epoch lcfs.Epoch) state.Command {
+// noteFailedOrder records that an order has failed, so that it is not repeated at once. If the
+// replica is missing, does not match or could not be copied, it returns a command that marks it
+// STALE; repair decides where to try next. A replica that the server is still copying stays as it
+// is.
+func (c *Stream) noteFailedOrder(r *wire.Report, chunk lcfs.ChunkID, epoch lcfs.Epoch) state.Command {
 	c.all.log.Warn("order failed", "server", c.id, "chunk", chunk, "err", r.Error)
 	k, copies := lcfs.Kind(r.Kind), false
 	c.all.mu.Lock()

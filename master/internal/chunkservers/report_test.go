@@ -17,7 +17,7 @@ func TestFailedCopy(t *testing.T) {
 			orders: map[lcfs.ChunkID]*order{1: {id: 5, copies: true}}}
 		r := &wire.Report{Id: 5, Kind: uint32(kind),
 			Body: &wire.Report_Finalized{Finalized: &wire.Finalized{Chunk: 1, Epoch: 7}}}
-		if _, is := c.failed(r, 1, 7).(*state.MarkStale); is != stale {
+		if _, is := c.noteFailedOrder(r, 1, 7).(*state.MarkStale); is != stale {
 			t.Errorf("%v: STALE %v, want %v", kind, is, stale)
 		}
 	}

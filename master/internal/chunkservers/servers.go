@@ -36,7 +36,7 @@ type Servers struct {
 	changed chan struct{} // signals that followers may need an update
 
 	comparing chan struct{} // semaphore: one element per running comparison
-	findings  findings
+	findings  portFindings
 
 	mu        sync.Mutex
 	found     time.Time // when a server last attached for the first time in this term
@@ -56,7 +56,7 @@ type server struct {
 	unreachable bool
 	missed      time.Time // when the server was last away or suspect
 	attaching   bool      // a stream has been admitted, and is not the server's stream yet
-	refused     refusal
+	refused     refusedProcess
 	Info
 }
 
@@ -90,7 +90,7 @@ func New(c Config) *Servers {
 			}
 		}
 	})
-	all.renew()
+	all.rebuildListIfChanged()
 	return all
 }
 
@@ -98,9 +98,9 @@ func New(c Config) *Servers {
 // Serve.
 func (all *Servers) Start(r Repair) {
 	all.repair = r
-	all.followAs(all.term.ID, &wire.KnownServers{}, all.peers.SetServers)
-	all.term.Go(all.watch)
-	all.term.Go(all.tellOn)
+	all.followAsServer(all.term.ID, &wire.KnownServers{}, all.peers.SetServers)
+	all.term.Go(all.watchLiveness)
+	all.term.Go(all.runFollowerUpdates)
 	if !all.cfg.Private {
 		all.term.Go(all.watchPorts)
 	}
@@ -128,7 +128,7 @@ func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	defer all.mu.Unlock()
 	out := make(map[lcfs.ServerID]Info, len(all.byID))
 	for id, s := range all.byID {
-		s.Here, s.Duplicate = s.stream != nil, s.duplicate()
+		s.Here, s.Duplicate = s.stream != nil, s.refusedDuplicate()
 		out[id] = s.Info
 	}
 	return out

@@ -52,7 +52,7 @@ func TestSourcesOfShards(t *testing.T) {
 		t.Errorf("the order is %v", o)
 	}
 	k.Code = state.Code{}
-	if o := c.all.copyOrder(k, state.Replica{Server: me}, alive); len(o.Sources) != 2 || o.Code != nil {
+	if o := c.all.buildCopyOrder(k, state.Replica{Server: me}, alive); len(o.Sources) != 2 || o.Code != nil {
 		t.Errorf("without a code, the order is %v", o)
 	}
 }
@@ -77,13 +77,13 @@ func TestFailedGrowth(t *testing.T) {
 		}
 		f := &wire.Finalized{Chunk: 1, Epoch: 7, Length: k.Length, Root: k.Root[:], Grown: true}
 		r := &wire.Report{Id: o.Id, Body: &wire.Report_Finalized{Finalized: f}}
-		if _, whole := c.readReport(r).cmd.(*state.AdoptReplica); !whole {
+		if _, whole := c.interpretReport(r).cmd.(*state.AdoptReplica); !whole {
 			t.Fatal("the right answer is not recorded")
 		}
 		unasked := proto.CloneOf(r)
 		unasked.Id++
 		spoil(r, f)
-		if a, b := c.readReport(unasked).cmd, c.readReport(r).cmd; a != nil || b != nil {
+		if a, b := c.interpretReport(unasked).cmd, c.interpretReport(r).cmd; a != nil || b != nil {
 			t.Errorf("%s: the commands are %+v and %+v", name, a, b)
 		}
 		if c.Grow(k, k.Replicas[0], nil); len(c.toSend) > 0 || c.Grows(k.ID) || c.Copying() > 0 {
@@ -126,18 +126,18 @@ func TestInventoryOfShards(t *testing.T) {
 // TestStraysStay: a shard that the row cannot name is not replaced by a shard.
 func TestStraysStay(t *testing.T) {
 	c, k := newStream(t), codedChunk()
-	w := &wire.Held{Epoch: 1<<48 + 1, Length: k.Length, Root: k.Root[:], Shard: 1, Code: wireCode(k.Code)}
-	if heldOf(w, 1).origin != nil || heldOf(w, 2).isStray(k, me) {
+	w := &wire.Held{Epoch: 1<<48 + 1, Length: k.Length, Root: k.Root[:], Shard: 1, Code: codeToWire(k.Code)}
+	if parseHeldReplica(w, 1).origin != nil || parseHeldReplica(w, 2).isStray(k, me) {
 		t.Error("a shard of this incarnation, or the row's own shard, is a stray")
 	}
-	if w.Code.Parity = 2; heldOf(w, 2).origin != nil {
+	if w.Code.Parity = 2; parseHeldReplica(w, 2).origin != nil {
 		t.Error("a code without all its roots counts")
 	}
 	w.Code.Roots = append(w.Code.Roots, k.Root[:])
-	if c.strays = map[lcfs.ChunkID]held{k.ID: heldOf(w, 2)}; !c.strays[k.ID].isStray(k, me) {
+	if c.strays = map[lcfs.ChunkID]heldReplica{k.ID: parseHeldReplica(w, 2)}; !c.strays[k.ID].isStray(k, me) {
 		t.Error("a shard of another code is no stray")
 	}
-	if w.Root = nil; !heldOf(w, 2).isStray(k, "unknown") {
+	if w.Root = nil; !parseHeldReplica(w, 2).isStray(k, "unknown") {
 		t.Error("a damaged shard is no stray")
 	}
 	c.Copy(k, state.Replica{Server: me, Epoch: 8, Shard: 1}, nil)

@@ -23,11 +23,11 @@ const (
 
 // isStray reports whether the shard h has bytes of a chunk, while the row does not name that shard
 // on the server.
-func (h held) isStray(k *state.Chunk, server lcfs.ServerID) bool {
+func (h heldReplica) isStray(k *state.Chunk, server lcfs.ServerID) bool {
 	r := k.Replica(server)
-	named := r != nil && r.Shard == h.shard && h.origin.fits(originOf(k))
+	named := r != nil && r.Shard == h.shard && h.origin.isCompatibleWith(originOf(k))
 	return k.State == state.ChunkClosed && !named &&
-		(h.length > k.Length || h.origin.fits(origin{k.Length, k.Root, h.origin.code}))
+		(h.length > k.Length || h.origin.isCompatibleWith(shardOrigin{k.Length, k.Root, h.origin.code}))
 }
 
 func (c *Stream) hasStray(id lcfs.ChunkID) bool {
@@ -56,7 +56,7 @@ func (c *Stream) rescueStrays() {
 		strays := maps.Clone(c.strays)
 		c.all.mu.Unlock()
 		for id, h := range strays {
-			if c.Ended() || !c.rescue(id, h) {
+			if c.Ended() || !c.rescueStray(id, h) {
 				return
 			}
 		}
@@ -66,11 +66,11 @@ func (c *Stream) rescueStrays() {
 	}
 }
 
-// rescue takes the next step for one stray. It returns false if the stream ends.
-func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
+// rescueStray takes the next step for one stray. It returns false if the stream ends.
+func (c *Stream) rescueStray(id lcfs.ChunkID, h heldReplica) bool {
 	// The row is read last: it must include all that the inventories of these servers have shown.
-	present := c.all.markedServers()
-	k := c.all.chunk(id)
+	present := c.all.serversWithCheckedInventory()
+	k := c.all.readChunk(id)
 	switch {
 	case c.Grows(id):
 	case k.State != state.ChunkClosed,
@@ -79,9 +79,9 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 		delete(c.strays, id)
 		c.all.mu.Unlock()
 		c.all.repair.CheckSoon(id)
-		return c.quarantine(id, h)
+		return c.quarantineReplica(id, h)
 	case h.shard == erasure.Whole:
-		c.placeGrown(&k, h)
+		c.recordGrownStray(&k, h)
 	case c.Copying() < maxRescues:
 		o := *h.origin
 		if o.length == k.Length { // a damaged shard names no root
@@ -90,14 +90,14 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 		from, busy := c.all.gatherStrays(&k, o)
 		enough := from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0
 		if enough && !busy && o.root != (lcfs.Hash{}) {
-			c.grow(from, order{epoch: h.epoch, rescues: true}, present)
+			c.orderGrowth(from, order{epoch: h.epoch, rescues: true}, present)
 		}
 	}
 	return true
 }
 
-// markedServers returns the attached servers whose replicas are as the state says.
-func (all *Servers) markedServers() map[lcfs.ServerID]bool {
+// serversWithCheckedInventory returns the attached servers whose replicas are as the state says.
+func (all *Servers) serversWithCheckedInventory() map[lcfs.ServerID]bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	out := map[lcfs.ServerID]bool{}
@@ -111,7 +111,7 @@ func (all *Servers) markedServers() map[lcfs.ServerID]bool {
 
 // gatherStrays returns the chunk as the strays of one origin know it, with those strays and with
 // the row's replicas of the same origin. busy: a stray of the chunk grows, or has grown.
-func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, busy bool) {
+func (all *Servers) gatherStrays(k *state.Chunk, o shardOrigin) (from *state.Chunk, busy bool) {
 	from = &state.Chunk{ID: k.ID, Header: k.Header, State: k.State, Length: o.length, Synced: o.length, Root: o.root,
 		Code: o.code}
 	all.mu.Lock()
@@ -119,8 +119,8 @@ func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, b
 		if s.stream == nil {
 			continue
 		}
-		if h, has := s.stream.strays[k.ID]; has && h.origin.fits(o) {
-			busy = busy || h.shard == erasure.Whole || s.stream.orders[k.ID].growing()
+		if h, has := s.stream.strays[k.ID]; has && h.origin.isCompatibleWith(o) {
+			busy = busy || h.shard == erasure.Whole || s.stream.orders[k.ID].isGrowing()
 			from.Replicas = append(from.Replicas, state.Replica{Server: id, Epoch: h.epoch, State: state.ReplicaGood,
 				Shard: h.shard})
 		}
@@ -134,9 +134,9 @@ func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, b
 	return from, busy
 }
 
-// placeGrown makes the row name a whole replica on the server, whose stray has grown.
-func (c *Stream) placeGrown(k *state.Chunk, h held) {
-	if wait := c.adopt(k, h, c.all.canAdopt); wait != nil && wait() == nil {
+// recordGrownStray makes the row name a whole replica on the server, whose stray has grown.
+func (c *Stream) recordGrownStray(k *state.Chunk, h heldReplica) {
+	if wait := c.adoptReplica(k, h, c.all.canAdoptReplicas); wait != nil && wait() == nil {
 		c.all.repair.CheckSoon(k.ID)
 		return
 	}
@@ -147,6 +147,6 @@ func (c *Stream) placeGrown(k *state.Chunk, h held) {
 		}
 	}
 	if r == nil || r.State == state.ReplicaStale {
-		c.reuse(k, h)
+		c.reuseReplica(k, h)
 	}
 }

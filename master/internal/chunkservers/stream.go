@@ -39,8 +39,8 @@ type Stream struct {
 	compared  bool
 	marked    bool // the replicas that the inventory lacks are STALE in the state
 	lastOrder uint64
-	orders    map[lcfs.ChunkID]*order // at most one per chunk
-	strays    map[lcfs.ChunkID]held   // see strays.go
+	orders    map[lcfs.ChunkID]*order      // at most one per chunk
+	strays    map[lcfs.ChunkID]heldReplica // see strays.go
 	// of differences.successors, those that are not adopted; see Erase
 	successors map[lcfs.ChunkID]lcfs.Epoch
 }
@@ -59,11 +59,11 @@ func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Orde
 		return err
 	}
 	defer c.detach()
-	defer all.followAs(id, a.Servers, func(s *wire.Servers) {
+	defer all.followAsServer(id, a.Servers, func(s *wire.Servers) {
 		c.push(&wire.Order{Body: &wire.Order_Peers{Peers: s}})
 	})()
-	all.term.Streams.Go(func() { c.send(ctx, stream) })
-	all.term.Streams.Go(func() { c.read(stream, applied) })
+	all.term.Streams.Go(func() { c.sendLoop(ctx, stream) })
+	all.term.Streams.Go(func() { c.receiveLoop(stream, applied) })
 	select {
 	case <-ctx.Done():
 	case <-all.term.Done():
@@ -85,15 +85,15 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	if err != nil {
 		return 0, err
 	}
-	if err := c.identify(ctx, a); err != nil {
+	if err := c.identifyProcess(ctx, a); err != nil {
 		return 0, err
 	}
-	done, err := c.admit(ctx, row.Addr)
+	done, err := c.admitProcess(ctx, row.Addr)
 	if err != nil {
 		return 0, err
 	}
 	defer done()
-	if row, err = c.readRow(); err != nil { // admit may have waited
+	if row, err = c.readRow(); err != nil { // admitProcess may have waited
 		return 0, err
 	}
 	// With an earlier boot, the directory is an old copy; the inventory shows what it lacks.
@@ -109,10 +109,10 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	var firstNew lcfs.ChunkID
 	all.term.View(func(v *state.View) { applied, firstNew = v.AppliedIndex(), v.NextChunk() })
 	c.since = time.Now()
-	c.push(all.attachedFor(c.id))
-	written := c.written()
+	c.push(all.attachedMessageFor(c.id))
+	written := c.bytesWritten()
 	all.mu.Lock()
-	s := all.record(c.id)
+	s := all.ensureRecord(c.id)
 	if s.stream != nil {
 		s.stream.cancel()
 	}
@@ -126,7 +126,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 		s.Usage, s.Written = a.Usage, written
 	}
 	all.mu.Unlock()
-	c.refuseOld() // sessions that end from now on reach the stream through Refuse
+	c.queueAllEndedSessions() // sessions that end from now on reach the stream through Refuse
 	c.pushKeys()
 	all.log.Info("chunkserver attached", "server", c.id, "addr", want.Addr, "boot", a.Boot)
 	if isNews { // all servers attach to a new leader at once, most of them unchanged
@@ -135,8 +135,8 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	return applied, nil
 }
 
-// written returns the bytes that commits have added to the server's replicas.
-func (c *Stream) written() (bytes int64) {
+// bytesWritten returns the bytes that commits have added to the server's replicas.
+func (c *Stream) bytesWritten() (bytes int64) {
 	c.all.term.View(func(v *state.View) { bytes = v.BytesWritten(c.id) })
 	return bytes
 }
@@ -151,17 +151,17 @@ func (c *Stream) readRow() (row state.Server, err error) {
 	return row, nil
 }
 
-// identify sets the stream's process and addresses.
-func (c *Stream) identify(ctx context.Context, a *wire.Attach) (err error) {
+// identifyProcess sets the stream's process and addresses.
+func (c *Stream) identifyProcess(ctx context.Context, a *wire.Attach) (err error) {
 	c.process = process{number: a.Process, boot: a.Boot, host: status.CleanHost(a.Host)}
-	if c.process.addr, err = withHost(ctx, a.Addr); err == nil && a.Gossip != "" {
-		c.gossip, err = withHost(ctx, a.Gossip)
+	if c.process.addr, err = fillInPeerHost(ctx, a.Addr); err == nil && a.Gossip != "" {
+		c.gossip, err = fillInPeerHost(ctx, a.Gossip)
 	}
 	return err
 }
 
-// withHost fills in the peer's IP address if addr names no host.
-func withHost(ctx context.Context, addr string) (string, error) {
+// fillInPeerHost fills in the peer's IP address if addr names no host.
+func fillInPeerHost(ctx context.Context, addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || port == "0" {
 		return "", lcfs.Errorf("attach chunkserver", lcfs.Invalid, "address %q: want HOST:PORT", addr)
@@ -208,7 +208,7 @@ func (c *Stream) push(o *wire.Order) {
 	}
 }
 
-func (c *Stream) send(ctx context.Context, stream grpc.BidiStreamingServer[wire.Report, wire.Order]) {
+func (c *Stream) sendLoop(ctx context.Context, stream grpc.BidiStreamingServer[wire.Report, wire.Order]) {
 	defer c.cancel()
 	tick := time.NewTicker(beatEvery)
 	defer tick.Stop()
@@ -228,7 +228,7 @@ func (c *Stream) send(ctx context.Context, stream grpc.BidiStreamingServer[wire.
 	}
 }
 
-func (c *Stream) read(stream grpc.BidiStreamingServer[wire.Report, wire.Order], applied uint64) {
+func (c *Stream) receiveLoop(stream grpc.BidiStreamingServer[wire.Report, wire.Order], applied uint64) {
 	defer c.cancel()
 	inventory := newInventory(c, applied)
 	for {
@@ -238,7 +238,7 @@ func (c *Stream) read(stream grpc.BidiStreamingServer[wire.Report, wire.Order], 
 		}
 		written := int64(0)
 		if r.GetUsage() != nil {
-			written = c.written()
+			written = c.bytesWritten()
 		}
 		c.all.mu.Lock()
 		s := c.all.byID[c.id]
@@ -257,11 +257,11 @@ func (c *Stream) read(stream grpc.BidiStreamingServer[wire.Report, wire.Order], 
 		case *wire.Report_HeldRanges:
 			err = inventory.addRanges(b.HeldRanges)
 		case *wire.Report_Inventory:
-			err = inventory.add(b.Inventory)
+			err = inventory.addReplicas(b.Inventory)
 		case *wire.Report_Usage:
 			c.all.findings.put(witness{name: string(c.id)}, b.Usage.GetUnreached())
 		default:
-			c.report(r)
+			c.handleReport(r)
 		}
 		if err != nil {
 			c.all.log.Warn("inventory refused", "server", c.id, "err", err)

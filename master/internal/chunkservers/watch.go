@@ -22,9 +22,9 @@ const (
 	probeTimeout = time.Second
 )
 
-// watch detects dead chunkservers and records them in the log. Gossip only makes watch probe a
-// server sooner.
-func (all *Servers) watch() {
+// watchLiveness detects dead chunkservers and records them in the log. Gossip only makes watch
+// probe a server sooner.
+func (all *Servers) watchLiveness() {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
@@ -38,9 +38,9 @@ func (all *Servers) watch() {
 		all.term.View(func(v *state.View) { rows = v.Servers() })
 		for _, row := range rows {
 			if row.Role == lcfs.RoleChunkserver && row.State == state.ServerAlive {
-				changed = all.check(row) || changed
+				changed = all.checkLiveness(row) || changed
 			} else if row.State == state.ServerDead {
-				all.reattach(row.ID)
+				all.forceReattach(row.ID)
 			}
 		}
 		if changed {
@@ -49,12 +49,12 @@ func (all *Servers) watch() {
 	}
 }
 
-// check updates the suspicion of a server that is ALIVE in the log, and probes the server if
-// needed. It reports whether mounts need an update.
-func (all *Servers) check(row state.Server) (changed bool) {
+// checkLiveness updates the suspicion of a server that is ALIVE in the log, and probes the server
+// if needed. It reports whether mounts need an update.
+func (all *Servers) checkLiveness(row state.Server) (changed bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	s := all.record(row.ID)
+	s := all.ensureRecord(row.ID)
 	away, silent := s.stream == nil, time.Since(s.heard)
 	// No server has a stream when a term begins, so that alone makes no server suspect.
 	suspect := away && (s.Attached || s.unreachable) || !away && silent >= suspectAfter
@@ -70,14 +70,14 @@ func (all *Servers) check(row state.Server) (changed bool) {
 				limit = findLimit
 			}
 		}
-		all.term.Go(func() { all.probe(row, silent >= limit) })
+		all.term.Go(func() { all.probeServer(row, silent >= limit) })
 	}
 	return changed
 }
 
-// reattach ends the stream of a server that came back while the log was marking it dead. The server
-// then attaches again, which is the only way to become ALIVE.
-func (all *Servers) reattach(id lcfs.ServerID) {
+// forceReattach ends the stream of a server that came back while the log was marking it dead. The
+// server then attaches again, which is the only way to become ALIVE.
+func (all *Servers) forceReattach(id lcfs.ServerID) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if s := all.byID[id]; s != nil && s.stream != nil && time.Since(s.stream.since) > suspectAfter {
@@ -97,9 +97,9 @@ func (all *Servers) CompareAnew() {
 	}
 }
 
-// probe connects to the server's address. It marks the server dead in the log if the connection is
-// refused, or if dead says that the server has been silent for too long.
-func (all *Servers) probe(row state.Server, dead bool) {
+// probeServer connects to the server's address. It marks the server dead in the log if the
+// connection is refused, or if dead says that the server has been silent for too long.
+func (all *Servers) probeServer(row state.Server, dead bool) {
 	ctx, cancel := context.WithTimeout(all.term.Context(), probeTimeout)
 	defer cancel()
 	conn, err := all.cfg.Network.Dial(ctx, row.Addr)

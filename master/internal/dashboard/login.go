@@ -31,10 +31,10 @@ const (
 
 // Link returns the path and query of a URL that logs a browser in. The link is valid for LinkLife
 // from now.
-func (k Key) Link(now time.Time) string { return "/login?" + k.token(aLink, now.Add(LinkLife)) }
+func (k Key) Link(now time.Time) string { return "/login?" + k.newToken(aLink, now.Add(LinkLife)) }
 
-// token returns an expiry time with the proof that a master chose it.
-func (k Key) token(purpose byte, until time.Time) string {
+// newToken returns an expiry time with the proof that a master chose it.
+func (k Key) newToken(purpose byte, until time.Time) string {
 	return base64.RawURLEncoding.EncodeToString(k.sign(purpose, uint64(until.Unix())))
 }
 
@@ -45,7 +45,7 @@ func (k Key) sign(purpose byte, until uint64) []byte {
 	return mac.Sum(b)
 }
 
-func (k Key) good(purpose byte, token string, now time.Time) bool {
+func (k Key) isValidToken(purpose byte, token string, now time.Time) bool {
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) != 8+sha256.Size {
 		return false
@@ -58,8 +58,8 @@ func (k Key) good(purpose byte, token string, now time.Time) bool {
 // explains how to get a valid one.
 func (p *pages) login(w http.ResponseWriter, r *http.Request) {
 	key, now := p.Key(), time.Now()
-	if r.TLS != nil && key != nil && key.good(aLink, r.URL.RawQuery, now) {
-		http.SetCookie(w, &http.Cookie{Name: cookie, Value: key.token(aLogin, now.Add(loginLife)), Path: "/",
+	if r.TLS != nil && key != nil && key.isValidToken(aLink, r.URL.RawQuery, now) {
+		http.SetCookie(w, &http.Cookie{Name: cookie, Value: key.newToken(aLogin, now.Add(loginLife)), Path: "/",
 			MaxAge: int(loginLife / time.Second), Secure: true, HttpOnly: true,
 			// with Strict, a browser would not send the cookie after a link in a mail
 			SameSite: http.SameSiteLaxMode})
@@ -69,14 +69,14 @@ func (p *pages) login(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// known reports whether a browser is logged in.
-func (p *pages) known(r *http.Request) bool {
+// isLoggedIn reports whether a browser is logged in.
+func (p *pages) isLoggedIn(r *http.Request) bool {
 	key := p.Key()
 	c, err := r.Cookie(cookie)
-	if err != nil || key == nil || !key.good(aLogin, c.Value, time.Now()) {
+	if err != nil || key == nil || !key.isValidToken(aLogin, c.Value, time.Now()) {
 		return false
 	}
-	if s, ok := r.Context().Value(stranger{}).(*pki.Stranger); ok {
+	if s, ok := r.Context().Value(strangerKey{}).(*pki.Stranger); ok {
 		s.Leave()
 	}
 	return true

@@ -45,8 +45,8 @@ func Handler(c Config) http.Handler {
 		})
 	}
 	day := func(context.Context) (any, error) { return c.Day(), nil }
-	mux.Handle("GET /now.json", p.guarded(&answers{ask: c.Now}))
-	mux.Handle("GET /day.json", p.guarded(&answers{ask: day}))
+	mux.Handle("GET /now.json", p.requireAccess(&answerCache{ask: c.Now}))
+	mux.Handle("GET /day.json", p.requireAccess(&answerCache{ask: day}))
 	mux.HandleFunc("GET /login", p.login)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -59,12 +59,12 @@ func Handler(c Config) http.Handler {
 	})
 }
 
-// guarded passes the requests of browsers that may see the cluster. Any other request gets two
-// lines, which the page shows: the reason and the remedy.
-func (p *pages) guarded(next http.Handler) http.Handler {
+// requireAccess passes the requests of browsers that may see the cluster. Any other request gets
+// two lines, which the page shows: the reason and the remedy.
+func (p *pages) requireAccess(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
-		if why := p.refusal(r); why != "" {
+		if why := p.whyRefused(r); why != "" {
 			http.Error(w, why, http.StatusForbidden)
 			return
 		}
@@ -72,17 +72,17 @@ func (p *pages) guarded(next http.Handler) http.Handler {
 	})
 }
 
-func (p *pages) refusal(r *http.Request) string {
+func (p *pages) whyRefused(r *http.Request) string {
 	site := r.Header.Get("Sec-Fetch-Site")
 	switch {
 	case site != "" && site != "same-origin" && site != "none":
 		return "This is not for other sites.\nOpen the page itself."
-	case r.TLS != nil && !p.known(r):
+	case r.TLS != nil && !p.isLoggedIn(r):
 		return "You are not logged in.\nOpen the link that 'lcfs dashboard' prints on this master. It works for an hour, and this browser stays " +
 			"logged in for a week."
 	case r.TLS != nil:
 		return ""
-	case !fromHere(r):
+	case !isFromThisMachine(r):
 		return "This page is for the master's own machine.\n'lcfs dashboard' there says how to look from elsewhere."
 	case !plainhttp.ByAddress(r.Host):
 		return "This page has another name here.\nOpen it as localhost or by its address: under a name there could be anybody's site."
@@ -90,8 +90,8 @@ func (p *pages) refusal(r *http.Request) string {
 	return ""
 }
 
-// fromHere reports whether a connection has both ends on this machine.
-func fromHere(r *http.Request) bool {
+// isFromThisMachine reports whether a connection has both ends on this machine.
+func isFromThisMachine(r *http.Request) bool {
 	addr, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if addr == nil {
 		return false
@@ -102,9 +102,9 @@ func fromHere(r *http.Request) bool {
 	return err == nil && failed == nil && (a == b || a.IsLoopback() && b.IsLoopback())
 }
 
-// answers gives concurrent requests the same answer, so that more browsers cost the masters
+// answerCache gives concurrent requests the same answer, so that more browsers cost the masters
 // nothing.
-type answers struct {
+type answerCache struct {
 	ask func(context.Context) (any, error)
 
 	mu   sync.Mutex
@@ -119,7 +119,7 @@ type answer struct {
 	at   time.Time
 }
 
-func (a *answers) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+func (a *answerCache) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	r := a.get()
 	if r.err != nil {
 		http.Error(w, "The masters do not answer.\n"+r.err.Error(), http.StatusServiceUnavailable)
@@ -130,10 +130,10 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 }
 
 // get asks the masters, or waits for the request that is asking them.
-func (a *answers) get() *answer {
+func (a *answerCache) get() *answer {
 	a.mu.Lock()
 	r := a.last
-	mine := r == nil || r.old()
+	mine := r == nil || r.isStale()
 	if mine {
 		r = &answer{done: make(chan struct{})}
 		a.last = r
@@ -148,7 +148,7 @@ func (a *answers) get() *answer {
 	return r
 }
 
-func (r *answer) old() bool {
+func (r *answer) isStale() bool {
 	select {
 	case <-r.done:
 		return time.Since(r.at) >= fresh
@@ -157,7 +157,7 @@ func (r *answer) old() bool {
 	}
 }
 
-func (a *answers) fetch() ([]byte, error) {
+func (a *answerCache) fetch() ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout) // other requests wait for this answer, too
 	defer cancel()
 	v, err := a.ask(ctx)

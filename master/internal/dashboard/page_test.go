@@ -144,7 +144,7 @@ func TestLinks(t *testing.T) {
 		"nothing":           {key, aLink, "", now, false},
 		"cut":               {key, aLink, link[:20], now, false},
 	} {
-		if got := c.key.good(c.purpose, c.token, c.at); got != c.want {
+		if got := c.key.isValidToken(c.purpose, c.token, c.at); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -31,8 +31,8 @@ const (
 	ownLife      = 800 * 24 * time.Hour // some browsers refuse a longer life
 )
 
-// stranger is the context key of a connection's *pki.Stranger. A login ends its limits.
-type stranger struct{}
+// strangerKey is the context key of a connection's *pki.Stranger. A login ends its limits.
+type strangerKey struct{}
 
 // Server returns a TLS server of h for other machines. It reads the certificate for each
 // connection, so that operators can replace the file. Browsers that have not logged in get only a
@@ -47,7 +47,7 @@ func Server(h http.Handler, certificate *Certificate) *http.Server {
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12,
 			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate.load() }},
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			return context.WithValue(ctx, stranger{}, places.Enter(conn))
+			return context.WithValue(ctx, strangerKey{}, places.Enter(conn))
 		},
 	}
 }
@@ -73,7 +73,7 @@ func (c *Certificate) load() (*tls.Certificate, error) {
 	cert, err := c.read()
 	if errors.Is(err, fs.ErrNotExist) || err == nil && cert.Leaf.Subject.CommonName == ownName &&
 		time.Until(cert.Leaf.NotAfter) < ownLife/10 {
-		if err = c.make(); err == nil {
+		if err = c.generate(); err == nil {
 			cert, err = c.read()
 		}
 	}
@@ -91,7 +91,7 @@ func (c *Certificate) read() (cert tls.Certificate, err error) {
 	return tls.X509KeyPair(b, b)
 }
 
-func (c *Certificate) make() error {
+func (c *Certificate) generate() error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers know no Ed25519
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ type fact struct {
 	membership bool
 }
 
-func level(value string) string {
+func levelOf(value string) string {
 	first, _, _ := strings.Cut(value, "\n")
 	return first
 }
@@ -48,8 +48,8 @@ func level(value string) string {
 var shared = map[string]bool{"mount ": true, "takeover ": true, "undone ": true, "stores ": true,
 	"project ": true, "quota ": true}
 
-// topic returns the name under which the rate limit counts an event.
-func topic(e *state.Event) string {
+// topicOf returns the name under which the rate limit counts an event.
+func topicOf(e *state.Event) string {
 	class, _, _ := strings.Cut(e.Kind, "-")
 	if class += " "; shared[class] {
 		machine, _, _ := strings.Cut(e.Object, ":")
@@ -86,14 +86,14 @@ type item struct {
 func newBook(told map[string]string, events []state.Event) *book {
 	b := &book{known: told, changed: map[string]change{}, news: map[string][]item{}, paces: map[string]time.Time{}}
 	for i := range events {
-		b.may(topic(&events[i]), time.Unix(0, events[i].At))
+		b.takeRateToken(topicOf(&events[i]), time.Unix(0, events[i].At))
 	}
 	return b
 }
 
-// may counts an event of a topic and returns "" if the rate limits allow the event now. Otherwise
-// it returns the topic that is over its limit: the event's own, or the shared one.
-func (b *book) may(topic string, now time.Time) (full string) {
+// takeRateToken counts an event of a topic and returns "" if the rate limits allow the event now.
+// Otherwise it returns the topic that is over its limit: the event's own, or the shared one.
+func (b *book) takeRateToken(topic string, now time.Time) (full string) {
 	next := map[string]time.Time{}
 	class, _, _ := strings.Cut(topic, " ")
 	for _, t := range []string{topic, class + " "} {
@@ -116,8 +116,8 @@ func (b *book) may(topic string, now time.Time) (full string) {
 	return ""
 }
 
-// read compares the facts with the known values, and returns the items to record now.
-func (b *book) read(facts []fact, now time.Time) (out []item) {
+// findChanges compares the facts with the known values, and returns the items to record now.
+func (b *book) findChanges(facts []fact, now time.Time) (out []item) {
 	first := b.known[begun] == ""
 	changed := map[string]change{}
 	for i := range facts {
@@ -128,37 +128,37 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		switch known := b.known[f.subject]; {
 		case known == f.value:
 			continue
-		case first && f.membership || f.event.Text == "" || level(known) == level(f.value):
+		case first && f.membership || f.event.Text == "" || levelOf(known) == levelOf(f.value):
 			news.event = state.Event{}
 			out = append(out, news)
 		default:
 			c := b.changed[f.subject]
-			if c.since.IsZero() || c.level != level(f.value) {
-				c = change{level(f.value), now}
+			if c.since.IsZero() || c.level != levelOf(f.value) {
+				c = change{levelOf(f.value), now}
 			}
 			if now.Sub(c.since) < f.after {
 				changed[f.subject] = c
 				continue
 			}
-			t := topic(&f.event)
+			t := topicOf(&f.event)
 			b.news[t] = append(b.news[t], news)
 		}
-		b.know(f.subject, f.value)
+		b.setKnownValue(f.subject, f.value)
 	}
 	b.changed = changed
-	b.overtake(out)
+	b.dropOvertaken(out)
 	if first { // last, so that the next leader starts over if this one records only a part
-		out = append(out, item{event: event(begun, "", "", "events are kept from now on"),
+		out = append(out, item{event: newEvent(begun, "", "", "events are kept from now on"),
 			told: map[string]string{begun: "yes"}, count: 1})
 		out[len(out)-1].event.At = now.UnixNano()
-		b.know(begun, "yes")
+		b.setKnownValue(begun, "yes")
 	}
-	return append(out, b.due(now)...)
+	return append(out, b.takeDueItems(now)...)
 }
 
-// overtake takes the subjects of items that are recorded at once out of the waiting items, whose
-// older values would otherwise come last and stay.
-func (b *book) overtake(items []item) {
+// dropOvertaken takes the subjects of items that are recorded at once out of the waiting items,
+// whose older values would otherwise come last and stay.
+func (b *book) dropOvertaken(items []item) {
 	subjects := map[string]string{}
 	for _, i := range items {
 		maps.Copy(subjects, i.told)
@@ -179,7 +179,7 @@ func (b *book) overtake(items []item) {
 // begun is the subject that marks the end of the first round. See fact.membership.
 const begun = "begin"
 
-func (b *book) know(subject, value string) {
+func (b *book) setKnownValue(subject, value string) {
 	if value == "" {
 		delete(b.known, subject)
 	} else {
@@ -187,15 +187,16 @@ func (b *book) know(subject, value string) {
 	}
 }
 
-// due returns the waiting items that the rate limits allow now. It merges the rest into one item
-// for each topic, or into one item for all machines or projects if their shared limit is reached.
-func (b *book) due(now time.Time) (out []item) {
+// takeDueItems returns the waiting items that the rate limits allow now. It merges the rest into
+// one item for each topic, or into one item for all machines or projects if their shared limit is
+// reached.
+func (b *book) takeDueItems(now time.Time) (out []item) {
 	for _, t := range slices.Sorted(maps.Keys(b.news)) {
 		list := b.news[t]
 		delete(b.news, t)
 		for len(list) > 0 {
-			if full := b.may(t, now); full != "" {
-				b.news[full] = gather(append(b.news[full], list...))
+			if full := b.takeRateToken(t, now); full != "" {
+				b.news[full] = mergeItems(append(b.news[full], list...))
 				break
 			}
 			list[0].finish(now)
@@ -207,8 +208,8 @@ func (b *book) due(now time.Time) (out []item) {
 	return out
 }
 
-// gather merges items into one, which has the newest event.
-func gather(list []item) []item {
+// mergeItems merges items into one, which has the newest event.
+func mergeItems(list []item) []item {
 	all := list[0]
 	for _, i := range list[1:] {
 		if i.order > all.order {
@@ -229,8 +230,8 @@ func (i *item) finish(now time.Time) {
 	}
 }
 
-// notes packs items into commands that are small enough for the log.
-func notes(items []item) (all []*state.RecordEvents) {
+// packIntoCommands packs items into commands that are small enough for the log.
+func packIntoCommands(items []item) (all []*state.RecordEvents) {
 	n := 0 // entries in the last command
 	next := func() *state.RecordEvents {
 		if n++; len(all) == 0 || n > maxNoted {
@@ -256,8 +257,8 @@ const (
 	maxText  = 1 << 10 // bytes of a sentence
 )
 
-// event makes an event. about may be "".
-func event(kind string, about lcfs.ServerID, object, text string, args ...any) state.Event {
+// newEvent makes an event. about may be "".
+func newEvent(kind string, about lcfs.ServerID, object, text string, args ...any) state.Event {
 	say := fmt.Sprintf(text, args...)
 	return state.Event{Kind: kind, Server: about, Object: state.CleanText(object),
 		Text: strings.ToValidUTF8(say[:min(len(say), maxText)], "")}

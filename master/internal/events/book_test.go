@@ -46,7 +46,7 @@ func (l *log) lead(now time.Time) *leader {
 func (l *leader) see(s ClusterView, after time.Duration) (told []string) {
 	l.now = l.now.Add(after)
 	before := len(l.events)
-	l.keep(notes(l.book.read(s.facts(l.book.known, l.now), l.now)))
+	l.keep(packIntoCommands(l.book.findChanges(s.collectFacts(l.book.known, l.now), l.now)))
 	for _, e := range l.events[before:] {
 		told = append(told, e.Text)
 	}
@@ -122,7 +122,7 @@ func TestMountedAgain(t *testing.T) {
 func TestNotKept(t *testing.T) {
 	l, first := begin()
 	s := cluster(status.Dead)
-	first.book.read(s.facts(first.book.known, first.now), first.now)
+	first.book.findChanges(s.collectFacts(first.book.known, first.now), first.now)
 	expect(t, l.lead(first.now).see(s, time.Second), "chunkserver-1 is dead")
 }
 
@@ -212,7 +212,8 @@ func TestManyMounts(t *testing.T) {
 		s.Mounts = append(s.Mounts, mount(lcfs.NewSessionID(), strings.Repeat("x", 512)))
 	}
 	s.Mounts[0] = mount(lcfs.NewSessionID(), "host-a:/mnt\x1b[2J")
-	for _, n := range notes(leader.book.read(s.facts(leader.book.known, leader.now), leader.now)) {
+	changes := leader.book.findChanges(s.collectFacts(leader.book.known, leader.now), leader.now)
+	for _, n := range packIntoCommands(changes) {
 		if _, err := state.Encode(1, n); err != nil {
 			t.Fatal(err)
 		}

@@ -51,46 +51,47 @@ type facts struct {
 	list  []fact
 }
 
-// facts returns the present value of every subject, each with the event for a change to that value.
-func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
+// collectFacts returns the present value of every subject, each with the event for a change to that
+// value.
+func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fact {
 	f := &facts{ClusterView: s, known: known, now: now, disks: map[string][]string{}}
-	for _, subject := range f.subjects("disk") {
+	for _, subject := range f.recordedSubjects("disk") {
 		server, _, _ := strings.Cut(strings.TrimPrefix(subject, "disk "), " ")
 		f.disks[server] = append(f.disks[server], subject)
 	}
-	f.leader()
-	f.incarnation()
+	f.addLeader()
+	f.addIncarnation()
 	for i := range s.Masters {
-		f.master(&s.Masters[i])
+		f.addMaster(&s.Masters[i])
 	}
 	for i := range s.Chunkservers {
-		f.chunkserver(&s.Chunkservers[i])
+		f.addChunkserver(&s.Chunkservers[i])
 	}
 	for _, id := range s.LeftMasters {
-		f.server(id, status.Left, "", 0)
+		f.addServerState(id, status.Left, "", 0)
 	}
 	for _, id := range s.ShutOut {
 		f.list = append(f.list, fact{subject: "server " + string(id), value: status.Left, membership: true,
-			event: event("server-removed", id, "", "%s has been shut out", id)})
+			event: newEvent("server-removed", id, "", "%s has been shut out", id)})
 	}
 	if !f.sameMounts {
-		f.mounts()
-		f.takeovers()
+		f.addMounts()
+		f.addTakeovers()
 	}
-	f.undone()
-	f.lostPages()
-	f.snapshots()
-	f.projects()
-	f.settings()
-	f.copies()
-	f.balance()
-	f.coding()
-	f.health()
+	f.addUndoneChanges()
+	f.addLostPages()
+	f.addSnapshots()
+	f.addProjects()
+	f.addSettings()
+	f.addMissingReplicas()
+	f.addRebalancing()
+	f.addCoding()
+	f.addHealth()
 	return f.list
 }
 
-// subjects returns the recorded subjects of one kind, sorted.
-func (f *facts) subjects(kind string) (subjects []string) {
+// recordedSubjects returns the recorded subjects of one kind, sorted.
+func (f *facts) recordedSubjects(kind string) (subjects []string) {
 	for subject := range f.known {
 		if strings.HasPrefix(subject, kind+" ") {
 			subjects = append(subjects, subject)
@@ -100,25 +101,25 @@ func (f *facts) subjects(kind string) (subjects []string) {
 	return subjects
 }
 
-func (f *facts) leader() {
+func (f *facts) addLeader() {
 	fact := fact{subject: "leader", value: string(f.LeaderID)}
 	if before := f.known["leader"]; before != "" {
-		fact.event = event("leader", f.LeaderID, "", "%s leads the masters now, after %s", f.LeaderID, before)
+		fact.event = newEvent("leader", f.LeaderID, "", "%s leads the masters now, after %s", f.LeaderID, before)
 	}
 	f.list = append(f.list, fact)
 }
 
-func (f *facts) master(m *status.Master) {
-	f.duplicate(m.ID, m.Host, m.Addr, m.Duplicate)
+func (f *facts) addMaster(m *status.Master) {
+	f.addDuplicate(m.ID, m.Host, m.Addr, m.Duplicate)
 	switch {
 	case m.Unreachable:
 		f.list = append(f.list, fact{subject: "server " + string(m.ID), value: "unreachable", after: briefly,
-			event: event("server-unreachable", m.ID, m.Addr, "%s runs, but other masters cannot connect to its port %s: "+
+			event: newEvent("server-unreachable", m.ID, m.Addr, "%s runs, but other masters cannot connect to its port %s: "+
 				"open it in the firewall", m.Name(), m.Port())})
 	case !m.Alive && !m.Leader:
-		f.server(m.ID, status.Dead, "", briefly)
+		f.addServerState(m.ID, status.Dead, "", briefly)
 	case m.Votes || m.AwaitsThird:
-		f.server(m.ID, status.Alive, "", 0)
+		f.addServerState(m.ID, status.Alive, "", 0)
 	default: // the master is still catching up
 		return
 	}
@@ -128,13 +129,13 @@ func (f *facts) master(m *status.Master) {
 	fact := fact{subject: "kept " + string(m.ID)}
 	if m.Kept != "" && m.Until != nil {
 		fact.value = m.Kept
-		fact.event = event("master-parted", m.ID, m.Kept, "%s had changes up to %s that the other masters lack: "+
+		fact.event = newEvent("master-parted", m.ID, m.Kept, "%s had changes up to %s that the other masters lack: "+
 			"they are in %s there", m.ID, m.Until.Format(time.DateTime), m.Kept)
 	}
 	f.list = append(f.list, fact)
 }
 
-func (f *facts) chunkserver(c *status.Chunkserver) {
+func (f *facts) addChunkserver(c *status.Chunkserver) {
 	state := c.State
 	switch {
 	case c.NeverServed || state == status.Unknown:
@@ -144,17 +145,17 @@ func (f *facts) chunkserver(c *status.Chunkserver) {
 	case state == status.Suspect: // a suspicion is no event
 		state = status.Alive
 	}
-	f.server(c.ID, state, c.Silence, 0)
-	f.dataPort(c)
-	f.duplicate(c.ID, c.Host, c.Addr, c.Duplicate)
+	f.addServerState(c.ID, state, c.Silence, 0)
+	f.addDataPort(c)
+	f.addDuplicate(c.ID, c.Host, c.Addr, c.Duplicate)
 	if c.Reported && state != status.Left {
-		f.sickDisks(c)
+		f.addFailedDisks(c)
 	}
 }
 
-// server adds the state of a server, which has to last for after. why is the reason of a
+// addServerState adds the state of a server, which has to last for after. why is the reason of a
 // death.
-func (f *facts) server(id lcfs.ServerID, state, why string, after time.Duration) {
+func (f *facts) addServerState(id lcfs.ServerID, state, why string, after time.Duration) {
 	subject := "server " + string(id)
 	var kind, text string
 	switch before := f.known[subject]; {
@@ -177,25 +178,25 @@ func (f *facts) server(id lcfs.ServerID, state, why string, after time.Duration)
 	}
 	f.list = append(f.list, fact{subject: subject, value: state, after: after,
 		membership: state == status.Alive || state == status.Left,
-		event:      event("server-"+kind, id, "", "%s %s", id, text)})
+		event:      newEvent("server-"+kind, id, "", "%s %s", id, text)})
 }
 
-func (f *facts) sickDisks(s *status.Chunkserver) {
+func (f *facts) addFailedDisks(s *status.Chunkserver) {
 	kind, sick := "disk "+string(s.ID), map[string]bool{}
 	for _, d := range s.Sick {
 		subject := kind + " " + d.Dir
 		fact := fact{subject: subject, value: "resting",
-			event: event("disk-resting", s.ID, d.Dir, "disk %s of %s gets nothing new: %s", d.Dir, s.ID, d.Why)}
+			event: newEvent("disk-resting", s.ID, d.Dir, "disk %s of %s gets nothing new: %s", d.Dir, s.ID, d.Why)}
 		if sick[subject] = true; d.Failed {
 			fact.value = "failed"
-			fact.event = event("disk-failed", s.ID, d.Dir, "disk %s of %s has failed: %s", d.Dir, s.ID, d.Why)
+			fact.event = newEvent("disk-failed", s.ID, d.Dir, "disk %s of %s has failed: %s", d.Dir, s.ID, d.Why)
 		}
 		f.list = append(f.list, fact)
 	}
 	for _, subject := range f.disks[string(s.ID)] {
 		if dir := strings.TrimPrefix(subject, kind+" "); !sick[subject] {
 			f.list = append(f.list, fact{subject: subject,
-				event: event("disk-back", s.ID, dir, "disk %s of %s works again, or has been taken out", dir, s.ID)})
+				event: newEvent("disk-back", s.ID, dir, "disk %s of %s works again, or has been taken out", dir, s.ID)})
 		}
 	}
 }
@@ -203,22 +204,22 @@ func (f *facts) sickDisks(s *status.Chunkserver) {
 // here is the level of a mount or snapshot that exists. Its name follows on the next line.
 const here = "here\n"
 
-// mounts lists the mounts that have gone before the new ones, since a new mount may have the same
-// place.
-func (f *facts) mounts() {
+// addMounts lists the mounts that have gone before the new ones, since a new mount may have the
+// same place.
+func (f *facts) addMounts() {
 	var came []fact
 	there := map[string]bool{}
 	for i := range f.Mounts {
 		subject, place := "mount "+f.Mounts[i].ID, f.Mounts[i].Place()
 		there[subject] = true
 		came = append(came, fact{subject: subject, value: here + place, membership: true,
-			event: event("mount-came", "", place, "%s was mounted", place)})
+			event: newEvent("mount-came", "", place, "%s was mounted", place)})
 	}
-	for _, subject := range f.subjects("mount") {
+	for _, subject := range f.recordedSubjects("mount") {
 		_, place, _ := strings.Cut(f.known[subject], "\n")
-		gone := fact{subject: subject, event: event("mount-gone", "", place, "%s was unmounted", place)}
+		gone := fact{subject: subject, event: newEvent("mount-gone", "", place, "%s was unmounted", place)}
 		if why := f.Ended[strings.TrimPrefix(subject, "mount ")]; why != "" {
-			gone.event = event("mount-ended", "", place, "%s was cut off: %s", place, why)
+			gone.event = newEvent("mount-ended", "", place, "%s was cut off: %s", place, why)
 		}
 		if !there[subject] {
 			f.list = append(f.list, gone)
@@ -227,9 +228,9 @@ func (f *facts) mounts() {
 	f.list = append(f.list, came...)
 }
 
-// takeovers adds the last takeover of each mount. The value stays as long as the session, also
+// addTakeovers adds the last takeover of each mount. The value stays as long as the session, also
 // while a new leader has not heard from the mount yet.
-func (f *facts) takeovers() {
+func (f *facts) addTakeovers() {
 	there := map[string]bool{}
 	for i := range f.Mounts {
 		m := &f.Mounts[i]
@@ -242,47 +243,47 @@ func (f *facts) takeovers() {
 			kind = "takeover-crash"
 		}
 		f.list = append(f.list, fact{subject: subject, value: fmt.Sprint(t.Count, t.At.UnixNano()),
-			event: event(kind, "", m.Place(), "the process of %s was replaced %s: takeover %d", m.Place(), t.Cause(),
+			event: newEvent(kind, "", m.Place(), "the process of %s was replaced %s: takeover %d", m.Place(), t.Cause(),
 				t.Count)})
 	}
-	for _, subject := range f.subjects("takeover") {
+	for _, subject := range f.recordedSubjects("takeover") {
 		if !there[subject] {
 			f.list = append(f.list, fact{subject: subject})
 		}
 	}
 }
 
-// undone adds the changes that mounts had to undo. A mount keeps reporting them, even in later
-// sessions.
-func (f *facts) undone() {
+// addUndoneChanges adds the changes that mounts had to undo. A mount keeps reporting them, even in
+// later sessions.
+func (f *facts) addUndoneChanges() {
 	there := map[string]bool{}
 	for place, u := range f.Undone {
 		subject := "undone " + place
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(u.At, 10),
-			event: event("undone", "", place, "%s had to undo %s: what they were is in lost+found", place,
+			event: newEvent("undone", "", place, "%s had to undo %s: what they were is in lost+found", place,
 				some(uint64(u.Changes), "change"))})
 	}
-	f.forgetOld("undone", there)
+	f.forgetOldSubjects("undone", there)
 }
 
-// lostPages adds the stores through mappings for which mounts had no room.
-func (f *facts) lostPages() {
+// addLostPages adds the stores through mappings for which mounts had no room.
+func (f *facts) addLostPages() {
 	there := map[string]bool{}
 	for place, at := range f.LostPages {
 		subject := "stores " + place
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(at, 10),
-			event: event("stores-lost", "", place, "%s lost bytes that programs had stored through memory mappings: "+
+			event: newEvent("stores-lost", "", place, "%s lost bytes that programs had stored through memory mappings: "+
 				"a project or the cluster is full, and the mount's log names the files", place)})
 	}
-	f.forgetOld("stores", there)
+	f.forgetOldSubjects("stores", there)
 }
 
-// forgetOld ends the subjects of a kind whose value is a time, a month after that time, unless they
-// are still there.
-func (f *facts) forgetOld(kind string, there map[string]bool) {
-	for _, subject := range f.subjects(kind) {
+// forgetOldSubjects ends the subjects of a kind whose value is a time, a month after that time,
+// unless they are still there.
+func (f *facts) forgetOldSubjects(kind string, there map[string]bool) {
+	for _, subject := range f.recordedSubjects(kind) {
 		at, _ := strconv.ParseInt(f.known[subject], 10, 64)
 		if !there[subject] && f.now.Sub(time.Unix(0, at)) > 30*24*time.Hour {
 			f.list = append(f.list, fact{subject: subject})
@@ -290,33 +291,33 @@ func (f *facts) forgetOld(kind string, there map[string]bool) {
 	}
 }
 
-func (f *facts) snapshots() {
+func (f *facts) addSnapshots() {
 	there := map[string]bool{}
 	for _, s := range f.Named {
 		subject := fmt.Sprint("snapshot ", s.Number)
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: here + s.Name,
-			event: event("snapshot-taken", "", s.Name, "the snapshot %q was taken", s.Name)})
+			event: newEvent("snapshot-taken", "", s.Name, "the snapshot %q was taken", s.Name)})
 	}
-	for _, subject := range f.subjects("snapshot") {
+	for _, subject := range f.recordedSubjects("snapshot") {
 		if _, name, _ := strings.Cut(f.known[subject], "\n"); !there[subject] {
 			f.list = append(f.list, fact{subject: subject,
-				event: event("snapshot-deleted", "", name, "the snapshot %q was deleted", name)})
+				event: newEvent("snapshot-deleted", "", name, "the snapshot %q was deleted", name)})
 		}
 	}
 	if !f.Yielded.IsZero() {
 		f.list = append(f.list, fact{subject: "yielded", value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
-			event: event("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
+			event: newEvent("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
 	}
 }
 
-// settings adds the settings, the keyring and the authority. Their first recorded value is no
+// addSettings adds the settings, the keyring and the authority. Their first recorded value is no
 // event.
-func (f *facts) settings() {
+func (f *facts) addSettings() {
 	add := func(subject, value, kind, object, text string, args ...any) {
 		fact := fact{subject: subject, value: value}
 		if f.known[subject] != "" {
-			fact.event = event(kind, "", object, text, args...)
+			fact.event = newEvent(kind, "", object, text, args...)
 		}
 		f.list = append(f.list, fact)
 	}
@@ -324,20 +325,20 @@ func (f *facts) settings() {
 		subject := "setting " + key
 		add(subject, value, "setting", key, "the setting %s is %s now, and was %s", key, value, f.known[subject])
 	}
-	add("keyring", f.Keyring, "keys", "", "the volume's keys have changed: %s it now", open(f.Keys))
+	add("keyring", f.Keyring, "keys", "", "the volume's keys have changed: %s it now", countOpeningKeys(f.Keys))
 	add("authority", f.Authority, "authority", "", "the cluster has a new authority that makes its certificates")
 }
 
-func open(keys int) string {
+func countOpeningKeys(keys int) string {
 	if keys == 1 {
 		return "one opens"
 	}
 	return fmt.Sprint(keys, " open")
 }
 
-// copies adds the missing replicas. The value records since when and how many were missing, so that
-// a later leader can say how long the repair took.
-func (f *facts) copies() {
+// addMissingReplicas adds the missing replicas. The value records since when and how many were
+// missing, so that a later leader can say how long the repair took.
+func (f *facts) addMissingReplicas() {
 	const subject = "copies"
 	fact := fact{subject: subject}
 	var since, most int64
@@ -352,47 +353,48 @@ func (f *facts) copies() {
 	case missing > 0 && since == 0:
 		fact.value = fmt.Sprintf("missing\n%d %d", f.now.Add(-stays).Unix(), missing)
 		fact.after = stays
-		fact.event = event("copies-missing", "", "", "%s of %s are missing", what, some(f.Missing, "chunk"))
+		fact.event = newEvent("copies-missing", "", "", "%s of %s are missing", what, some(f.Missing, "chunk"))
 	case missing > 0:
 		fact.value = f.known[subject]
 		if missing > most+most/4 {
 			fact.value = fmt.Sprintf("missing\n%d %d", since, missing)
 		}
 	case since != 0:
-		fact.event = event("copies-made", "", "", "all missing %s have been made, of %s in %s", what,
+		fact.event = newEvent("copies-made", "", "", "all missing %s have been made, of %s in %s", what,
 			some(uint64(most), "chunk"), about(f.now.Sub(time.Unix(since, 0))))
 	}
 	f.list = append(f.list, fact)
 }
 
-// balance adds the start of rebalancing, and its end once no chunk has moved for a minute.
-func (f *facts) balance() {
+// addRebalancing adds the start of rebalancing, and its end once no chunk has moved for a minute.
+func (f *facts) addRebalancing() {
 	const subject = "balance"
 	fact := fact{subject: subject, value: f.known[subject], after: stays}
 	_, since, _ := strings.Cut(fact.value, "\n")
 	switch {
 	case f.Balance.Moving > 0 && since == "":
 		fact.value = fmt.Sprint("moving\n", f.now.Unix())
-		fact.event = event("balance-began", "", "", "chunks move from %s to %s, to even out how full they are",
+		fact.event = newEvent("balance-began", "", "", "chunks move from %s to %s, to even out how full they are",
 			status.JoinIDs(f.Balance.From), status.JoinIDs(f.Balance.To))
 	case f.Balance.Moving == 0 && since != "":
 		began, _ := strconv.ParseInt(since, 10, 64)
 		fact.value, fact.after = "", time.Minute
-		fact.event = event("balance-ended", "", "", "no chunks move any more to even out how full servers are: it took %s",
+		fact.event = newEvent("balance-ended", "", "", "no chunks move any more to even out how full servers are: it took %s",
 			about(f.now.Add(-fact.after).Sub(time.Unix(began, 0))))
 	}
 	f.list = append(f.list, fact)
 }
 
-// health adds the health of the cluster. Good health is no event if it is the first recorded value.
-func (f *facts) health() {
+// addHealth adds the health of the cluster. Good health is no event if it is the first recorded
+// value.
+func (f *facts) addHealth() {
 	text := f.Health + " again"
 	if why := f.Headline(); why != "" {
 		text = f.Health + ": " + why
 	}
 	fact := fact{subject: "health", value: f.Health, after: stays}
 	if f.known["health"] != "" || f.Health != status.Healthy {
-		fact.event = event("health", "", f.Health, "the cluster is %s", text)
+		fact.event = newEvent("health", "", f.Health, "the cluster is %s", text)
 	}
 	f.list = append(f.list, fact)
 }

@@ -43,19 +43,19 @@ func ParseLost(told string) *Lost {
 	return &Lost{Told: times[0], From: times[1], Until: times[2]}
 }
 
-// incarnation adds the fact that the masters have gone back.
-func (f *facts) incarnation() {
+// addIncarnation adds the fact that the masters have gone back.
+func (f *facts) addIncarnation() {
 	known := f.known[Incarnation]
 	fact := fact{subject: Incarnation, value: strconv.Itoa(int(f.ClusterView.Incarnation))}
 	switch {
-	case level(known) == fact.value:
+	case levelOf(known) == fact.value:
 		fact.value = known
 	case known != "" || f.Lost != nil:
 		lost := f.Lost
 		if lost == nil { // another master led then, or the masters were restored from a backup
 			lost = &Lost{}
 		}
-		fact.event = event("went-back", "", "", "%s", lost)
+		fact.event = newEvent("went-back", "", "", "%s", lost)
 		if fact.value += fmt.Sprintf("\n%d", f.now.UnixNano()); !lost.Until.IsZero() {
 			fact.value += fmt.Sprintf(" %d %d", lost.From.UnixNano(), lost.Until.UnixNano())
 		}

@@ -28,19 +28,19 @@ var marks = []struct {
 // markSlack is the number of percent by which the use must fall below a mark to leave it.
 const markSlack = 2
 
-// projects adds the projects, their quotas and how full they are. There may be thousands, so it
+// addProjects adds the projects, their quotas and how full they are. There may be thousands, so it
 // adds only the facts that differ from the recorded values.
-func (f *facts) projects() {
+func (f *facts) addProjects() {
 	there := make(map[string]bool, len(f.Projects))
 	for i := range f.Projects {
 		p := &f.Projects[i]
 		id := p.ID.String()
 		there[id] = true
-		f.project(p, id)
-		f.projectSnapshots(p, id)
-		f.quota(p, bytesSubject+id, p.Bytes, describeBytes)
-		f.quota(p, filesSubject+id, p.Files, describeFiles)
-		f.quota(p, metadataSubject+id, p.Metadata, describeBytes)
+		f.addProject(p, id)
+		f.addProjectSnapshots(p, id)
+		f.addQuota(p, bytesSubject+id, p.Bytes, describeBytes)
+		f.addQuota(p, filesSubject+id, p.Files, describeFiles)
+		f.addQuota(p, metadataSubject+id, p.Metadata, describeBytes)
 	}
 	var gone []string
 	for subject := range f.known {
@@ -57,14 +57,14 @@ func (f *facts) projects() {
 			var p status.Project
 			_ = p.ID.UnmarshalText([]byte(id)) // the subject was made from an id
 			_, p.Label, _ = strings.Cut(f.known[subject], "\n")
-			fact.event = event("project-deleted", "", id, "project %s was deleted", p.Name())
+			fact.event = newEvent("project-deleted", "", id, "project %s was deleted", p.Name())
 		}
 		f.list = append(f.list, fact)
 	}
 }
 
-// project adds that a project exists, and its limits.
-func (f *facts) project(p *status.Project, id string) {
+// addProject adds that a project exists, and its limits.
+func (f *facts) addProject(p *status.Project, id string) {
 	fact := fact{subject: projectSubject + id,
 		value: strconv.FormatInt(p.Bytes.Limit, 10) + " " + strconv.FormatInt(p.Files.Limit, 10) + "\n" + p.Label}
 	now := lcfs.Amount{Bytes: p.Bytes.Limit, Files: p.Files.Limit}
@@ -73,30 +73,31 @@ func (f *facts) project(p *status.Project, id string) {
 		return
 	case "":
 		fact.membership = true
-		fact.event = event("project-created", "", id, "project %s was created, with %s", p.Name(), describeQuota(now))
+		fact.event = newEvent("project-created", "", id, "project %s was created, with %s", p.Name(), describeQuota(now))
 	default:
 		var before lcfs.Amount
-		_, _ = fmt.Sscan(level(known), &before.Bytes, &before.Files) // on an error both stay 0
-		fact.event = event("project-quota", "", id, "project %s has %s now, and had %s", p.Name(), describeQuota(now),
+		_, _ = fmt.Sscan(levelOf(known), &before.Bytes, &before.Files) // on an error both stay 0
+		fact.event = newEvent("project-quota", "", id, "project %s has %s now, and had %s", p.Name(), describeQuota(now),
 			describeQuota(before))
 	}
 	f.list = append(f.list, fact)
 }
 
-// projectSnapshots adds whether snapshots leave a project out. An intruder would want that unseen.
-func (f *facts) projectSnapshots(p *status.Project, id string) {
+// addProjectSnapshots adds whether snapshots leave a project out. An intruder would want that
+// unseen.
+func (f *facts) addProjectSnapshots(p *status.Project, id string) {
 	fact, text := fact{subject: offSubject + id}, "new snapshots include project %s again"
 	if !p.Snapshots {
 		fact.value, text = "off", "new snapshots leave project %s out"
 	}
 	if fact.value != f.known[fact.subject] {
-		fact.event = event("project-snapshots", "", id, text, p.Name())
+		fact.event = newEvent("project-snapshots", "", id, text, p.Name())
 		f.list = append(f.list, fact)
 	}
 }
 
-// quota adds the highest mark that a project's bytes, files or metadata have reached.
-func (f *facts) quota(p *status.Project, subject string, q status.Quota, describe func(int64) string) {
+// addQuota adds the highest mark that a project's bytes, files or metadata have reached.
+func (f *facts) addQuota(p *status.Project, subject string, q status.Quota, describe func(int64) string) {
 	before := 0
 	if known := f.known[subject]; known != "" {
 		before, _ = strconv.Atoi(known)
@@ -125,11 +126,11 @@ func (f *facts) quota(p *status.Project, subject string, q status.Quota, describ
 	switch {
 	case reached < before:
 		fact.after = stays
-		fact.event = event("quota-eased", "", id, "project %s has more room again: it uses %s", p.Name(), use)
+		fact.event = newEvent("quota-eased", "", id, "project %s has more room again: it uses %s", p.Name(), use)
 	case reached == status.Full:
-		fact.event = event(kind, "", id, "project %s is full: it uses %s", p.Name(), use)
+		fact.event = newEvent(kind, "", id, "project %s is full: it uses %s", p.Name(), use)
 	default:
-		fact.event = event(kind, "", id, "project %s is %d %% full: it uses %s", p.Name(), int(percent), use)
+		fact.event = newEvent(kind, "", id, "project %s is %d %% full: it uses %s", p.Name(), int(percent), use)
 	}
 	f.list = append(f.list, fact)
 }

@@ -20,9 +20,9 @@ func PortWasClosed(v *state.View, id lcfs.ServerID) bool {
 	return v.LastReport(portSubject(id)) == portClosed
 }
 
-// dataPort adds whether all members can connect to a chunkserver. The value stays while that is
+// addDataPort adds whether all members can connect to a chunkserver. The value stays while that is
 // unknown.
-func (f *facts) dataPort(c *status.Chunkserver) {
+func (f *facts) addDataPort(c *status.Chunkserver) {
 	fact := fact{subject: portSubject(c.ID)}
 	switch {
 	case c.State == status.Left:
@@ -30,21 +30,21 @@ func (f *facts) dataPort(c *status.Chunkserver) {
 		return
 	case c.Unreached != nil:
 		fact.value = portClosed
-		fact.event = event("port-closed", c.ID, c.Addr, "%s", c.Unreached.Describe(c.ID, c.Host, c.Addr))
+		fact.event = newEvent("port-closed", c.ID, c.Addr, "%s", c.Unreached.Describe(c.ID, c.Host, c.Addr))
 	default:
 		fact.after = stays
-		fact.event = event("port-open", c.ID, c.Addr, "%s can be reached at %s again", c.ID, c.Addr)
+		fact.event = newEvent("port-open", c.ID, c.Addr, "%s can be reached at %s again", c.ID, c.Addr)
 	}
 	f.list = append(f.list, fact)
 }
 
-// duplicate adds whether a second process has the identity of a server. other may be nil.
-func (f *facts) duplicate(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
+// addDuplicate adds whether a second process has the identity of a server. other may be nil.
+func (f *facts) addDuplicate(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
 	fact := fact{subject: "duplicate " + string(id), after: duplicateStays,
-		event: event("duplicate-gone", id, "", "%s no longer runs twice", id)}
+		event: newEvent("duplicate-gone", id, "", "%s no longer runs twice", id)}
 	if other != nil {
 		fact.value, fact.after = "running", 0
-		fact.event = event("duplicate-found", id, other.Addr, "%s", other.Describe(id, host, addr))
+		fact.event = newEvent("duplicate-found", id, other.Addr, "%s", other.Describe(id, host, addr))
 	}
 	f.list = append(f.list, fact)
 }

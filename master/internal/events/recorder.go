@@ -53,24 +53,24 @@ func (r *Recorder) Start() {
 				return
 			case <-tick.C:
 			}
-			if now := time.Now(); now.After(r.later) && r.may(now) {
-				r.round(now)
+			if now := time.Now(); now.After(r.later) && r.clusterSupportsEvents(now) {
+				r.recordChanges(now)
 			}
 		}
 	})
 }
 
-// may reports whether the cluster version has events.
-func (r *Recorder) may(now time.Time) (yes bool) {
+// clusterSupportsEvents reports whether the cluster version has events.
+func (r *Recorder) clusterSupportsEvents(now time.Time) (yes bool) {
 	if yes = r.Term.ClusterAtLeast(state.Release2); !yes {
 		r.later = now.Add(againAfter)
 	}
 	return yes
 }
 
-// round records the changes since the last round. If a command fails, a later round finds the same
-// changes again; only the count of repetitions is lost.
-func (r *Recorder) round(now time.Time) {
+// recordChanges records the changes since the last round. If a command fails, a later round finds
+// the same changes again; only the count of repetitions is lost.
+func (r *Recorder) recordChanges(now time.Time) {
 	if r.book == nil {
 		r.saw = time.Time{}
 		r.Term.View(func(v *state.View) {
@@ -80,12 +80,12 @@ func (r *Recorder) round(now time.Time) {
 	}
 	seen := r.Cluster.View()
 	seen.sameMounts, r.saw = !r.saw.IsZero() && r.saw.Equal(seen.MountsListed), seen.MountsListed
-	all := notes(r.book.read(seen.facts(r.book.known, now), now))
-	if m := r.minute(now, seen.Room); m != nil {
-		all = append(all, &state.RecordEvents{Sample: m.sample()})
+	all := packIntoCommands(r.book.findChanges(seen.collectFacts(r.book.known, now), now))
+	if m := r.sampleEndedMinute(now, seen.Room); m != nil {
+		all = append(all, &state.RecordEvents{Sample: m.toSample()})
 	}
 	for _, note := range all {
-		if err := r.note(note); err != nil {
+		if err := r.proposeEvents(note); err != nil {
 			if !r.Term.Over() {
 				r.Term.Log.Warn("events not noted", "err", err)
 			}
@@ -95,9 +95,9 @@ func (r *Recorder) round(now time.Time) {
 	}
 }
 
-// minute returns the sample of a minute that has just ended. It returns nil within a minute, and
-// for most idle minutes.
-func (r *Recorder) minute(now time.Time, room Room) *Minute {
+// sampleEndedMinute returns the sample of a minute that has just ended. It returns nil within a
+// minute, and for most idle minutes.
+func (r *Recorder) sampleEndedMinute(now time.Time, room Room) *Minute {
 	if !now.Truncate(state.SampleEvery).After(r.at) {
 		return nil
 	}
@@ -110,9 +110,9 @@ func (r *Recorder) minute(now time.Time, room Room) *Minute {
 	return &m
 }
 
-// note proposes a command. The log refuses it if its disk is nearly full, which keeps the remaining
-// space for mounts.
-func (r *Recorder) note(n *state.RecordEvents) error {
+// proposeEvents proposes a command. The log refuses it if its disk is nearly full, which keeps the
+// remaining space for mounts.
+func (r *Recorder) proposeEvents(n *state.RecordEvents) error {
 	entry, err := state.Encode(time.Now().UnixNano(), n)
 	if err != nil {
 		return err

@@ -26,16 +26,16 @@ type Room struct {
 	Missing        uint64 // chunks with too few replicas
 }
 
-// numbers lists the values of a state.Sample in their stored order. Add new values at the end: a
-// sample of an older leader is shorter, and the missing values read as 0.
-func (m *Minute) numbers() []*uint64 {
+// storedFields lists the values of a state.Sample in their stored order. Add new values at the end:
+// a sample of an older leader is shorter, and the missing values read as 0.
+func (m *Minute) storedFields() []*uint64 {
 	return []*uint64{&m.Read, &m.Written, &m.Operations, &m.Median, &m.Slow,
 		&m.Used, &m.Capacity, &m.Missing}
 }
 
-func (m *Minute) sample() state.Sample {
+func (m *Minute) toSample() state.Sample {
 	s := state.Sample{At: m.At.UnixNano()}
-	for _, n := range m.numbers() {
+	for _, n := range m.storedFields() {
 		s.Values = append(s.Values, *n)
 	}
 	return s
@@ -49,7 +49,7 @@ func Minutes(v *state.View, since time.Time) []Minute {
 	minutes := make([]Minute, len(samples))
 	for i, s := range samples {
 		minutes[i].At = time.Unix(0, s.At)
-		for j, n := range minutes[i].numbers() {
+		for j, n := range minutes[i].storedFields() {
 			if j < len(s.Values) {
 				*n = s.Values[j]
 			}

@@ -9,7 +9,7 @@ import (
 func TestNumbers(t *testing.T) {
 	m := Minute{At: time.Unix(60, 0), Work: Work{Read: 1, Written: 2, Operations: 3, Median: 4, Slow: 5},
 		Room: Room{Used: 6, Capacity: 7, Missing: 8}}
-	s := m.sample()
+	s := m.toSample()
 	for i, n := range s.Values {
 		if n != uint64(i+1) {
 			t.Errorf("%d is in place %d", n, i+1)
@@ -31,7 +31,7 @@ func TestIdle(t *testing.T) {
 		k, kept := New(Config{Cluster: programs{uint64(operations)}}), 0
 		k.at = noon
 		for after := lookEvery; after <= time.Hour; after += lookEvery {
-			if m := k.minute(noon.Add(after), Room{Used: 1}); m != nil {
+			if m := k.sampleEndedMinute(noon.Add(after), Room{Used: 1}); m != nil {
 				kept++
 			}
 		}

@@ -38,16 +38,16 @@ type Table struct {
 	Log     *slog.Logger
 
 	mu       sync.Mutex
-	accounts map[holder]*account // guarded by mu
+	accounts map[accountOwner]*account // guarded by mu
 }
 
-type holder struct {
+type accountOwner struct {
 	role lcfs.Role
 	name string
 }
 
 type account struct {
-	holder
+	accountOwner
 	conns  map[*Conn]struct{} // guarded by Table.mu
 	bytes  atomic.Int64
 	exempt atomic.Bool
@@ -62,14 +62,14 @@ type Conn struct {
 	raw     net.Conn // below TLS
 
 	mu      sync.Mutex
-	use     use    // guarded by mu
-	written frames // guarded by mu
-	charged int    // to the account; guarded by mu
+	use     memoryUse    // guarded by mu
+	written frameScanner // guarded by mu
+	charged int          // to the account; guarded by mu
 	closed  bool
 }
 
-// use is the memory that a connection holds.
-type use struct {
+// memoryUse is the memory that a connection holds.
+type memoryUse struct {
 	calls  int
 	unread int // bytes that were received, and that no handler has taken
 	unsent int // bytes of answers that were given to gRPC, and not written
@@ -83,14 +83,14 @@ func (t *Table) Open(conn *tls.Conn) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	who := holder{role, name}
+	who := accountOwner{role, name}
 	t.mu.Lock()
 	a := t.accounts[who]
 	if a == nil {
 		if t.accounts == nil {
-			t.accounts = map[holder]*account{}
+			t.accounts = map[accountOwner]*account{}
 		}
-		a = &account{holder: who, conns: map[*Conn]struct{}{}}
+		a = &account{accountOwner: who, conns: map[*Conn]struct{}{}}
 		a.exempt.Store(role == lcfs.RoleMaster)
 		t.accounts[who] = a
 	}
@@ -129,8 +129,8 @@ func (t *Table) EndExemptions() {
 		}
 		t.mu.Lock()
 		conns := a.conns
-		if t.accounts[a.holder] == a {
-			delete(t.accounts, a.holder)
+		if t.accounts[a.accountOwner] == a {
+			delete(t.accounts, a.accountOwner)
 		}
 		a.conns = nil
 		t.mu.Unlock()
@@ -142,7 +142,7 @@ func (t *Table) EndExemptions() {
 
 // Charge counts n bytes that the master keeps for the peer. Kind Limit: the account is full, and
 // the connection is closed.
-func (c *Conn) Charge(n int) error { return c.update(func(u *use) { u.held += n }) }
+func (c *Conn) Charge(n int) error { return c.updateUse(func(u *memoryUse) { u.held += n }) }
 
 // Release undoes a Charge.
 func (c *Conn) Release(n int) { _ = c.Charge(-n) } // fails only on a closed connection
@@ -154,13 +154,13 @@ func (c *Conn) Exempt() {
 	}
 }
 
-func (c *Conn) limited() bool { return c != nil && !c.account.exempt.Load() }
+func (c *Conn) isLimited() bool { return c != nil && !c.account.exempt.Load() }
 
 var errFull = lcfs.Errorf("serve peer", lcfs.Limit, "the master keeps %d MiB for this certificate already", Limit>>20)
 
-// update changes the connection's use, and charges the difference.
-func (c *Conn) update(change func(*use)) error {
-	if !c.limited() {
+// updateUse changes the connection's use, and charges the difference.
+func (c *Conn) updateUse(change func(*memoryUse)) error {
+	if !c.isLimited() {
 		return nil
 	}
 	c.mu.Lock()
@@ -190,11 +190,11 @@ func (c *Conn) update(change func(*use)) error {
 // abort closes the connection below TLS, which would first write to the peer and might block.
 func (c *Conn) abort() {
 	c.raw.Close()
-	c.leave()
+	c.releaseCharges()
 }
 
-// leave returns all charges of the connection. It may be called again.
-func (c *Conn) leave() {
+// releaseCharges returns all charges of the connection. It may be called again.
+func (c *Conn) releaseCharges() {
 	c.mu.Lock()
 	c.closed = true
 	c.account.bytes.Add(int64(-c.charged))
@@ -203,14 +203,14 @@ func (c *Conn) leave() {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
 	a := c.account
-	if delete(a.conns, c); len(a.conns) == 0 && c.table.accounts[a.holder] == a {
-		delete(c.table.accounts, a.holder)
+	if delete(a.conns, c); len(a.conns) == 0 && c.table.accounts[a.accountOwner] == a {
+		delete(c.table.accounts, a.accountOwner)
 	}
 }
 
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if full := c.update(func(u *use) { u.unread += n }); full != nil {
+	if full := c.updateUse(func(u *memoryUse) { u.unread += n }); full != nil {
 		return 0, full
 	}
 	return n, err
@@ -218,12 +218,13 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	_ = c.update(func(u *use) { u.unsent -= c.written.countData(b[:n]) }) // fails only on a closed connection
+	// This fails only on a closed connection.
+	_ = c.updateUse(func(u *memoryUse) { u.unsent -= c.written.countDataBytes(b[:n]) })
 	return n, err
 }
 
 // Close closes the connection and returns its charges.
 func (c *Conn) Close() error {
-	defer c.leave()
+	defer c.releaseCharges()
 	return c.Conn.Close()
 }

@@ -25,7 +25,7 @@ func TestOnlyDataPaysForAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, size := range []int{1, 4, 9, 10, 4096, out.Len()} {
-		c := &Conn{Conn: discarding{}, table: &Table{}, account: &account{}, use: use{unsent: answers}}
+		c := &Conn{Conn: discarding{}, table: &Table{}, account: &account{}, use: memoryUse{unsent: answers}}
 		for piece := range slices.Chunk(out.Bytes(), size) {
 			_, _ = c.Write(piece) // never fails
 		}

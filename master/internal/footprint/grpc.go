@@ -75,11 +75,11 @@ func ConnOf(ctx context.Context) *Conn {
 // chargeCall runs before the call's first message is read; a unary interceptor runs after that.
 func chargeCall(ctx context.Context, _ *tap.Info) (context.Context, error) {
 	c := ConnOf(ctx)
-	if !c.limited() {
+	if !c.isLimited() {
 		return ctx, nil
 	}
-	context.AfterFunc(ctx, func() { _ = c.update(func(u *use) { u.calls-- }) })
-	return ctx, wire.ToStatus(c.update(func(u *use) { u.calls++ }))
+	context.AfterFunc(ctx, func() { _ = c.updateUse(func(u *memoryUse) { u.calls-- }) })
+	return ctx, wire.ToStatus(c.updateUse(func(u *memoryUse) { u.calls++ }))
 }
 
 func chargeAnswer(ctx context.Context, q any, _ *grpc.UnaryServerInfo, answer grpc.UnaryHandler) (any, error) {
@@ -91,16 +91,16 @@ func chargeAnswer(ctx context.Context, q any, _ *grpc.UnaryServerInfo, answer gr
 }
 
 func (c *Conn) chargeUnsent(m any) error {
-	if !c.limited() {
+	if !c.isLimited() {
 		return nil
 	}
 	n := prefixBytes + proto.Size(m.(proto.Message))
-	return wire.ToStatus(c.update(func(u *use) { u.unsent += n }))
+	return wire.ToStatus(c.updateUse(func(u *memoryUse) { u.unsent += n }))
 }
 
 func chargeStream(service any, s grpc.ServerStream, _ *grpc.StreamServerInfo, serve grpc.StreamHandler) error {
 	c := ConnOf(s.Context())
-	if !c.limited() {
+	if !c.isLimited() {
 		return serve(service, s)
 	}
 	charged := &stream{ServerStream: s, conn: c}
@@ -127,10 +127,10 @@ func (s *stream) SendMsg(m any) error {
 // RecvMsg charges a message before it decodes it: a list of empty messages takes 2 bytes for each
 // on the wire, and fifty times as much in memory.
 func (s *stream) RecvMsg(m any) error {
-	if !s.conn.limited() {
+	if !s.conn.isLimited() {
 		return s.ServerStream.RecvMsg(m)
 	}
-	if err := s.hold(0, 0); err != nil {
+	if err := s.chargeMessage(0, 0); err != nil {
 		return wire.ToStatus(err)
 	}
 	var raw emptypb.Empty // keeps all fields as they are
@@ -138,7 +138,8 @@ func (s *stream) RecvMsg(m any) error {
 		return err
 	}
 	b, into := raw.ProtoReflect().GetUnknown(), m.(proto.Message)
-	if err := s.hold(prefixBytes+len(b), len(b)+weigh(b, into.ProtoReflect().Descriptor())); err != nil {
+	decoded := len(b) + estimateDecodeOverhead(b, into.ProtoReflect().Descriptor())
+	if err := s.chargeMessage(prefixBytes+len(b), decoded); err != nil {
 		return wire.ToStatus(err)
 	}
 	if err := proto.Unmarshal(b, into); err != nil {
@@ -147,9 +148,9 @@ func (s *stream) RecvMsg(m any) error {
 	return nil
 }
 
-// hold replaces the charge for the last message by that for one which came in read bytes.
-func (s *stream) hold(read, decoded int) error {
-	return s.conn.update(func(u *use) {
+// chargeMessage replaces the charge for the last message by that for one which came in read bytes.
+func (s *stream) chargeMessage(read, decoded int) error {
+	return s.conn.updateUse(func(u *memoryUse) {
 		if !s.ended {
 			u.unread, u.held, s.last = u.unread-read, u.held+decoded-s.last, decoded
 		}
@@ -157,12 +158,13 @@ func (s *stream) hold(read, decoded int) error {
 }
 
 func (s *stream) end() {
-	_ = s.conn.update(func(u *use) { u.held, s.ended = u.held-s.last, true }) // fails only on a closed connection
+	// This fails only on a closed connection.
+	_ = s.conn.updateUse(func(u *memoryUse) { u.held, s.ended = u.held-s.last, true })
 }
 
-// weigh estimates how much more memory than b the decoded message takes. It stops at the first
-// malformed field, as decoding does. No message of package wire contains itself.
-func weigh(b []byte, message protoreflect.MessageDescriptor) (more int) {
+// estimateDecodeOverhead estimates how much more memory than b the decoded message takes. It stops
+// at the first malformed field, as decoding does. No message of package wire contains itself.
+func estimateDecodeOverhead(b []byte, message protoreflect.MessageDescriptor) (more int) {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeField(b)
 		if n < 0 {
@@ -176,7 +178,7 @@ func weigh(b []byte, message protoreflect.MessageDescriptor) (more int) {
 		switch field := message.Fields().ByNumber(number); {
 		case field == nil:
 		case field.Message() != nil:
-			more += messageBytes + weigh(value, field.Message())
+			more += messageBytes + estimateDecodeOverhead(value, field.Message())
 		case !field.IsList():
 		case field.Kind() == protoreflect.BytesKind || field.Kind() == protoreflect.StringKind:
 			more += sliceBytes

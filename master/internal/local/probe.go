@@ -37,10 +37,10 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 		s := &all[i]
 		s.Duplicate = m.Duplicate(s.ID)
 		if s.ID != m.ID {
-			probes.Go(func() { m.probe(ctx, s) })
+			probes.Go(func() { m.probeMaster(ctx, s) })
 			continue
 		}
-		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isMissed()
+		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted = !s.Unreachable, m.diskSpace(), m.Parted()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 	}
@@ -57,7 +57,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 	return all
 }
 
-func (m *Master) probe(ctx context.Context, other *status.Master) {
+func (m *Master) probeMaster(ctx context.Context, other *status.Master) {
 	soon, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	raw, err := m.Network.Dial(soon, other.Addr)

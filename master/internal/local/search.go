@@ -158,8 +158,9 @@ func (s *search) hasCalled(id lcfs.ServerID) bool {
 	return time.Since(s.called[id]) < searchCounts
 }
 
-// isMissed reports whether another master has just said that its calls do not reach this one.
-func (s *search) isMissed() bool {
+// isUnreachableByPeer reports whether another master has just said that its calls do not reach this
+// one.
+func (s *search) isUnreachableByPeer() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.missed) < searchCounts

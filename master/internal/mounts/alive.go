@@ -15,18 +15,18 @@ const (
 	confirmEvery = 100 * time.Millisecond
 )
 
-// beat is a keep-alive that waits for its answer.
-type beat struct {
+// pendingKeepAlive is a keep-alive that waits for its answer.
+type pendingKeepAlive struct {
 	from *mountStream
 	id   uint64
 }
 
-// keptAlive records a keep-alive and queues its answer.
-func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
+// handleKeepAlive records a keep-alive and queues its answer.
+func (t *mountStream) handleKeepAlive(id uint64, k *wire.KeepAlive) {
 	answer := false
-	t.current(func(table *sessions.Table) { answer = table.RecordKeepAlive(time.Now(), t.sid, k.Returning) })
+	t.runIfCurrent(func(table *sessions.Table) { answer = table.RecordKeepAlive(time.Now(), t.sid, k.Returning) })
 	if k.Tally != nil {
-		t.tell(k.Tally.Sum())
+		t.addTally(k.Tally.Sum())
 		k.Tally = nil // the rest of the message is stored below
 	}
 	t.all.cfg.Ports.ReportUnreached(t.sid, t.place, k.Unreached)
@@ -37,14 +37,14 @@ func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
 	if answer && t.beats.Add(1) <= maxAlive { // with more, the quorum is not answering
-		t.all.beats.add(beat{t, id})
+		t.all.beats.add(pendingKeepAlive{t, id})
 	}
 }
 
-// answerAlive answers a batch of keep-alives from all mounts, once a majority of the masters has
-// confirmed the leader after their arrival. Keep-alives that arrive meanwhile, or soon after, share
-// the next confirmation.
-func (all *Mounts) answerAlive(beats []beat) {
+// answerKeepAlives answers a batch of keep-alives from all mounts, once a majority of the masters
+// has confirmed the leader after their arrival. Keep-alives that arrive meanwhile, or soon after,
+// share the next confirmation.
+func (all *Mounts) answerKeepAlives(beats []pendingKeepAlive) {
 	err := all.term.Node.Verify(all.term.Context())
 	round := uint32(all.cfg.Ports.MountRound().Milliseconds())
 	for _, b := range beats {
@@ -54,7 +54,7 @@ func (all *Mounts) answerAlive(beats []beat) {
 			b.from.out.push(&wire.Down{Id: b.id, Body: &wire.Down_Alive{Alive: &wire.Alive{Term: all.term.Number,
 				Now: time.Now().UnixNano(), ProbeRound: round}}})
 		case !errors.Is(err, lcfs.Interrupted):
-			b.from.out.push(refusal(b.id, err))
+			b.from.out.push(errorMessage(b.id, err))
 		}
 	}
 	select {

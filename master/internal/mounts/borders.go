@@ -8,10 +8,10 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// crossingTops returns the projects that a commit would move. ok is false if the commit marks a
+// projectsMovedBy returns the projects that a commit would move. ok is false if the commit marks a
 // directory that the state would not move now. A project's top never changes, so the result still
 // holds when the commit is applied.
-func crossingTops(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, ok bool) {
+func projectsMovedBy(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, ok bool) {
 	for ino := range c.Crossers() {
 		n, exists := v.Inode(ino)
 		if exists && !n.IsDir() {
@@ -26,19 +26,19 @@ func crossingTops(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, ok 
 	return projects, true
 }
 
-// checkCrossing returns an error unless the member has the right over each project that a commit
-// takes across a border.
-func (q *commands) checkCrossing(seq uint64, c *meta.Commit) error {
-	if !slices.ContainsFunc(c.Inodes, isCrossingDir) || q.repeated(seq) {
+// checkBorderCrossing returns an error unless the member has the right over each project that a
+// commit takes across a border.
+func (q *commandPipeline) checkBorderCrossing(seq uint64, c *meta.Commit) error {
+	if !slices.ContainsFunc(c.Inodes, isCrossingDir) || q.wasApplied(seq) {
 		return nil
 	}
 	var projects []lcfs.ProjectID
 	var ok bool
-	if q.term.View(func(v *state.View) { projects, ok = crossingTops(v, c) }); !ok {
+	if q.term.View(func(v *state.View) { projects, ok = projectsMovedBy(v, c) }); !ok {
 		return lcfs.Errorf("move a directory", lcfs.CrossDomain, "only a project crosses a border, once all masters can")
 	}
 	for _, id := range projects {
-		if err := q.t.checkManager(seq, (*uint64)(&id)); err != nil {
+		if err := q.t.checkMayManageProject(seq, (*uint64)(&id)); err != nil {
 			return err
 		}
 	}
@@ -47,20 +47,20 @@ func (q *commands) checkCrossing(seq uint64, c *meta.Commit) error {
 
 func isCrossingDir(n meta.Inode) bool { return n.Quota == meta.Crossing && n.IsDir() }
 
-// clearWay recalls the reservations that may have kept a commit from crossing a border: those under
-// the quota that has refused it, and those that a moved project would take along. The mount tries
-// again.
-func (all *Mounts) clearWay(c *meta.Commit, full lcfs.ProjectID) {
+// recallRoomForCrossing recalls the reservations that may have kept a commit from crossing a
+// border: those under the quota that has refused it, and those that a moved project would take
+// along. The mount tries again.
+func (all *Mounts) recallRoomForCrossing(c *meta.Commit, full lcfs.ProjectID) {
 	if full == 0 || len(c.Dentries) == 0 || c.Crossers() == nil {
 		return
 	}
 	var list []state.Reservation
 	all.term.View(func(v *state.View) {
-		projects, _ := crossingTops(v, c)
+		projects, _ := projectsMovedBy(v, c)
 		concerned := func(p state.Project) bool { return p.ID == full || slices.Contains(projects, p.ID) }
 		list = slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {
 			return !slices.ContainsFunc(v.ProjectChain(r.Project), concerned)
 		})
 	})
-	all.recallRoom(list)
+	all.recallReservations(list)
 }

@@ -16,8 +16,8 @@ import (
 // have 16 MiB.
 const MaxKept = 32 << 20
 
-// kept estimates the bytes that a message takes in memory.
-func kept(m proto.Message) int {
+// sizeInMemory estimates the bytes that a message takes in memory.
+func sizeInMemory(m proto.Message) int {
 	const around, element = 256, 96
 	g, _ := m.(*wire.Get)
 	if up, ok := m.(*wire.Up); ok {
@@ -27,9 +27,9 @@ func kept(m proto.Message) int {
 	return around + proto.Size(m) + element*(len(g.GetNames())+len(g.GetWindows())+len(g.GetWindowLists()))
 }
 
-// budget is a counting semaphore for bytes. A reservation above the limit succeeds when nothing
+// byteBudget is a counting semaphore for bytes. A reservation above the limit succeeds when nothing
 // else is reserved.
-type budget struct {
+type byteBudget struct {
 	most int
 	conn *footprint.Conn // is charged, too, and ends the stream if it cannot pay; may be nil
 
@@ -39,7 +39,7 @@ type budget struct {
 }
 
 // reserve waits until there is room for n, and takes it.
-func (b *budget) reserve(n int) {
+func (b *byteBudget) reserve(n int) {
 	_ = b.conn.Charge(n) // the caller holds the bytes while it waits
 	for {
 		b.mu.Lock()
@@ -58,7 +58,7 @@ func (b *budget) reserve(n int) {
 }
 
 // tryReserve takes n if there is room.
-func (b *budget) tryReserve(n int) bool {
+func (b *byteBudget) tryReserve(n int) bool {
 	b.mu.Lock()
 	fits := b.used == 0 || b.used+n <= b.most
 	if fits {
@@ -71,7 +71,7 @@ func (b *budget) tryReserve(n int) bool {
 	return fits
 }
 
-func (b *budget) release(n int) {
+func (b *byteBudget) release(n int) {
 	b.conn.Release(n)
 	b.mu.Lock()
 	defer b.mu.Unlock()

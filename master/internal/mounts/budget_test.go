@@ -16,7 +16,7 @@ func TestUnreadAnswers(t *testing.T) {
 		const answers, size, most = 200, 4 << 10, 128 << 10
 		reads := make(chan bool)
 		var sent atomic.Int64
-		o := outbox{answers: budget{most: most}, fail: func() {}, send: func(*wire.Down) error {
+		o := outbox{answers: byteBudget{most: most}, fail: func() {}, send: func(*wire.Down) error {
 			if !<-reads {
 				return lcfs.Unavailable
 			}

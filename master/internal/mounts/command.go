@@ -32,21 +32,21 @@ type proposal struct {
 
 const maxAside = 64 // most commands of one mount that run out of order at a time
 
-// commands holds one mount's commands on their way through the log. Their results go out in the
-// order in which the commands arrived.
-type commands struct {
+// commandPipeline holds one mount's commands on their way through the log. Their results go out in
+// the order in which the commands arrived.
+type commandPipeline struct {
 	t        *mountStream
 	term     *term.Term
-	proposed budget // bytes of the commands under way
-	many     budget // number of the commands under way
+	proposed byteBudget // bytes of the commands under way
+	many     byteBudget // number of the commands under way
 	results  workQueue[*proposal]
 	lost     atomic.Bool   // a command may have missed the log: later ones must not overtake it
 	aside    chan struct{} // semaphore for commands that run out of order
 }
 
-func newCommands(t *mountStream) *commands {
-	q := &commands{t: t, term: t.term, proposed: budget{most: MaxKept}, many: budget{most: lcfs.MaxOutstanding},
-		aside: make(chan struct{}, maxAside)}
+func newCommandPipeline(t *mountStream) *commandPipeline {
+	q := &commandPipeline{t: t, term: t.term, proposed: byteBudget{most: MaxKept},
+		many: byteBudget{most: lcfs.MaxOutstanding}, aside: make(chan struct{}, maxAside)}
 	q.results.run, q.results.work, q.results.done = t.term.Streams.Go, q.answerResults, t.ctx.Done()
 	return q
 }
@@ -56,8 +56,8 @@ func newCommands(t *mountStream) *commands {
 // that names servers to avoid probes chunkservers, CreateProject may ask the other masters for
 // their version, and SetProject recalls reservations. If the command was handed over, its sender
 // runs rest, and so need not wait for another goroutine.
-func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()) {
-	p := &proposal{id: id, size: kept(c), began: time.Now(), command: c}
+func (q *commandPipeline) propose(id uint64, c *wire.Command, handed bool) (rest func()) {
+	p := &proposal{id: id, size: sizeInMemory(c), began: time.Now(), command: c}
 	q.proposed.reserve(p.size)
 	if len(c.GetOpenChunk().GetAvoid()) > 0 || c.GetCreateProject() != nil || c.GetSetProject() != nil {
 		q.aside <- struct{}{}
@@ -67,7 +67,7 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 			} else {
 				q.submit(p)
 			}
-			q.complete(p)
+			q.awaitAndSendResult(p)
 			<-q.aside
 		})
 		return nil
@@ -78,7 +78,7 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 		q.results.add(p)
 		return nil
 	}
-	work := q.results.lend(p)
+	work := q.results.addOrRunInCaller(p)
 	if work == nil {
 		return nil
 	}
@@ -89,21 +89,21 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 	}
 }
 
-func (q *commands) submit(p *proposal) {
-	if q.t.reservesInVain(p.command) {
+func (q *commandPipeline) submit(p *proposal) {
+	if q.t.isUnsupportedReservation(p.command) {
 		p.wait = func() (any, error) { return &state.Result{Kind: lcfs.NotFound}, nil }
 		return
 	}
-	entry, err := q.translate(p)
+	entry, err := q.buildLogEntry(p)
 	if err == nil && q.lost.Load() {
 		err = lcfs.Errorf("propose", lcfs.Unknown, "the lead was lost while an earlier command was under way")
 	}
-	if err == nil && !p.frees() && q.term.State.IsFull() && !q.repeated(p.command.Seq) {
+	if err == nil && !p.onlyFreesSpace() && q.term.State.IsFull() && !q.wasApplied(p.command.Seq) {
 		err = lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' state is full")
 	}
 	if err == nil && p.commit != nil {
-		p.access, _ = q.t.enter(true, dirsOf(p.commit), inodes(p.command.Keep))
-		if p.access == nil && !q.repeated(p.command.Seq) {
+		p.access, _ = q.t.beginCommitAccess(true, leaseDirsOf(p.commit), inosFromWire(p.command.Keep))
+		if p.access == nil && !q.wasApplied(p.command.Seq) {
 			p.leased = true
 			err = lcfs.Errorf("commit", lcfs.Conflict, "another mount may hold a lease on files or directories that the commit changes")
 		}
@@ -111,25 +111,25 @@ func (q *commands) submit(p *proposal) {
 	if err != nil {
 		p.wait = func() (any, error) { return nil, err }
 	} else {
-		p.wait = q.term.Node.Submit(entry, p.frees())
+		p.wait = q.term.Node.Submit(entry, p.onlyFreesSpace())
 	}
 }
 
-// repeated reports whether the command has already been applied, which means that the mount missed
-// the answer.
-func (q *commands) repeated(seq uint64) (yes bool) {
+// wasApplied reports whether the command has already been applied, which means that the mount
+// missed the answer.
+func (q *commandPipeline) wasApplied(seq uint64) (yes bool) {
 	q.term.View(func(v *state.View) { yes = v.HasResult(q.t.sid, seq) })
 	return yes
 }
 
-// frees reports whether a command only closes, deletes or returns room. The log accepts such a
-// command even when its disk is nearly full.
-func (p *proposal) frees() bool {
+// onlyFreesSpace reports whether a command only closes, deletes or returns room. The log accepts
+// such a command even when its disk is nearly full.
+func (p *proposal) onlyFreesSpace() bool {
 	switch b := p.command.Body.(type) {
 	case *wire.Command_CloseChunk, *wire.Command_EndSession, *wire.Command_DeleteProject:
 		return true
 	case *wire.Command_ReserveRoom:
-		return amountOf(b.ReserveRoom.Keep).Covers(amountOf(b.ReserveRoom.Want))
+		return amountFromWire(b.ReserveRoom.Keep).Covers(amountFromWire(b.ReserveRoom.Want))
 	case *wire.Command_Commit:
 		c := p.commit
 		for i := range c.Chunks {
@@ -144,8 +144,8 @@ func (p *proposal) frees() bool {
 
 var errOnlyReads = lcfs.Errorf("change the volume", lcfs.NotPermitted, "this machine may only read")
 
-// translate checks a command and encodes its log entry.
-func (q *commands) translate(p *proposal) ([]byte, error) {
+// buildLogEntry checks a command and encodes its log entry.
+func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 	c := p.command
 	if c.GetEndSession() == nil && !q.t.mayWrite() {
 		return nil, errOnlyReads
@@ -154,14 +154,14 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	var err error
 	switch b := c.Body.(type) {
 	case *wire.Command_Commit:
-		m.Body = &state.Commit{Rows: b.Commit, After: q.follows(c)}
+		m.Body = &state.Commit{Rows: b.Commit, After: q.predecessorOf(c)}
 		if p.commit, err = q.checkCommit(b.Commit); err == nil {
-			err = q.checkCrossing(c.Seq, p.commit)
+			err = q.checkBorderCrossing(c.Seq, p.commit)
 		}
 	case *wire.Command_OpenChunk:
 		// a repeated command needs no servers: it gets its first result, even if none is up now
 		m.Body = &state.OpenChunk{}
-		if !q.repeated(c.Seq) {
+		if !q.wasApplied(c.Seq) {
 			m.Body, err = q.t.all.cfg.Chunks.OpenChunk(b.OpenChunk, &q.t.doubts)
 		}
 	case *wire.Command_CloseChunk:
@@ -170,18 +170,18 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	case *wire.Command_NewRange:
 		m.Body = &state.NewRange{Count: b.NewRange.Inodes}
 	case *wire.Command_PutKeyring:
-		m.Body, err = q.t.keyring(c.Seq, b.PutKeyring.Keyring)
+		m.Body, err = q.t.checkNewKeyring(c.Seq, b.PutKeyring.Keyring)
 	case *wire.Command_EndSession:
 		m.Body = &state.EndSession{SID: q.t.sid}
 	case *wire.Command_CreateProject:
-		m.Body, err = q.t.createProject(c.Seq)
+		m.Body, err = q.t.buildCreateProject(c.Seq)
 	case *wire.Command_SetProject:
-		m.Body, err = q.t.setProject(c.Seq, b.SetProject)
+		m.Body, err = q.t.buildSetProject(c.Seq, b.SetProject)
 	case *wire.Command_DeleteProject:
 		m.Body = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}
-		err = q.t.checkManager(c.Seq, &b.DeleteProject.Project)
+		err = q.t.checkMayManageProject(c.Seq, &b.DeleteProject.Project)
 	case *wire.Command_ReserveRoom:
-		m.Body = q.t.reserveRoom(b.ReserveRoom)
+		m.Body = q.t.buildReserveRoom(b.ReserveRoom)
 	default:
 		err = lcfs.Errorf("read command", lcfs.Unsupported, "%T is not known here", c.Body)
 	}
@@ -192,7 +192,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		return nil, err
 	}
 	if len(c.Held) > 0 && p.commit != nil { // record the opens before the orphan can be found
-		m.Held = inodes(c.Held)
+		m.Held = inosFromWire(c.Held)
 		q.t.all.mu.Lock()
 		for i := range p.commit.Inodes {
 			if n := &p.commit.Inodes[i]; slices.Contains(m.Held, n.Ino) {
@@ -204,9 +204,9 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	return state.Encode(time.Now().UnixNano(), m)
 }
 
-// follows returns the command that a commit must not overtake, or 0 while an older master could not
-// read that number.
-func (q *commands) follows(c *wire.Command) (after uint64) {
+// predecessorOf returns the command that a commit must not overtake, or 0 while an older master
+// could not read that number.
+func (q *commandPipeline) predecessorOf(c *wire.Command) (after uint64) {
 	if c.After != 0 {
 		q.term.View(func(v *state.View) {
 			if v.ClusterVersion() >= state.Release5 {
@@ -238,7 +238,7 @@ func contentHash(c *wire.Command) [16]byte {
 }
 
 // checkCommit parses a commit and verifies its receipts, for which the state has no key.
-func (q *commands) checkCommit(rows []byte) (*meta.Commit, error) {
+func (q *commandPipeline) checkCommit(rows []byte) (*meta.Commit, error) {
 	c, err := meta.ParseCommit(rows)
 	if err != nil {
 		return nil, err
@@ -269,15 +269,15 @@ func (q *commands) checkCommit(rows []byte) (*meta.Commit, error) {
 }
 
 // answerResults sends the results of commands in order.
-func (q *commands) answerResults(proposals []*proposal) {
+func (q *commandPipeline) answerResults(proposals []*proposal) {
 	for _, p := range proposals {
-		q.complete(p)
+		q.awaitAndSendResult(p)
 		q.many.release(1)
 	}
 }
 
-// complete waits for the result of a command and sends it.
-func (q *commands) complete(p *proposal) {
+// awaitAndSendResult waits for the result of a command and sends it.
+func (q *commandPipeline) awaitAndSendResult(p *proposal) {
 	defer q.proposed.release(p.size)
 	answer, err := p.wait()
 	if fault := q.t.all.cfg.Fault.At("master.answer"); fault != nil {
@@ -290,16 +290,16 @@ func (q *commands) complete(p *proposal) {
 	if p.command.GetPutKeyring() != nil {
 		// Send the keyring before anything sealed with a new key. A mount whose keyring was refused
 		// tries again from the current one.
-		q.t.all.keyringChanged()
-		q.t.tellKeyring()
+		q.t.all.applyNewKeyring()
+		q.t.sendNewKeyring()
 	}
 	if err != nil {
 		if p.access != nil {
-			q.t.leave(p.access, false)
+			q.t.endAccess(p.access, false)
 		}
 		q.t.out.put(&wire.Down{Id: p.id, Kind: uint32(lcfs.KindOf(err)), Error: err.Error(),
 			Body: &wire.Down_Result{Result: &wire.Result{Leased: p.leased}}})
-		q.t.done()
+		q.t.finishRequest()
 		return
 	}
 	r, _ := answer.(*state.Result)
@@ -309,20 +309,20 @@ func (q *commands) complete(p *proposal) {
 	if s := p.command.GetSetProject(); r.Kind == 0 && s.GetBytes()|s.GetFiles() != 0 {
 		q.t.all.enforceQuota(q.t.ctx, lcfs.ProjectID(s.Project))
 	}
-	q.t.reply(q.answer(p, r))
+	q.t.sendAfterKeyring(q.buildResultMessage(p, r))
 	if p.access != nil {
-		q.t.leave(p.access, r.Kind == 0)
+		q.t.endAccess(p.access, r.Kind == 0)
 	}
 	if p.commit != nil && r.Kind == 0 {
-		q.t.all.turns.changed(p.commit)
+		q.t.all.turns.passTurns(p.commit)
 	}
-	q.t.done()
-	q.after(p, r)
+	q.t.finishRequest()
+	q.followUpResult(p, r)
 	q.t.all.cfg.Metrics.Did(p.command, r.Kind, time.Since(p.began))
 }
 
-// answer builds the message that tells the mount a result.
-func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
+// buildResultMessage builds the message that tells the mount a result.
+func (q *commandPipeline) buildResultMessage(p *proposal, r *state.Result) *wire.Down {
 	d := &wire.Down{Id: p.id}
 	result := &wire.Result{V: r.Index, First: uint64(r.First)}
 	if err := r.Err(); err != nil {
@@ -336,20 +336,20 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	}
 	switch {
 	case p.command.GetReserveRoom() != nil:
-		if result.First, result.Reservation = 0, reservationOf(r); result.Reservation != nil {
-			q.t.all.addRules(result.Reservation, lcfs.ProjectID(p.command.GetReserveRoom().Project))
+		if result.First, result.Reservation = 0, reservationReply(r); result.Reservation != nil {
+			q.t.all.addProjectRules(result.Reservation, lcfs.ProjectID(p.command.GetReserveRoom().Project))
 			d.Kind, d.Error = 0, ""
 		}
 	case r.Kind == 0 && p.commit != nil:
-		result.Freed = numbers(r.Inodes)
+		result.Freed = inosToWire(r.Inodes)
 	case r.Kind == lcfs.Conflict && p.commit != nil:
 		get := &wire.Get{}
 		for i := range p.commit.Inodes {
 			get.Inodes = append(get.Inodes, uint64(p.commit.Inodes[i].Ino))
 		}
-		result.Rows, _ = q.t.get(get, false)
+		result.Rows, _ = q.t.readRows(get, false)
 	case r.Kind == lcfs.ChunkClosed:
-		result.Rows, _ = q.t.get(&wire.Get{Chunks: []uint64{uint64(r.Chunk)}}, false)
+		result.Rows, _ = q.t.readRows(&wire.Get{Chunks: []uint64{uint64(r.Chunk)}}, false)
 	case r.Kind == 0 && p.command.GetOpenChunk() != nil:
 		var chunks []state.Chunk
 		q.term.View(func(v *state.View) {
@@ -363,19 +363,19 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	return d
 }
 
-// after performs the leader's follow-up work for an applied command.
-func (q *commands) after(p *proposal, r *state.Result) {
+// followUpResult performs the leader's follow-up work for an applied command.
+func (q *commandPipeline) followUpResult(p *proposal, r *state.Result) {
 	if r.Kind != 0 {
 		if r.Kind == lcfs.Fenced {
 			q.t.all.ForgetSession(q.t.sid)
 		} else if p.commit != nil {
-			q.t.all.clearWay(p.commit, r.Full)
+			q.t.all.recallRoomForCrossing(p.commit, r.Full)
 		}
 		return
 	}
 	switch p.command.Body.(type) {
 	case *wire.Command_EndSession:
-		q.t.all.disconnected(q.t) // the mount ended the session itself and needs no notice
+		q.t.all.noteDisconnect(q.t) // the mount ended the session itself and needs no notice
 		q.t.all.ForgetSession(q.t.sid)
 		q.t.cancel()
 	case *wire.Command_CloseChunk:

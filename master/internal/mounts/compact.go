@@ -10,22 +10,22 @@ import (
 
 // Compact asks mounts to move the live bytes out of chunks. It reports whether any mount can do so.
 func (all *Mounts) Compact(c *wire.Compact) bool {
-	parts, ok := all.divide(all.spareSleepers(c))
+	parts, ok := all.assignWindows(all.skipSilentMountsWindows(c))
 	for t, part := range parts {
 		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: part}})
 	}
 	return ok
 }
 
-// spareSleepers returns a request without the windows under the write leases of silent mounts, and
-// the directories of the remaining windows. A mount of an earlier release would wait for such a
-// lease as if for a program, and so end the holder's session.
-func (all *Mounts) spareSleepers(c *wire.Compact) (rest *wire.Compact, files []sessions.Opened) {
+// skipSilentMountsWindows returns a request without the windows under the write leases of silent
+// mounts, and the directories of the remaining windows. A mount of an earlier release would wait
+// for such a lease as if for a program, and so end the holder's session.
+func (all *Mounts) skipSilentMountsWindows(c *wire.Compact) (rest *wire.Compact, files []sessions.Opened) {
 	inos := make([]uint64, len(c.Windows))
 	for i, w := range c.Windows {
 		inos[i] = w.Ino
 	}
-	found := all.withDirs(inos)
+	found := all.pairWithLeaseDirs(inos)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	now, rest := time.Now(), &wire.Compact{Chunks: c.Chunks}
@@ -37,11 +37,12 @@ func (all *Mounts) spareSleepers(c *wire.Compact) (rest *wire.Compact, files []s
 	return rest, files
 }
 
-// divide assigns each window to the mount that holds the write lease on the file's directory, or to
-// any mount if there is no such lease. Any other mount would have to wait until the holder has
-// flushed its data, and on a full disk that data has no room until the chunks are compacted. ok is
-// false if no mount can compact; read-only mounts cannot.
-func (all *Mounts) divide(c *wire.Compact, files []sessions.Opened) (parts map[*mountStream]*wire.Compact, ok bool) {
+// assignWindows assigns each window to the mount that holds the write lease on the file's
+// directory, or to any mount if there is no such lease. Any other mount would have to wait until
+// the holder has flushed its data, and on a full disk that data has no room until the chunks are
+// compacted. ok is false if no mount can compact; read-only mounts cannot.
+func (all *Mounts) assignWindows(c *wire.Compact,
+	files []sessions.Opened) (parts map[*mountStream]*wire.Compact, ok bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume)

@@ -14,12 +14,12 @@ func TestCompactor(t *testing.T) {
 	reads, writes := &mountStream{sid: lcfs.SessionID{1}, readOnly: true}, &mountStream{sid: lcfs.SessionID{2}}
 	all := &Mounts{table: sessions.New(time.Now(), 1, nil), byID: map[lcfs.SessionID]*mountStream{reads.sid: reads}}
 	c, files := &wire.Compact{Windows: []*wire.WindowRef{{Ino: 11}}}, []sessions.Opened{{Ino: 11, Dir: 10}}
-	if _, ok := all.divide(c, files); ok {
+	if _, ok := all.assignWindows(c, files); ok {
 		t.Error("a mount that is read-only is to empty chunks")
 	}
 	all.byID[writes.sid] = writes
 	for range 20 { // a map is gone through in any order
-		if parts, _ := all.divide(c, files); parts[writes] == nil {
+		if parts, _ := all.assignWindows(c, files); parts[writes] == nil {
 			t.Fatal("the mount that writes is not asked to empty chunks")
 		}
 	}
@@ -34,7 +34,7 @@ func TestCompactorHasTheLease(t *testing.T) {
 	all.table.GrantNewDirs(writes.sid, []lcfs.Ino{10})
 	all.table.GrantNewDirs(other.sid, []lcfs.Ino{20})
 	c := &wire.Compact{Chunks: []uint64{7}, Windows: []*wire.WindowRef{{Ino: 11}, {Ino: 21}, {Ino: 12}, {Ino: 31}}}
-	parts, _ := all.divide(c, []sessions.Opened{{Dir: 10}, {Dir: 20}, {Dir: 10}, {Dir: 30}})
+	parts, _ := all.assignWindows(c, []sessions.Opened{{Dir: 10}, {Dir: 20}, {Dir: 10}, {Dir: 30}})
 	asked := map[uint64]*mountStream{}
 	for m, part := range parts {
 		for _, w := range part.Windows {

@@ -23,8 +23,8 @@ func (all *Mounts) MountEvents() status.MountEvents {
 		LostPages: maps.Clone(all.events.LostPages)}
 }
 
-// keep adds an event. If the map is full, keep first drops all earlier events.
-func keep[V any](events map[string]V, key string, v V) {
+// putEvent adds an event. If the map is full, it first drops all earlier events.
+func putEvent[V any](events map[string]V, key string, v V) {
 	if len(events) >= maxEvents {
 		clear(events)
 	}
@@ -44,10 +44,10 @@ func (t *mountStream) recordLosses(k *wire.KeepAlive) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if undone {
-		keep(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+		putEvent(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
 	}
 	if lostPages {
-		keep(t.all.events.LostPages, s.Place(), k.LostPages)
+		putEvent(t.all.events.LostPages, s.Place(), k.LostPages)
 	}
 }
 

@@ -17,7 +17,7 @@ func (all *Mounts) Flush(ctx context.Context) (without []string) {
 	number := all.flushes.Add(1)
 	done := make([]chan bool, len(known))
 	for i, s := range known {
-		done[i] = all.flush(s.SID, number)
+		done[i] = all.requestFlush(s.SID, number)
 	}
 	for i, s := range known {
 		ok := false
@@ -32,8 +32,8 @@ func (all *Mounts) Flush(ctx context.Context) (without []string) {
 	return without
 }
 
-// flush asks one mount to flush. The channel reports whether the mount sent everything.
-func (all *Mounts) flush(sid lcfs.SessionID, number uint64) chan bool {
+// requestFlush asks one mount to flush. The channel reports whether the mount sent everything.
+func (all *Mounts) requestFlush(sid lcfs.SessionID, number uint64) chan bool {
 	done := make(chan bool, 1)
 	all.mu.Lock()
 	t := all.byID[sid]
@@ -46,19 +46,19 @@ func (all *Mounts) flush(sid lcfs.SessionID, number uint64) chan bool {
 	return done
 }
 
-// flushing holds the callers that wait for one mount to flush, by the number of the request.
-type flushing struct {
+// flushWaiters holds the callers that wait for one mount to flush, by the number of the request.
+type flushWaiters struct {
 	mu    sync.Mutex
 	waits map[uint64]chan bool // nil if the mount is too old to flush on request, or has gone
 }
 
-func (f *flushing) begin() {
+func (f *flushWaiters) open() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waits = map[uint64]chan bool{}
 }
 
-func (f *flushing) add(number uint64, done chan bool) bool {
+func (f *flushWaiters) add(number uint64, done chan bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.waits == nil {
@@ -68,7 +68,7 @@ func (f *flushing) add(number uint64, done chan bool) bool {
 	return true
 }
 
-func (f *flushing) done(r *wire.Flushed) {
+func (f *flushWaiters) deliver(r *wire.Flushed) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if done := f.waits[r.Number]; done != nil {
@@ -77,8 +77,8 @@ func (f *flushing) done(r *wire.Flushed) {
 	}
 }
 
-// end tells all waiting callers that no answer will come.
-func (f *flushing) end() {
+// abortAll tells all waiting callers that no answer will come.
+func (f *flushWaiters) abortAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, done := range f.waits {

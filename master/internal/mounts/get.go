@@ -26,8 +26,8 @@ const (
 var errLeased = lcfs.Errorf("read for upkeep", lcfs.Busy,
 	"another mount has the write lease on the directory, and is silent or slow").WithRemedy("the upkeep goes on later")
 
-// answer collects the rows for a Get, each inode and chunk once.
-type answer struct {
+// rowCollector collects the rows for a Get, each inode and chunk once.
+type rowCollector struct {
 	unused []bool // for each inode that the mount opens: no session had it open
 	v      *state.View
 	rows   wire.Rows
@@ -39,31 +39,31 @@ type answer struct {
 	beside []meta.Dentry // listed names whose inodes are still to be added
 }
 
-func newAnswer(alone bool) *answer {
-	return &answer{alone: alone, inodes: map[lcfs.Ino]bool{}, named: map[lcfs.ChunkID]bool{}}
+func newRowCollector(alone bool) *rowCollector {
+	return &rowCollector{alone: alone, inodes: map[lcfs.Ino]bool{}, named: map[lcfs.ChunkID]bool{}}
 }
 
 // answerGet answers an admitted Get, at once or after other sessions have returned the conflicting
 // leases.
 func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	if max(len(g.Inodes), len(g.Names), len(g.Windows), len(g.Xattrs), len(g.Chunks), len(g.WindowLists)) > MaxAsked {
-		t.refuse(id, lcfs.Errorf("get", lcfs.Limit, "at most %d of a kind", MaxAsked))
-		t.done()
+		t.sendError(id, lcfs.Errorf("get", lcfs.Limit, "at most %d of a kind", MaxAsked))
+		t.finishRequest()
 		return
 	}
 	began := time.Now()
 	if g.Snapshot != 0 {
-		t.answerPast(id, g)
+		t.answerSnapshotGet(id, g)
 		t.all.cfg.Metrics.Got(time.Since(began))
-		t.done()
+		t.finishRequest()
 		return
 	}
 	var dirs dirSet
 	if len(g.Inodes) > 1 {
-		t.term.State.PrefetchInodes(inodes(g.Inodes))
+		t.term.State.PrefetchInodes(inosFromWire(g.Inodes))
 	}
 	// the remaining inodes are mostly in the same directories
-	for _, n := range t.all.withDirs(g.Inodes[:min(len(g.Inodes), 8)]) {
+	for _, n := range t.all.pairWithLeaseDirs(g.Inodes[:min(len(g.Inodes), 8)]) {
 		dirs.add(n.Dir)
 	}
 	for _, n := range g.Names {
@@ -74,7 +74,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		gate = t.tryGet(id, g, &dirs)
 		if gate == nil {
 			t.all.cfg.Metrics.Got(time.Since(began))
-			t.done()
+			t.finishRequest()
 		}
 		return gate
 	}
@@ -84,27 +84,27 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 			return
 		}
 	}
-	n := kept(g)
+	n := sizeInMemory(g)
 	if t.gets.Add(1) > maxWaiting || !t.delayed.tryReserve(n) {
 		t.gets.Add(-1)
-		t.refuse(0, tooManyWait)
+		t.sendError(0, tooManyWait)
 		t.cancel()
-		t.done()
+		t.finishRequest()
 		return
 	}
 	t.term.Streams.Go(func() {
 		defer t.gets.Add(-1)
 		defer t.delayed.release(n)
 		if g.Turn {
-			t.all.turns.await(t.ctx, inodes(g.Inodes))
+			t.all.turns.awaitTurn(t.ctx, inosFromWire(g.Inodes))
 			gate = answer()
 		}
-		t.retryGet(id, g, gate, answer)
+		t.retryGetAfterGate(id, g, gate, answer)
 	})
 }
 
-// retryGet calls answer each time its gate is closed, until it returns no gate.
-func (t *mountStream) retryGet(id uint64, g *wire.Get, gate <-chan struct{}, answer func() <-chan struct{}) {
+// retryGetAfterGate calls answer each time its gate is closed, until it returns no gate.
+func (t *mountStream) retryGetAfterGate(id uint64, g *wire.Get, gate <-chan struct{}, answer func() <-chan struct{}) {
 	var late <-chan time.Time
 	if g.Upkeep { // programs in its mount may be waiting for the same inode
 		late = time.After(sessions.SilentLimit)
@@ -114,11 +114,11 @@ func (t *mountStream) retryGet(id uint64, g *wire.Get, gate <-chan struct{}, ans
 		case <-gate:
 			gate = answer()
 		case <-late:
-			t.refuse(id, errLeased)
-			t.done()
+			t.sendError(id, errLeased)
+			t.finishRequest()
 			return
 		case <-t.ctx.Done():
-			t.done()
+			t.finishRequest()
 			return
 		}
 	}
@@ -129,34 +129,34 @@ func (t *mountStream) retryGet(id uint64, g *wire.Get, gate <-chan struct{}, ans
 // rows. Reading may reveal more such directories; tryGet then adds them and reads again.
 func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
 	for {
-		access, gate := t.enterGet(g, dirs.list)
+		access, gate := t.beginGetAccess(g, dirs.list)
 		if access == nil {
 			if gate == nil {
-				t.refuse(id, errLeased)
+				t.sendError(id, errLeased)
 			}
 			return gate
 		}
-		rows, found := t.get(g, access.Alone())
+		rows, found := t.readRows(g, access.Alone())
 		known := len(dirs.list)
 		for _, ino := range found {
 			dirs.add(ino)
 		}
 		if len(dirs.list) > known {
-			t.leave(access, false)
+			t.endAccess(access, false)
 			continue
 		}
-		t.leave(access, true)
-		t.reply(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
+		t.endAccess(access, true)
+		t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
 		return nil
 	}
 }
 
-// get reads rows of one moment, and returns them with the directories whose leases cover them.
+// readRows reads rows of one moment, and returns them with the directories whose leases cover them.
 // alone says that no other session has a lease.
-func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
-	a := newAnswer(alone)
+func (t *mountStream) readRows(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
+	a := newRowCollector(alone)
 	if g.Open {
-		open := t.all.withDirs(g.Inodes)
+		open := t.all.pairWithLeaseDirs(g.Inodes)
 		t.all.mu.Lock()
 		known := t.all.table.Settled()
 		for _, ino := range g.Inodes {
@@ -172,7 +172,7 @@ func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 	}
 	t.term.View(func(v *state.View) {
 		a.v = v
-		a.read(g)
+		a.addRequested(g)
 	})
 	if len(a.beside) > 0 {
 		inos := make([]lcfs.Ino, len(a.beside))
@@ -182,32 +182,32 @@ func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 		t.term.State.PrefetchInodes(inos)
 	}
 	for len(a.beside) > 0 {
-		t.term.View(a.some)
+		t.term.View(a.addListedInodes)
 	}
 	a.rows.Chunks = t.chunkRows(a.chunks, false)
 	return &a.rows, a.dirs.list
 }
 
-func (a *answer) read(g *wire.Get) {
+func (a *rowCollector) addRequested(g *wire.Get) {
 	for i, ino := range g.Inodes {
 		if n, ok := a.v.Inode(lcfs.Ino(ino)); a.unused != nil && ok && n.Nlink == 0 && a.unused[i] {
 			continue // the file is deleted: the mount that removed its last name has dropped the unwritten data
 		}
-		a.inode(lcfs.Ino(ino))
+		a.addInode(lcfs.Ino(ino))
 	}
 	for _, n := range g.Names {
 		parent := lcfs.Ino(n.Parent)
-		a.inode(parent)
+		a.addInode(parent)
 		if d, ok := a.v.Dentry(parent, n.Name); ok {
 			a.rows.Dentries = append(a.rows.Dentries, d.Append(nil))
-			a.inode(d.Ino)
+			a.addInode(d.Ino)
 		}
 	}
 	if g.List != nil {
-		a.list(g.List)
+		a.addListing(g.List)
 	}
 	for _, w := range g.Windows {
-		a.window(lcfs.Ino(w.Ino), w.Index, w.From)
+		a.addWindow(lcfs.Ino(w.Ino), w.Index, w.From)
 	}
 	for _, w := range g.WindowLists {
 		if len(a.rows.Windows) >= state.MaxList { // a mount asks for the windows of one file only
@@ -230,11 +230,11 @@ func (a *answer) read(g *wire.Get) {
 		}
 	}
 	for _, id := range g.Chunks {
-		a.chunk(lcfs.ChunkID(id))
+		a.addChunk(lcfs.ChunkID(id))
 	}
 }
 
-func (a *answer) inode(ino lcfs.Ino) {
+func (a *rowCollector) addInode(ino lcfs.Ino) {
 	if a.inodes[ino] {
 		return
 	}
@@ -245,7 +245,7 @@ func (a *answer) inode(ino lcfs.Ino) {
 	}
 }
 
-func (a *answer) chunk(id lcfs.ChunkID) {
+func (a *rowCollector) addChunk(id lcfs.ChunkID) {
 	if a.named[id] {
 		return
 	}
@@ -255,9 +255,9 @@ func (a *answer) chunk(id lcfs.ChunkID) {
 	}
 }
 
-func (a *answer) list(l *wire.List) {
+func (a *rowCollector) addListing(l *wire.List) {
 	names, last := a.v.List(lcfs.Ino(l.Ino), l.After, listLimit(l))
-	a.names(l, names, last != nil)
+	a.addNames(l, names, last != nil)
 }
 
 func listLimit(l *wire.List) int {
@@ -267,9 +267,9 @@ func listLimit(l *wire.List) int {
 	return min(int(l.Limit), state.MaxList)
 }
 
-// names adds a directory and a page of its names. more says that further names follow.
-func (a *answer) names(l *wire.List, names []meta.Dentry, more bool) {
-	a.inode(lcfs.Ino(l.Ino))
+// addNames adds a directory and a page of its names. more says that further names follow.
+func (a *rowCollector) addNames(l *wire.List, names []meta.Dentry, more bool) {
+	a.addInode(lcfs.Ino(l.Ino))
 	for i := range names {
 		a.rows.Dentries = append(a.rows.Dentries, names[i].Append(nil))
 	}
@@ -282,20 +282,20 @@ func (a *answer) names(l *wire.List, names []meta.Dentry, more bool) {
 // besideAtOnce is the number of inodes read in one View, which blocks the applying of commands.
 const besideAtOnce = 256
 
-// some adds the next batch of the inodes from a directory listing. It skips inodes that another
-// directory's lease covers: the mount may not need them, and another session may hold that lease.
-// The inodes may be newer than the listing.
-func (a *answer) some(v *state.View) {
+// addListedInodes adds the next batch of the inodes from a directory listing. It skips inodes that
+// another directory's lease covers: the mount may not need them, and another session may hold that
+// lease. The inodes may be newer than the listing.
+func (a *rowCollector) addListedInodes(v *state.View) {
 	part := a.beside[:min(len(a.beside), besideAtOnce)]
 	a.v, a.beside = v, a.beside[len(part):]
 	for i := range part {
 		if n, ok := v.Inode(part[i].Ino); ok && (a.alone || n.Home() == part[i].Parent) {
-			a.inode(n.Ino)
+			a.addInode(n.Ino)
 		}
 	}
 }
 
-func (a *answer) window(ino lcfs.Ino, index uint32, from int64) {
+func (a *rowCollector) addWindow(ino lcfs.Ino, index uint32, from int64) {
 	if w, ok := a.v.Window(ino, index); ok {
 		a.rows.Windows = append(a.rows.Windows, w.Append(nil))
 	}
@@ -308,7 +308,7 @@ func (a *answer) window(ino lcfs.Ino, index uint32, from int64) {
 		extents, more = a.v.Extents(ino, index, from)
 		for i := range extents {
 			a.rows.Extents = append(a.rows.Extents, &wire.FileRow{Ino: uint64(ino), Row: extents[i].Append(nil)})
-			a.chunk(extents[i].Chunk)
+			a.addChunk(extents[i].Chunk)
 			from = extents[i].Off + 1
 		}
 	}
@@ -337,7 +337,7 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
 			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(min(wanted, servers))}
-		replaced := t.all.listReplaced(c, wanted)
+		replaced := t.all.listReplacedServers(c, wanted)
 		for _, r := range c.Replicas {
 			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || slices.Contains(replaced, r.Server) {
 				continue
@@ -356,13 +356,13 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 		}
 		if c.Coded() {
 			rows[i].Code = &wire.Code{Data: uint32(c.Code.Data), Parity: uint32(c.Code.Parity)}
-			slices.SortStableFunc(rows[i].Replicas, byShard)
+			slices.SortStableFunc(rows[i].Replicas, compareByShard)
 		}
 	}
 	return rows
 }
 
-func byShard(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) }
+func compareByShard(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) }
 
 // countChunkservers returns how many replicas a chunk can have in this cluster. Dead servers count.
 func (all *Mounts) countChunkservers() (n int) {
@@ -377,9 +377,9 @@ func (all *Mounts) countChunkservers() (n int) {
 	return n
 }
 
-// listReplaced returns the dead servers with a replica of a chunk, if the good replicas on live
-// servers have the wanted margin.
-func (all *Mounts) listReplaced(c *state.Chunk, replicas int) (dead []lcfs.ServerID) {
+// listReplacedServers returns the dead servers with a replica of a chunk, if the good replicas on
+// live servers have the wanted margin.
+func (all *Mounts) listReplacedServers(c *state.Chunk, replicas int) (dead []lcfs.ServerID) {
 	if len(c.Replicas) <= replicas {
 		return nil
 	}
@@ -397,10 +397,10 @@ func (all *Mounts) listReplaced(c *state.Chunk, replicas int) (dead []lcfs.Serve
 	return dead
 }
 
-// older lists inodes that are still sealed under old key epochs.
-func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
+// listInodesWithOldKeys lists inodes that are still sealed under old key epochs.
+func (all *Mounts) listInodesWithOldKeys(o *wire.Older) *wire.OlderReply {
 	r := &wire.OlderReply{}
-	defer func() { all.renewal.note(o, r) }()
+	defer func() { all.renewal.noteProgress(o, r) }()
 	all.term.View(func(v *state.View) {
 		inos, next, looked := v.InodesBeforeEpoch(o.Epoch, lcfs.Ino(o.After), int(max(1, min(o.Limit, state.MaxList))))
 		for _, ino := range inos {
@@ -411,9 +411,9 @@ func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
 	return r
 }
 
-// redo returns the committed bytes that the masters hold from the requested offset on, without a
-// gap. The answer may be empty.
-func (t *mountStream) redo(g *wire.GetRedo) *wire.Redo {
+// readRedo returns the committed bytes that the masters hold from the requested offset on, without
+// a gap. The answer may be empty.
+func (t *mountStream) readRedo(g *wire.GetRedo) *wire.Redo {
 	var off uint32
 	var data []byte
 	t.term.View(func(v *state.View) {

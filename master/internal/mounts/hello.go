@@ -14,9 +14,9 @@ import (
 
 const maxDead = 64 // most sessions that one mount may report as dead
 
-// hello begins or resumes the session. It returns the welcome and the keyring in it. A mount
+// handleHello begins or resumes the session. It returns the welcome and the keyring in it. A mount
 // without a slot in the keyring gets the welcome together with the error, so it can see why.
-func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
+func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	const op = "open session"
 	if len(h.GetSid()) != len(t.sid) {
 		return nil, nil, lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
@@ -24,9 +24,9 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	all := t.all
 	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
 	if h.Flushes {
-		t.flushing.begin()
+		t.flushing.open()
 	}
-	if err := t.identify(h); err != nil {
+	if err := t.verifyMemberKey(h); err != nil {
 		return nil, nil, err
 	}
 	var known bool
@@ -35,7 +35,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	if known && row.Client != t.client {
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the session is that of another member")
 	}
-	if known || servedBefore(h) {
+	if known || wasServedBefore(h) {
 		// this master may have been suspended while another leader began or ended the session
 		if err := all.term.Node.Verify(t.ctx); err != nil {
 			return nil, nil, err
@@ -51,7 +51,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 			all.cfg.ShutOut(t.client)
 		}
 	}
-	if !known && servedBefore(h) {
+	if !known && wasServedBefore(h) {
 		// The session began after the backup from which the masters were restored, or ended long
 		// ago. The mount's leases and its cache are void.
 		return nil, nil, lcfs.Errorf(op, lcfs.Fenced, "the masters do not know the session any more")
@@ -59,25 +59,25 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	if refused != nil {
 		return w, nil, refused
 	}
-	held, err := readLocks(t.sid, h.Locks)
+	held, err := parseLocks(t.sid, h.Locks)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, sid := range h.Dead[:min(len(h.Dead), maxDead)] {
-		t.endDead(sid)
+		t.endDeadSession(sid)
 	}
 	claim := h.Lease
 	if !known {
 		claim = 0
-		if err := t.begin(h); err != nil {
+		if err := t.beginSession(h); err != nil {
 			return nil, nil, err
 		}
 	}
 	t.readOnly = t.readOnly || !t.mayWrite()
-	if err = t.register(h, claim, held, w); err != nil {
+	if err = t.registerStream(h, claim, held, w); err != nil {
 		return nil, nil, err
 	}
-	k, err := t.checkKeyring(w) // endRemoved finds this mount from now on, but may have run just before
+	k, err := t.checkKeyring(w) // evictRemovedMembers finds this mount from now on, but may have run just before
 	if err != nil {
 		all.End(t.sid, removedKey)
 		return w, nil, err
@@ -87,25 +87,25 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	return w, k, nil
 }
 
-// servedBefore reports whether the session has been served before: it has answers, leases or locks.
-// Open files do not count, as they outlive sessions.
-func servedBefore(h *wire.Hello) bool {
+// wasServedBefore reports whether the session has been served before: it has answers, leases or
+// locks. Open files do not count, as they outlive sessions.
+func wasServedBefore(h *wire.Hello) bool {
 	return h.Acked > 0 || h.Lease != 0 || len(h.Read)+len(h.Write)+len(h.Locks) > 0
 }
 
-// register makes t the stream of its session, with the leases and open inodes in h and the locks in
-// held. claim is the number of the volume lease that the mount claims. register records in the
-// welcome whether the claim holds and whether the read leases have ended.
-func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
+// registerStream makes t the stream of its session, with the leases and open inodes in h and the
+// locks in held. claim is the number of the volume lease that the mount claims. registerStream
+// records in the welcome whether the claim holds and whether the read leases have ended.
+func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
 	const op = "open session"
-	if err := t.admitKeyless(); err != nil { // the session may be of an earlier term
+	if err := t.admitKeylessSession(); err != nil { // the session may be of an earlier term
 		return err
 	}
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.CleanText(h.Mount)
-	open, fits, late, noted := all.withDirs(h.Open), true, false, false
-	blind := !h.Projects && all.writesInProjects(h)
-	all.update(func(table *sessions.Table) {
+	open, fits, late, noted := all.pairWithLeaseDirs(h.Open), true, false, false
+	blind := !h.Projects && all.claimsWriteLeaseInProject(h)
+	all.updateSessions(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
 		if late = gone || table.Overdue(time.Now(), t.sid); late {
@@ -119,21 +119,21 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		table.RecordBorders(t.sid, h.Projects)
 		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
 		if h.Leases {
-			fits = table.Claim(time.Now(), t.sid, readLeases(h, w.Slept))
+			fits = table.Claim(time.Now(), t.sid, claimedLeases(h, w.Slept))
 		}
 		if blind {
-			all.tellLeases(table.RecallAll(time.Now(), t.sid))
+			all.sendLeaseActions(table.RecallAll(time.Now(), t.sid))
 		}
 		all.opens.Replace(t.sid, open)
-		all.tellLocks(all.locks.Replace(t.sid, held))
+		all.sendLockAnswers(all.locks.Replace(t.sid, held))
 	})
 	if late {
 		return lcfs.Errorf(op, lcfs.Unavailable,
 			"the mount keeps leases from other mounts for too long: its session is about to end")
 	}
 	if noted {
-		if err := all.noteAwake(t.sid); err != nil {
-			all.disconnected(t)
+		if err := all.removeSleepNote(t.sid); err != nil {
+			all.noteDisconnect(t)
 			return err
 		}
 	}
@@ -150,9 +150,9 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	return nil
 }
 
-// begin records a new session in the log.
-func (t *mountStream) begin(h *wire.Hello) error {
-	if err := t.admitKeyless(); err != nil {
+// beginSession records a new session in the log.
+func (t *mountStream) beginSession(h *wire.Hello) error {
+	if err := t.admitKeylessSession(); err != nil {
 		return err
 	}
 	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host),
@@ -165,12 +165,13 @@ func (t *mountStream) begin(h *wire.Hello) error {
 		delete(t.all.keyless, t.sid)
 		return err
 	}
-	t.all.began(own)
+	t.all.scheduleReplacedCheck(own)
 	return nil
 }
 
-// endDead ends a session whose process has died, as reported by another mount of the same machine.
-func (t *mountStream) endDead(sid []byte) {
+// endDeadSession ends a session whose process has died, as reported by another mount of the same
+// machine.
+func (t *mountStream) endDeadSession(sid []byte) {
 	var old state.Session
 	var known bool
 	if len(sid) == len(t.sid) {

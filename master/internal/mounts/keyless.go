@@ -7,8 +7,8 @@ import "lcfs/pkg/lcfs"
 // connection, so package footprint cannot limit them.
 const MaxKeyless = 16
 
-// admitKeyless counts a session that names no member, until ForgetSession. Kind Limit.
-func (t *mountStream) admitKeyless() error {
+// admitKeylessSession counts a session that names no member, until ForgetSession. Kind Limit.
+func (t *mountStream) admitKeylessSession() error {
 	if t.memberKey != nil {
 		return nil
 	}
@@ -28,9 +28,9 @@ func (t *mountStream) admitKeyless() error {
 	return nil
 }
 
-// chargeQueues makes the stream's queues count toward the limit of its certificate.
-func (t *mountStream) chargeQueues() {
-	for _, b := range []*budget{&t.delayed, &t.commands.proposed, &t.out.answers, &t.out.pushes, &t.out.locks} {
+// chargeQueuesToCertificate makes the stream's queues count toward the limit of its certificate.
+func (t *mountStream) chargeQueuesToCertificate() {
+	for _, b := range []*byteBudget{&t.delayed, &t.commands.proposed, &t.out.answers, &t.out.pushes, &t.out.locks} {
 		b.conn = t.conn
 	}
 }

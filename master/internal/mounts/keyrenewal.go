@@ -8,17 +8,18 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// renewal tracks how far a mount has come with resealing the inodes that are sealed with old keys.
-// The leader infers that from the mount's requests. The zero value means that none has come.
-type renewal struct {
+// renewalProgress tracks how far a mount has come with resealing the inodes that are sealed with
+// old keys. The leader infers that from the mount's requests. The zero value means that none has
+// come.
+type renewalProgress struct {
 	mu     sync.Mutex
 	looked uint64    // inodes examined in this pass
 	at     time.Time // time of the last request
 }
 
-// asked records that a mount is checking whether all other mounts have the new key, which is the
-// last step of a renewal.
-func (r *renewal) asked() {
+// noteFinalCheck records that a mount is checking whether all other mounts have the new key, which
+// is the last step of a renewal.
+func (r *renewalProgress) noteFinalCheck() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.at = time.Now()
@@ -26,7 +27,7 @@ func (r *renewal) asked() {
 
 const renewalPause = time.Minute // without a request for this long, no mount is renewing
 
-func (r *renewal) note(asked *wire.Older, answer *wire.OlderReply) {
+func (r *renewalProgress) noteProgress(asked *wire.Older, answer *wire.OlderReply) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if asked.After == 0 {
@@ -46,7 +47,7 @@ func (all *Mounts) KeyRenewal(inodes uint64) *status.KeyRenewal {
 	if epoch == oldest {
 		return nil
 	}
-	behind := all.members().Behind
+	behind := all.listMembers().Behind
 	all.renewal.mu.Lock()
 	defer all.renewal.mu.Unlock()
 	return &status.KeyRenewal{Epoch: epoch, Looked: min(all.renewal.looked, inodes), Inodes: inodes, Behind: behind,

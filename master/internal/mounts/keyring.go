@@ -33,8 +33,8 @@ func (all *Mounts) readKeyring() error {
 	return nil
 }
 
-// keyringChanged sends a new keyring to the mounts, and ends the sessions of removed members.
-func (all *Mounts) keyringChanged() {
+// applyNewKeyring sends a new keyring to the mounts, and ends the sessions of removed members.
+func (all *Mounts) applyNewKeyring() {
 	all.ringing.Lock()
 	err := all.readKeyring() // the latest, if it has changed several times
 	all.ringing.Unlock()
@@ -43,16 +43,16 @@ func (all *Mounts) keyringChanged() {
 		return
 	}
 	all.term.Go(func() {
-		all.endRemoved()
-		for _, t := range all.connected() {
-			all.term.Go(t.tellKeyring) // any mount may be slow
+		all.evictRemovedMembers()
+		for _, t := range all.connectedStreams() {
+			all.term.Go(t.sendNewKeyring) // any mount may be slow
 		}
 	})
 }
 
-// endRemoved ends the sessions of members that are not in the keyring. It also makes the cluster
-// refuse their machines, whose certificates allow more than mounting.
-func (all *Mounts) endRemoved() {
+// evictRemovedMembers ends the sessions of members that are not in the keyring. It also
+// makes the cluster refuse their machines, whose certificates allow more than mounting.
+func (all *Mounts) evictRemovedMembers() {
 	k := all.ring.Load()
 	if k == nil {
 		return
@@ -72,7 +72,7 @@ func (all *Mounts) endRemoved() {
 		}
 		all.End(t.sid, removedKey)
 	}
-	all.endAway(shared)
+	all.shutOutAbsentRemovedMembers(shared)
 }
 
 // checkMember returns an error unless the mount may have a session. key is the member key that the
@@ -103,7 +103,7 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 // RefusingKeyring returns the sorted places of the mounts that have seen a later keyring than the
 // masters'.
 func (all *Mounts) RefusingKeyring() (places []string) {
-	for _, t := range all.connected() {
+	for _, t := range all.connectedStreams() {
 		if t.told.Load().GetOldKeyring() {
 			places = append(places, t.place)
 		}
@@ -143,8 +143,8 @@ func (t *mountStream) projectRight() uint8 {
 	return k.ProjectRight(*t.memberKey)
 }
 
-// identify verifies and records the mount's member key, if the hello has one.
-func (t *mountStream) identify(h *wire.Hello) error {
+// verifyMemberKey verifies and records the mount's member key, if the hello has one.
+func (t *mountStream) verifyMemberKey(h *wire.Hello) error {
 	if len(h.Member) == 0 {
 		return nil
 	}
@@ -166,9 +166,9 @@ func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	return k, checkMember(k, t.client, t.memberKey)
 }
 
-// tellKeyring sends the current keyring if the mount lacks it. It does nothing before the welcome,
-// or for a mount of the first release, which would ignore the message.
-func (t *mountStream) tellKeyring() {
+// sendNewKeyring sends the current keyring if the mount lacks it. It does nothing before the
+// welcome, or for a mount of the first release, which would ignore the message.
+func (t *mountStream) sendNewKeyring() {
 	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() || t.memberKey == nil {
 		return
 	}
@@ -177,18 +177,19 @@ func (t *mountStream) tellKeyring() {
 	if k := t.all.ring.Load(); k != t.knows.Load() {
 		t.out.put(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: t.term.Masters(),
 			Keyring: k.Bytes()}}})
-		t.know(k)
+		t.noteKeyring(k)
 	}
 }
 
-// reply sends rows to the mount. They may be sealed with a new key, so the keyring goes first.
-func (t *mountStream) reply(d *wire.Down) {
-	t.tellKeyring()
+// sendAfterKeyring sends rows to the mount. They may be sealed with a new key, so the keyring goes
+// first.
+func (t *mountStream) sendAfterKeyring(d *wire.Down) {
+	t.sendNewKeyring()
 	t.out.put(d)
 }
 
-// know records which keyring the mount has.
-func (t *mountStream) know(k *keys.Keyring) {
+// noteKeyring records which keyring the mount has.
+func (t *mountStream) noteKeyring(k *keys.Keyring) {
 	t.since.Store(time.Now().UnixNano())
 	t.knows.Store(k)
 }
@@ -197,9 +198,9 @@ func (t *mountStream) know(k *keys.Keyring) {
 // result.
 const lag = time.Second
 
-// behind reports whether the mount may still send data that it sealed before it got the current
-// keyring.
-func (t *mountStream) behind() bool {
+// mayUseOldKeyring reports whether the mount may still send data that it sealed before it got the
+// current keyring.
+func (t *mountStream) mayUseOldKeyring() bool {
 	if t.knows.Load() != t.all.ring.Load() {
 		return true
 	}
@@ -207,15 +208,15 @@ func (t *mountStream) behind() bool {
 	return heard < since || said.GetPending() > 0 && heard-int64(said.GetOldest())*int64(time.Millisecond) < since
 }
 
-// keyring checks that a new keyring may replace the current one, and returns the command for it.
-// The state cannot do this check: old and new masters alike compare only the row's serial. That
-// suffices, because each command raises it by one: if another keyring was faster, the state refuses
-// this one. A command that is repeated because its answer was lost gets the first answer.
+// checkNewKeyring checks that a new keyring may replace the current one, and returns the command
+// for it. The state cannot do this check: old and new masters alike compare only the row's serial.
+// That suffices, because each command raises it by one: if another keyring was faster, the state
+// refuses this one. A command that is repeated because its answer was lost gets the first answer.
 //
 // After the masters have gone back, a mount brings a keyring that skips serials. It sends that
 // keyring once for each of them, because leaders of earlier releases expect the row to have the
 // keyring's serial.
-func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
+func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	next, err := keys.ParseKeyring(b)
 	if err != nil {
 		return nil, err

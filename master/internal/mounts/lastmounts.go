@@ -65,9 +65,10 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 	return machines
 }
 
-// endAway ends the sessions, and shuts out the machines, of removed members that are not connected.
-// It spares the machines in shared: current members use them too, and the sessions may be theirs.
-func (all *Mounts) endAway(shared map[string]bool) {
+// shutOutAbsentRemovedMembers ends the sessions, and shuts out the machines, of removed members
+// that are not connected. It spares the machines in shared: current members use them too, and the
+// sessions may be theirs.
+func (all *Mounts) shutOutAbsentRemovedMembers(shared map[string]bool) {
 	k := all.ring.Load()
 	var lastMounts []state.LastMount
 	var known []state.Session
@@ -96,10 +97,10 @@ func (all *Mounts) endAway(shared map[string]bool) {
 	}
 }
 
-// members lists where the volume is mounted now, and where each absent member mounted it last. It
-// also lists a disconnected session that has never named a member, as long as mounts of the first
-// release are served: the session may belong to one.
-func (all *Mounts) members() *wire.MembersReply {
+// listMembers lists where the volume is mounted now, and where each absent member mounted it last.
+// It also lists a disconnected session that has never named a member, as long as mounts of the
+// first release are served: the session may belong to one.
+func (all *Mounts) listMembers() *wire.MembersReply {
 	r := &wire.MembersReply{}
 	var lastMounts []state.LastMount
 	var known []state.Session
@@ -112,7 +113,7 @@ func (all *Mounts) members() *wire.MembersReply {
 		all.mu.Lock()
 		t := all.byID[s.SID]
 		all.mu.Unlock()
-		if t == nil || t.behind() {
+		if t == nil || t.mayUseOldKeyring() {
 			r.Behind++
 		}
 		if t == nil && (named[s.Client] || k == nil || k.Closed()) {

@@ -12,9 +12,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// tellLeases sends lease decisions to mounts. The caller holds all.mu, so a recall cannot overtake
-// its grant.
-func (all *Mounts) tellLeases(actions []sessions.Action) {
+// sendLeaseActions sends lease decisions to mounts. The caller holds all.mu, so a recall cannot
+// overtake its grant.
+func (all *Mounts) sendLeaseActions(actions []sessions.Action) {
 	for _, a := range actions {
 		t := all.byID[a.SID]
 		switch {
@@ -22,16 +22,16 @@ func (all *Mounts) tellLeases(actions []sessions.Action) {
 		case a.Kind == sessions.Grant && a.Number != 0: // a number marks the lease on the whole volume
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number}}})
 		case a.Kind == sessions.Grant:
-			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Dirs: numbers(a.Dirs), Write: a.Write}}})
+			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Dirs: inosToWire(a.Dirs), Write: a.Write}}})
 		case a.Kind == sessions.Recall && a.Number != 0:
 			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Number: a.Number}}})
 		case a.Kind == sessions.Recall:
-			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Dirs: numbers(a.Dirs)}}})
+			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Dirs: inosToWire(a.Dirs)}}})
 		}
 	}
 }
 
-func numbers(inos []lcfs.Ino) []uint64 {
+func inosToWire(inos []lcfs.Ino) []uint64 {
 	out := make([]uint64, len(inos))
 	for i, ino := range inos {
 		out[i] = uint64(ino)
@@ -39,7 +39,7 @@ func numbers(inos []lcfs.Ino) []uint64 {
 	return out
 }
 
-func inodes(list []uint64) []lcfs.Ino {
+func inosFromWire(list []uint64) []lcfs.Ino {
 	out := make([]lcfs.Ino, len(list))
 	for i, n := range list {
 		out[i] = lcfs.Ino(n)
@@ -47,9 +47,9 @@ func inodes(list []uint64) []lcfs.Ino {
 	return out
 }
 
-// readLeases returns the directory leases that a hello claims. If the session slept, its read
+// claimedLeases returns the directory leases that a hello claims. If the session slept, its read
 // leases have ended and are left out.
-func readLeases(h *wire.Hello, slept bool) []sessions.Lease {
+func claimedLeases(h *wire.Hello, slept bool) []sessions.Lease {
 	returning := make(map[uint64]bool, len(h.Owed))
 	for _, ino := range h.Owed {
 		returning[ino] = true
@@ -71,8 +71,9 @@ func readLeases(h *wire.Hello, slept bool) []sessions.Lease {
 // files of a program.
 const MaxNamed = 1 << 20
 
-// tooMany refuses a message with a list so long that handling it would block all other mounts.
-func tooMany(up *wire.Up) error {
+// refuseLongLists refuses a message with a list so long that handling it would block all other
+// mounts.
+func refuseLongLists(up *wire.Up) error {
 	h, r := up.GetHello(), up.GetReturned()
 	for _, list := range [][]uint64{h.GetOpen(), h.GetRead(), h.GetWrite(), h.GetOwed(), r.GetOpen(), r.GetDirs(),
 		up.GetRelease().GetInodes()} {
@@ -83,8 +84,8 @@ func tooMany(up *wire.Up) error {
 	return nil
 }
 
-// withDirs pairs each inode with the directory whose lease covers it.
-func (all *Mounts) withDirs(inos []uint64) []sessions.Opened {
+// pairWithLeaseDirs pairs each inode with the directory whose lease covers it.
+func (all *Mounts) pairWithLeaseDirs(inos []uint64) []sessions.Opened {
 	out := make([]sessions.Opened, 0, len(inos))
 	for page := range slices.Chunk(inos, term.PageSize) {
 		all.term.View(func(v *state.View) {
@@ -113,8 +114,8 @@ func (s *dirSet) add(ino lcfs.Ino) {
 	}
 }
 
-// dirsOf returns the directories whose leases cover the changes of a commit.
-func dirsOf(c *meta.Commit) []lcfs.Ino {
+// leaseDirsOf returns the directories whose leases cover the changes of a commit.
+func leaseDirsOf(c *meta.Commit) []lcfs.Ino {
 	var s dirSet
 	for i := range c.Inodes {
 		s.add(c.Inodes[i].Home())
@@ -122,10 +123,10 @@ func dirsOf(c *meta.Commit) []lcfs.Ino {
 	return s.list
 }
 
-// enterGet begins the access of a Get, see sessions.Table.BeginAccess. If it returns no access, the
-// caller tries again when gate is closed. gate is nil if upkeep would have to wait for a silent
-// mount.
-func (t *mountStream) enterGet(g *wire.Get, dirs []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
+// beginGetAccess begins the access of a Get, see sessions.Table.BeginAccess. If it returns no
+// access, the caller tries again when gate is closed. gate is nil if upkeep would have to wait for
+// a silent mount.
+func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	now, table := time.Now(), t.all.table
@@ -137,26 +138,28 @@ func (t *mountStream) enterGet(g *wire.Get, dirs []lcfs.Ino) (access *sessions.A
 		begin = table.BeginPatientAccess
 	}
 	access, actions := begin(now, t.sid, g.Alone, dirs)
-	t.all.tellLeases(actions)
+	t.all.sendLeaseActions(actions)
 	return access, t.all.gate
 }
 
-// enter is like enterGet, for a commit. made are the directories that it creates. Its recalls have
-// no deadline: the mount follows a refused commit with a Get, which says whether a program waits.
-func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
+// beginCommitAccess is like beginGetAccess, for a commit. made are the directories that it creates.
+// Its recalls have no deadline: the mount follows a refused commit with a Get, which says whether a
+// program waits.
+func (t *mountStream) beginCommitAccess(write bool,
+	dirs, made []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	access, actions := t.all.table.BeginPatientAccess(time.Now(), t.sid, write, dirs)
-	t.all.tellLeases(actions)
+	t.all.sendLeaseActions(actions)
 	if access != nil {
 		t.all.table.GrantNewDirs(t.sid, made)
 	}
 	return access, t.all.gate
 }
 
-// leave ends an access that enter began. done says whether the request took effect.
-func (t *mountStream) leave(v *sessions.Access, done bool) {
+// endAccess ends an access that beginCommitAccess began. done says whether the request took effect.
+func (t *mountStream) endAccess(v *sessions.Access, done bool) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	t.all.tellLeases(t.all.table.EndAccess(time.Now(), v, done, t.all.opens.Elsewhere))
+	t.all.sendLeaseActions(t.all.table.EndAccess(time.Now(), v, done, t.all.opens.Elsewhere))
 }

@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// locking is a lock request that has no answer yet.
-type locking struct {
+// pendingLock is a lock request that has no answer yet.
+type pendingLock struct {
 	id   uint64      // of the request's message
 	test *locks.Lock // the lock to test; nil if the request acquires a lock
 }
@@ -23,7 +23,7 @@ const tests = 1 << 63
 func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 	lock, err := s.Lock.Of(t.sid)
 	if err != nil {
-		t.refuse(id, err)
+		t.sendError(id, err)
 		return
 	}
 	all, now := t.all, time.Now()
@@ -33,16 +33,17 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 	case all.byID[t.sid] != t: // a newer stream speaks for the session
 	case s.What == wire.SetLock_TEST:
 		number := id | tests
-		t.locking[number] = locking{id, &lock}
-		all.tellLocks(all.locks.Ask(locks.Request{Lock: lock, Number: number, Test: true}))
+		t.locking[number] = pendingLock{id, &lock}
+		all.sendLockAnswers(all.locks.Ask(locks.Request{Lock: lock, Number: number, Test: true}))
 	case s.What == wire.SetLock_UNLOCK && !all.locks.MayUnlock(lock): // only older mounts get this far
-		t.out.pushLock(&wire.Down{Id: id, Kind: uint32(lcfs.NoLocks)})
+		t.out.pushLockAnswer(&wire.Down{Id: id, Kind: uint32(lcfs.NoLocks)})
 	case s.What == wire.SetLock_UNLOCK:
-		all.tellLocks(all.locks.Unlock(lock))
-		t.out.pushLock(&wire.Down{Id: id})
+		all.sendLockAnswers(all.locks.Unlock(lock))
+		t.out.pushLockAnswer(&wire.Down{Id: id})
 	default:
-		t.locking[s.Number] = locking{id: id}
-		all.tellLocks(all.locks.Ask(locks.Request{Lock: lock, Number: s.Number, Wait: s.What == wire.SetLock_WAIT}))
+		t.locking[s.Number] = pendingLock{id: id}
+		request := locks.Request{Lock: lock, Number: s.Number, Wait: s.What == wire.SetLock_WAIT}
+		all.sendLockAnswers(all.locks.Ask(request))
 		if other, found := all.locks.Test(lock); found {
 			all.table.RecordLockWait(now, other.SID)
 		}
@@ -69,14 +70,14 @@ func (all *Mounts) recallLocks(now time.Time, file locks.File) {
 	}
 	all.recalls[file] = lockRecall{sid, now}
 	if t := all.byID[sid]; t != nil {
-		t.out.pushLock(&wire.Down{Body: &wire.Down_RecallLocks{RecallLocks: wire.NewLockLease(file, nil)}})
+		t.out.pushLockAnswer(&wire.Down{Body: &wire.Down_RecallLocks{RecallLocks: wire.NewLockLease(file, nil)}})
 	}
 }
 
-// endLateLeases ends the stream of each mount that has not returned a lease on locks in time. Until
-// that mount's next hello, its leases count as locks on the whole files, so requests that must not
-// wait are refused. The caller holds all.mu.
-func (all *Mounts) endLateLeases(now time.Time) {
+// dropLateLockHolders ends the stream of each mount that has not returned a lease on locks in time.
+// Until that mount's next hello, its leases count as locks on the whole files, so requests that
+// must not wait are refused. The caller holds all.mu.
+func (all *Mounts) dropLateLockHolders(now time.Time) {
 	for file, r := range all.recalls {
 		if !all.locks.Recalled(file) {
 			delete(all.recalls, file)
@@ -94,7 +95,7 @@ func (all *Mounts) dropStream(sid lcfs.SessionID) (held []locks.Lock) {
 		delete(all.byID, sid)
 	}
 	held = all.locks.HeldBy(sid)
-	all.tellLocks(all.locks.Replace(sid, held))
+	all.sendLockAnswers(all.locks.Replace(sid, held))
 	return held
 }
 
@@ -106,26 +107,26 @@ func (t *mountStream) leaseLocks(id uint64, l *wire.LockLease) {
 	if t.all.byID[t.sid] != t || !t.all.locks.Lease(t.sid, l.File()) {
 		d.Kind = uint32(lcfs.Locked)
 	}
-	t.out.pushLock(d)
+	t.out.pushLockAnswer(d)
 }
 
 // returnLocks takes back a lease on locks. An error ends the stream; the next hello lists all
 // locks.
 func (t *mountStream) returnLocks(l *wire.LockLease) error {
-	held, err := readLocks(t.sid, l.Held)
+	held, err := parseLocks(t.sid, l.Held)
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if err != nil || t.all.byID[t.sid] != t {
 		return err
 	}
 	answers, err := t.all.locks.Return(t.sid, l.File(), held)
-	t.all.tellLocks(answers)
+	t.all.sendLockAnswers(answers)
 	return err
 }
 
-// conflicting returns a lock that conflicts with the given one, as a program on this mount should
-// see it, or nil. The caller holds all.mu.
-func (t *mountStream) conflicting(lock locks.Lock) *wire.Lock {
+// findConflictingLock returns a lock that conflicts with the given one, as a program on this mount
+// should see it, or nil. The caller holds all.mu.
+func (t *mountStream) findConflictingLock(lock locks.Lock) *wire.Lock {
 	other, found := t.all.locks.Test(lock)
 	if !found {
 		return nil
@@ -139,12 +140,12 @@ func (t *mountStream) conflicting(lock locks.Lock) *wire.Lock {
 func (t *mountStream) cancelLock(id, number uint64) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	t.all.tellLocks(t.all.locks.Cancel(t.sid, number))
-	t.out.pushLock(&wire.Down{Id: id})
+	t.all.sendLockAnswers(t.all.locks.Cancel(t.sid, number))
+	t.out.pushLockAnswer(&wire.Down{Id: id})
 }
 
-// readLocks parses the locks in a hello or in a returned lease.
-func readLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
+// parseLocks parses the locks in a hello or in a returned lease.
+func parseLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	if len(list) > 2*locks.MaxHeld {
 		return nil, lcfs.Errorf("open session", lcfs.Limit, "the mount has %d locks, and the limit is %d", len(list),
 			2*locks.MaxHeld)
@@ -159,19 +160,19 @@ func readLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	return held, nil
 }
 
-// decideLocks opens the lock table once all sessions have reported their locks. Until then it tells
-// the session table when requests wait. The caller holds all.mu.
-func (all *Mounts) decideLocks() {
+// openLockTableIfSettled opens the lock table once all sessions have reported their locks. Until
+// then it tells the session table when requests wait. The caller holds all.mu.
+func (all *Mounts) openLockTableIfSettled() {
 	switch {
 	case all.locks.Closed && all.table.Settled():
-		all.tellLocks(all.locks.Open())
+		all.sendLockAnswers(all.locks.Open())
 	case all.locks.Closed && all.locks.Waiting():
 		all.table.RecordEarlyLockWait(time.Now())
 	}
 }
 
-// tellLocks sends the lock table's answers to the mounts. The caller holds all.mu.
-func (all *Mounts) tellLocks(list []locks.Answer) {
+// sendLockAnswers sends the lock table's answers to the mounts. The caller holds all.mu.
+func (all *Mounts) sendLockAnswers(list []locks.Answer) {
 	for _, a := range list {
 		t := all.byID[a.SID]
 		if t == nil {
@@ -181,10 +182,10 @@ func (all *Mounts) tellLocks(list []locks.Answer) {
 		delete(t.locking, a.Number)
 		d := &wire.Down{Id: asked.id, Kind: uint32(a.Kind)}
 		if asked.test != nil && a.Kind == 0 {
-			if other := t.conflicting(*asked.test); other != nil { // a nil message would arrive as an empty one
+			if other := t.findConflictingLock(*asked.test); other != nil { // a nil message would arrive as an empty one
 				d.Body = &wire.Down_Lock{Lock: other}
 			}
 		}
-		t.out.pushLock(d)
+		t.out.pushLockAnswer(d)
 	}
 }

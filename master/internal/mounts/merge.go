@@ -11,16 +11,16 @@ import (
 // Merge is Compact with all windows for one mount, so that their bytes land in one chunk. Calls
 // with the same turn choose the same mount while none comes or goes; the next turn chooses another.
 func (all *Mounts) Merge(c *wire.Compact, turn int) bool {
-	t := all.chooseMerger(turn)
+	t := all.chooseMergingMount(turn)
 	if t != nil {
-		c, _ = all.spareSleepers(c)
+		c, _ = all.skipSilentMountsWindows(c)
 		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: c}})
 	}
 	return t != nil
 }
 
-// chooseMerger returns a mount that may write, or nil.
-func (all *Mounts) chooseMerger(turn int) *mountStream {
+// chooseMergingMount returns a mount that may write, or nil.
+func (all *Mounts) chooseMergingMount(turn int) *mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume) // merging must not cost the holder its lease

@@ -89,12 +89,12 @@ type Mounts struct {
 	noting  sync.Mutex
 	ring    atomic.Pointer[keys.Keyring] // nil while there is no volume
 	ringing sync.Mutex                   // held while ring is replaced
-	renewal renewal
+	renewal renewalProgress
 	flushes atomic.Uint64 // number of the last Flush
 	changes atomic.Uint64
 	turns   changeQueues
 	hellos  chan func() // work for handleHellos
-	beats   workQueue[beat]
+	beats   workQueue[pendingKeepAlive]
 	begun   workQueue[state.Session]
 
 	creating atomic.Int64 // commands under way that create a project
@@ -114,7 +114,7 @@ type Mounts struct {
 	gate      chan struct{}           // closed and replaced when waiting requests should try again
 	// when reservations were last recalled; the keys have no amount
 	roomRecalls map[state.Reservation]time.Time
-	// for each project with a runRounds: the round that has not begun yet, or nil
+	// for each project with a runFreeRounds: the round that has not begun yet, or nil
 	rounds map[lcfs.ProjectID]*freeRound
 }
 
@@ -128,8 +128,8 @@ func New(c Config) (*Mounts, error) {
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
 		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
 		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
-	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
-	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
+	all.beats.run, all.beats.work = all.term.Go, all.answerKeepAlives
+	all.begun.run, all.begun.work = all.term.Go, all.endReplacedSessions
 	if err := all.readKeyring(); err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func New(c Config) (*Mounts, error) {
 	now := time.Now()
 	all.table, all.locks.Closed = sessions.New(now, all.term.Number, known), true
 	all.term.View(func(v *state.View) { all.table.Projects = v.HasProjects() })
-	all.readNotes(now)
+	all.loadSleepNotes(now)
 	return all, nil
 }
 
@@ -150,16 +150,16 @@ func New(c Config) (*Mounts, error) {
 // that the previous leader may have left undone.
 func (all *Mounts) Start(s Snapshots) {
 	all.snapshots = s
-	all.term.Go(all.decideOn)
+	all.term.Go(all.watchTimeouts)
 	for range greetings {
 		all.term.Go(all.handleHellos)
 	}
-	all.began(state.Session{})
-	all.term.Go(all.endRemoved)
+	all.scheduleReplacedCheck(state.Session{})
+	all.term.Go(all.evictRemovedMembers)
 }
 
-// connected returns the current stream of each connected session.
-func (all *Mounts) connected() []*mountStream {
+// connectedStreams returns the current stream of each connected session.
+func (all *Mounts) connectedStreams() []*mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return slices.Collect(maps.Values(all.byID))
@@ -171,13 +171,13 @@ func (all *Mounts) Changes() uint64 { return all.changes.Load() }
 
 // TellMasters sends all mounts the addresses of the masters.
 func (all *Mounts) TellMasters() {
-	for _, t := range all.connected() {
+	for _, t := range all.connectedStreams() {
 		t.out.push(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: all.term.Masters()}}})
 	}
 }
 
-// decideOn checks the timeouts of sessions and of lock leases until the term ends.
-func (all *Mounts) decideOn() {
+// watchTimeouts checks the timeouts of sessions and of lock leases until the term ends.
+func (all *Mounts) watchTimeouts() {
 	tick := time.NewTicker(decideEvery)
 	defer tick.Stop()
 	for {
@@ -187,9 +187,9 @@ func (all *Mounts) decideOn() {
 		case <-tick.C:
 			notes := false
 			all.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.Release2 })
-			all.update(func(t *sessions.Table) {
+			all.updateSessions(func(t *sessions.Table) {
 				t.Notes = notes
-				all.endLateLeases(time.Now())
+				all.dropLateLockHolders(time.Now())
 				for _, sid := range all.locks.Awaited() {
 					t.RecordLockWait(time.Now(), sid)
 				}
@@ -198,13 +198,13 @@ func (all *Mounts) decideOn() {
 	}
 }
 
-// update applies an event to the session table and carries out the table's decisions.
-func (all *Mounts) update(event func(t *sessions.Table)) {
+// updateSessions applies an event to the session table and carries out the table's decisions.
+func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 	all.mu.Lock()
 	event(all.table)
-	all.decideLocks()
+	all.openLockTableIfSettled()
 	actions := all.table.Decide(time.Now())
-	all.tellLeases(actions)
+	all.sendLeaseActions(actions)
 	if all.table.Retry() {
 		close(all.gate)
 		all.gate = make(chan struct{})
@@ -215,7 +215,7 @@ func (all *Mounts) update(event func(t *sessions.Table)) {
 		case sessions.End:
 			all.term.Go(func() { all.End(a.SID, a.Why) })
 		case sessions.Sleep:
-			all.term.Go(func() { all.noteAsleep(a.SID) })
+			all.term.Go(func() { all.writeSleepNote(a.SID) })
 		}
 	}
 }
@@ -226,7 +226,7 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	all.term.View(func(v *state.View) { s, _ = v.Session(sid) })
 	all.log.Warn("ending a session", "session", sid, "mount", s.Place(), "member", s.Client, "why", why)
 	all.mu.Lock()
-	keep(all.events.Ended, sid.String(), why)
+	putEvent(all.events.Ended, sid.String(), why)
 	all.mu.Unlock()
 	if _, err := all.term.Propose(&state.EndSession{SID: sid}); err != nil {
 		all.log.Warn("session not ended", "session", sid, "err", err)
@@ -239,7 +239,7 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	all.mu.Lock()
 	all.opens.Replace(sid, nil)
-	all.tellLocks(all.locks.Replace(sid, nil))
+	all.sendLockAnswers(all.locks.Replace(sid, nil))
 	t := all.byID[sid]
 	delete(all.byID, sid)
 	delete(all.tallies.of, sid)
@@ -248,11 +248,11 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	delete(all.keyless, sid)
 	all.mu.Unlock()
 	if t != nil {
-		t.tellEnded()
+		t.sendSessionEnded()
 	}
 	all.changes.Add(1)
 	all.cfg.Servers.Refuse(sid) // after the mount is told, so it gets no rows that it cannot use
-	all.update(func(t *sessions.Table) {
+	all.updateSessions(func(t *sessions.Table) {
 		all.opens.Replace(sid, nil) // requests that were under way may have added some
 		t.ForgetSession(sid)
 	})

@@ -36,7 +36,7 @@ func TestLateOpen(t *testing.T) {
 		byID: map[lcfs.SessionID]*mountStream{}, gate: make(chan struct{})}
 	m := &mountStream{all: all, term: all.term, sid: lcfs.NewSessionID()}
 	open := func() bool {
-		m.get(&wire.Get{Inodes: []uint64{7}, Open: true}, false)
+		m.readRows(&wire.Get{Inodes: []uint64{7}, Open: true}, false)
 		return all.opens.Held(7)
 	}
 	all.table.Hello(time.Now(), m.sid, 0)

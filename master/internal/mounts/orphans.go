@@ -22,17 +22,17 @@ const (
 // until all sessions have said hello, as only then are the open inodes known. After freeing many,
 // it schedules another round, since more may follow: the sooner they are freed, the fewer of their
 // rows reach the disk.
-func (all *Mounts) FreeOrphans() { all.freeWithin(0) }
+func (all *Mounts) FreeOrphans() { all.freeOrphansWithin(0) }
 
-// freeRound is a call of freeWithin for which requests wait.
+// freeRound is a call of freeOrphansWithin for which requests wait.
 type freeRound struct {
 	over     chan struct{}
 	complete bool // read it after over is closed
 }
 
-// nextRound returns a round that begins after this call, and frees the orphans within a project.
-// All callers share the round until it begins. It never begins if the term is over.
-func (all *Mounts) nextRound(project lcfs.ProjectID) *freeRound {
+// nextFreeRound returns a round that begins after this call, and frees the orphans within a
+// project. All callers share the round until it begins. It never begins if the term is over.
+func (all *Mounts) nextFreeRound(project lcfs.ProjectID) *freeRound {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	next, running := all.rounds[project]
@@ -41,13 +41,13 @@ func (all *Mounts) nextRound(project lcfs.ProjectID) *freeRound {
 		all.rounds[project] = next
 	}
 	if !running {
-		all.term.Go(func() { all.runRounds(project) })
+		all.term.Go(func() { all.runFreeRounds(project) })
 	}
 	return next
 }
 
-// runRounds runs the rounds of a project until no request waits for one.
-func (all *Mounts) runRounds(project lcfs.ProjectID) {
+// runFreeRounds runs the rounds of a project until no request waits for one.
+func (all *Mounts) runFreeRounds(project lcfs.ProjectID) {
 	for {
 		all.mu.Lock()
 		r := all.rounds[project]
@@ -57,15 +57,16 @@ func (all *Mounts) runRounds(project lcfs.ProjectID) {
 			return
 		}
 		all.mu.Unlock()
-		r.complete = all.freeWithin(project)
+		r.complete = all.freeOrphansWithin(project)
 		close(r.over)
 		time.Sleep(roundPause)
 	}
 }
 
-// freeWithin does the work of FreeOrphans in a project with its inner projects, or in the whole
-// volume. It reports whether all these orphans are gone, including those that another call frees.
-func (all *Mounts) freeWithin(project lcfs.ProjectID) (complete bool) {
+// freeOrphansWithin does the work of FreeOrphans in a project with its inner projects, or in the
+// whole volume. It reports whether all these orphans are gone, including those that another call
+// frees.
+func (all *Mounts) freeOrphansWithin(project lcfs.ProjectID) (complete bool) {
 	all.mu.Lock()
 	complete = all.table.Settled()
 	all.mu.Unlock()
@@ -81,7 +82,7 @@ func (all *Mounts) freeWithin(project lcfs.ProjectID) (complete bool) {
 				page = orphansWithin(v, project, page)
 			}
 		})
-		free, taken := all.freeable(page)
+		free, taken := all.claimUnopenedOrphans(page)
 		freed += len(free)
 		complete = all.freeOrphans(free) && complete
 		if project != 0 {
@@ -107,9 +108,9 @@ func orphansWithin(v *state.View, project lcfs.ProjectID, page []state.Orphan) [
 	})
 }
 
-// freeable returns the orphans of a page that no session holds open. From now on no session can
-// open them. taken lists the orphans that another call is freeing.
-func (all *Mounts) freeable(page []state.Orphan) (inos, taken []lcfs.Ino) {
+// claimUnopenedOrphans returns the orphans of a page that no session holds open. From now on no
+// session can open them. taken lists the orphans that another call is freeing.
+func (all *Mounts) claimUnopenedOrphans(page []state.Orphan) (inos, taken []lcfs.Ino) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, o := range page {
@@ -149,7 +150,7 @@ func (all *Mounts) freeOrphans(inos []lcfs.Ino) bool {
 	for part := range slices.Chunk(inos, together) {
 		slots <- struct{}{}
 		running.Go(func() {
-			if err := all.free(part); err != nil {
+			if err := all.proposeFree(part); err != nil {
 				all.log.Warn("inodes not freed", "first", part[0], "count", len(part), "err", err)
 				failed.Store(true)
 			}
@@ -160,7 +161,7 @@ func (all *Mounts) freeOrphans(inos []lcfs.Ino) bool {
 	return !failed.Load()
 }
 
-func (all *Mounts) free(inos []lcfs.Ino) error {
+func (all *Mounts) proposeFree(inos []lcfs.Ino) error {
 	defer func() {
 		all.mu.Lock()
 		for _, ino := range inos {

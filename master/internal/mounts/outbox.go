@@ -23,72 +23,74 @@ type outbox struct {
 	// Room in the queue. If a mount does not read, its answers wait, and too many pushed messages
 	// end its stream. Answers about locks have their own room, which a mount that reads never
 	// fills: at most locks.MaxWaits requests wait.
-	answers, pushes, locks budget
+	answers, pushes, locks byteBudget
 
 	mu      sync.Mutex
-	queue   []unsent
+	queue   []queuedMessage
 	sending bool // a goroutine is sending, or is about to
 	broken  bool
 }
 
-type unsent struct {
+type queuedMessage struct {
 	*wire.Down
-	size int     // bytes reserved for the message
-	of   *budget // the budget that they are reserved from
-	last bool    // the stream ends after this message
+	size int         // bytes reserved for the message
+	of   *byteBudget // the budget that they are reserved from
+	last bool        // the stream ends after this message
 }
 
 func newOutbox(send func(*wire.Down) error, fail func(), run func(func())) *outbox {
-	return &outbox{send: send, fail: fail, run: run, answers: budget{most: MaxKept}, pushes: budget{most: MaxKept},
-		locks: budget{most: MaxKept}, sending: true}
+	return &outbox{send: send, fail: fail, run: run, sending: true,
+		answers: byteBudget{most: MaxKept}, pushes: byteBudget{most: MaxKept}, locks: byteBudget{most: MaxKept}}
 }
 
 // open sends the welcome, and then the messages that were queued before it.
 func (o *outbox) open(welcome *wire.Down) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.queue = slices.Insert(o.queue, 0, unsent{Down: welcome, of: &o.answers})
+	o.queue = slices.Insert(o.queue, 0, queuedMessage{Down: welcome, of: &o.answers})
 	o.flush()
 }
 
 // put sends m, or leaves it to the goroutine that is sending. It may block while the mount does not
 // read.
 func (o *outbox) put(m *wire.Down) {
-	u := unsent{Down: m, of: &o.answers}
+	u := queuedMessage{Down: m, of: &o.answers}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.sending { // m has to wait in the queue
 		o.mu.Unlock()
-		u.size = kept(m)
+		u.size = sizeInMemory(m)
 		o.answers.reserve(u.size)
 		o.mu.Lock()
 	}
-	if o.add(u) {
+	if o.enqueue(u) {
 		o.flush()
 	}
 }
 
 // push queues m for sending. It never blocks.
-func (o *outbox) push(m *wire.Down) { o.pushOne(unsent{Down: m, of: &o.pushes}) }
+func (o *outbox) push(m *wire.Down) { o.enqueueAndFlush(queuedMessage{Down: m, of: &o.pushes}) }
 
-// pushLock is push for an answer about a lock.
-func (o *outbox) pushLock(m *wire.Down) { o.pushOne(unsent{Down: m, of: &o.locks}) }
-
-// end queues m as the last message. The stream then ends, even if the mount does not read.
-func (o *outbox) end(m *wire.Down) {
-	time.AfterFunc(endLimit, o.fail)
-	o.pushOne(unsent{Down: m, of: &o.pushes, last: true})
+// pushLockAnswer is push for an answer about a lock.
+func (o *outbox) pushLockAnswer(m *wire.Down) {
+	o.enqueueAndFlush(queuedMessage{Down: m, of: &o.locks})
 }
 
-func (o *outbox) pushOne(u unsent) {
-	u.size = kept(u.Down)
+// pushLast queues m as the last message. The stream then ends, even if the mount does not read.
+func (o *outbox) pushLast(m *wire.Down) {
+	time.AfterFunc(endLimit, o.fail)
+	o.enqueueAndFlush(queuedMessage{Down: m, of: &o.pushes, last: true})
+}
+
+func (o *outbox) enqueueAndFlush(u queuedMessage) {
+	u.size = sizeInMemory(u.Down)
 	if !u.of.tryReserve(u.size) {
 		o.fail()
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.add(u) {
+	if o.enqueue(u) {
 		o.run(func() {
 			o.mu.Lock()
 			defer o.mu.Unlock()
@@ -97,12 +99,12 @@ func (o *outbox) pushOne(u unsent) {
 	}
 }
 
-// add appends u to the queue, and reports whether the caller must start a flush. The caller holds
-// mu.
-func (o *outbox) add(u unsent) bool {
+// enqueue appends u to the queue, and reports whether the caller must start a flush. The caller
+// holds mu.
+func (o *outbox) enqueue(u queuedMessage) bool {
 	o.queue = append(o.queue, u)
 	if o.broken {
-		o.drop()
+		o.discardQueued()
 	}
 	idle := !o.sending && len(o.queue) > 0
 	o.sending = o.sending || idle
@@ -115,20 +117,20 @@ func (o *outbox) flush() {
 		batch := o.queue
 		o.queue = nil
 		o.mu.Unlock()
-		err := o.all(batch)
+		err := o.sendBatch(batch)
 		o.mu.Lock()
 		if err != nil {
 			o.broken = true
 			o.fail()
-			o.drop()
+			o.discardQueued()
 		}
 	}
 	o.sending = false
 }
 
-// all sends a batch. It releases the room of every message, also of those left unsent after an
-// error.
-func (o *outbox) all(batch []unsent) (err error) {
+// sendBatch sends a batch. It releases the room of every message, also of those left unsent after
+// an error.
+func (o *outbox) sendBatch(batch []queuedMessage) (err error) {
 	for _, u := range batch {
 		if err == nil {
 			err = o.send(u.Down)
@@ -141,8 +143,8 @@ func (o *outbox) all(batch []unsent) (err error) {
 	return err
 }
 
-// drop discards the queued messages. The caller holds mu.
-func (o *outbox) drop() {
+// discardQueued discards the queued messages. The caller holds mu.
+func (o *outbox) discardQueued() {
 	for _, u := range o.queue {
 		u.of.release(u.size)
 	}

@@ -29,7 +29,7 @@ func TestOutboxOrder(t *testing.T) {
 		o.push(&wire.Down{Id: 4})
 		synctest.Wait()
 		o.put(&wire.Down{Id: 5})
-		o.end(&wire.Down{Id: 6})
+		o.pushLast(&wire.Down{Id: 6})
 		synctest.Wait()
 		if !slices.Equal(sent, []uint64{1, 2, 3, 4, 5, 6}) || ended != 6 {
 			t.Errorf("sent %v, ended after %d", sent, ended)
@@ -48,7 +48,7 @@ func TestLocksHaveRoom(t *testing.T) {
 		go o.open(&wire.Down{})
 		o.push(&wire.Down{Error: string(make([]byte, MaxKept))})
 		for range locks.MaxWaits {
-			o.pushLock(&wire.Down{Id: 1 << 60, Kind: 1})
+			o.pushLockAnswer(&wire.Down{Id: 1 << 60, Kind: 1})
 		}
 		if ended > 0 {
 			t.Fatal("the stream ended")
@@ -74,7 +74,7 @@ func TestOutboxEndsUnread(t *testing.T) {
 		o := newOutbox(func(*wire.Down) error { <-ctx.Done(); return ctx.Err() }, cancel, func(f func()) { go f() })
 		go o.open(&wire.Down{})
 		synctest.Wait()
-		o.end(&wire.Down{})
+		o.pushLast(&wire.Down{})
 		time.Sleep(2 * endLimit)
 		synctest.Wait()
 		if ctx.Err() == nil {

@@ -9,12 +9,12 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// answerPast answers a Get for the rows of a snapshot. These rows never change, so they need no
-// leases and are never held open. For the same reason answerPast can read them in several Views.
-// That matters because finding old rows is slower than reading current ones, and a View blocks the
-// applying of commands.
-func (t *mountStream) answerPast(id uint64, g *wire.Get) {
-	a := newAnswer(true)
+// answerSnapshotGet answers a Get for the rows of a snapshot. These rows never change, so they need
+// no leases and are never held open. For the same reason answerSnapshotGet can read them in several
+// Views. That matters because finding old rows is slower than reading current ones, and a View
+// blocks the applying of commands.
+func (t *mountStream) answerSnapshotGet(id uint64, g *wire.Get) {
+	a := newRowCollector(true)
 	there, denied := true, false
 	read := func(f func()) {
 		if !there {
@@ -26,15 +26,15 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 			}
 		})
 	}
-	if read(func() { denied = asksForLacking(a.v, g) }); denied {
-		t.refuse(id, lcfs.Errorf("get", lcfs.AccessDenied, "the snapshot lacks this project: its snapshots were off"))
+	if read(func() { denied = asksForOmittedProject(a.v, g) }); denied {
+		t.sendError(id, lcfs.Errorf("get", lcfs.AccessDenied, "the snapshot lacks this project: its snapshots were off"))
 		return
 	}
 	windows, list := g.Windows, g.List
 	g.Windows, g.List = nil, nil
-	read(func() { a.read(g) })
+	read(func() { a.addRequested(g) })
 	for _, w := range windows {
-		read(func() { a.window(lcfs.Ino(w.Ino), w.Index, w.From) })
+		read(func() { a.addWindow(lcfs.Ino(w.Ino), w.Index, w.From) })
 	}
 	if list != nil {
 		left := listLimit(list)
@@ -43,25 +43,25 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 				var names []meta.Dentry
 				names, list.After = a.v.List(lcfs.Ino(list.Ino), list.After, left)
 				more = list.After != nil
-				a.names(list, names, more)
+				a.addNames(list, names, more)
 				left -= len(names)
 			})
 		}
 		for there && len(a.beside) > 0 {
-			read(func() { a.some(a.v) })
+			read(func() { a.addListedInodes(a.v) })
 		}
 	}
 	if !there {
-		t.refuse(id, lcfs.Errorf("get", lcfs.Stale, "snapshot %d is not there any more", g.Snapshot))
+		t.sendError(id, lcfs.Errorf("get", lcfs.Stale, "snapshot %d is not there any more", g.Snapshot))
 		return
 	}
 	a.rows.Chunks = t.chunkRows(a.chunks, false)
-	t.reply(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &a.rows}})
+	t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &a.rows}})
 }
 
-// asksForLacking reports whether a Get asks for rows of a project that its snapshot lacks. An
-// answer without those rows would say that the files did not exist.
-func asksForLacking(v *state.View, g *wire.Get) bool {
+// asksForOmittedProject reports whether a Get asks for rows of a project that its snapshot lacks.
+// An answer without those rows would say that the files did not exist.
+func asksForOmittedProject(v *state.View, g *wire.Get) bool {
 	inode := func(ino uint64) bool { return v.LacksInode(lcfs.Ino(ino)) }
 	window := func(w *wire.WindowRef) bool { return inode(w.Ino) }
 	name := func(n *wire.Name) bool { return v.LacksNames(lcfs.Ino(n.Parent)) }
@@ -83,7 +83,7 @@ func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 		}
 	})
 	if !ok {
-		t.refuse(id, lcfs.Errorf("compare snapshots", lcfs.Stale, "one of the snapshots has been deleted"))
+		t.sendError(id, lcfs.Errorf("compare snapshots", lcfs.Stale, "one of the snapshots has been deleted"))
 		return
 	}
 	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Changes{Changes: r}})

@@ -19,10 +19,11 @@ const (
 	ownPerFree = 4  // most projects of a key with --projects=own, for each one that is still free
 )
 
-// checkManager returns an error unless the leader may propose a command that changes or deletes
-// the project id, or creates one if id is nil. The check of a repeated command has passed before.
-// The creator of a project never changes, so the check still holds when the command is applied.
-func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
+// checkMayManageProject returns an error unless the leader may propose a command that changes or
+// deletes the project id, or creates one if id is nil. The check of a repeated command has passed
+// before. The creator of a project never changes, so the check still holds when the command is
+// applied.
+func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) {
 	const op = "manage projects"
 	var repeated, upgraded, exists bool
 	var p state.Project
@@ -35,7 +36,7 @@ func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 	switch right := t.projectRight(); {
 	case repeated:
 	case right == 0:
-		err = lacksRight(op, "the right", "--projects")
+		err = missingRightError(op, "the right", "--projects")
 	case !upgraded:
 		err = lcfs.Errorf(op, lcfs.Unsupported, "%s is of an older release, or does not answer", t.term.OlderMaster()).
 			WithRemedy("upgrade and start all masters, then try again")
@@ -43,12 +44,12 @@ func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 	case !exists || p.Deleted:
 		err = lcfs.Errorf(op, lcfs.NotFound, "there is no such project")
 	case p.Creator != *t.memberKey || p.Creator == [32]byte{}:
-		err = lacksRight(op, "the right over projects that another key has created", "--projects")
+		err = missingRightError(op, "the right over projects that another key has created", "--projects")
 	}
 	return err
 }
 
-func lacksRight(op, right, flag string) error {
+func missingRightError(op, right, flag string) error {
 	return lcfs.Errorf(op, lcfs.NotPermitted, "this machine's key lacks %s", right).
 		WithRemedy("run 'lcfs key add %s RECIPIENT MEMBERKEY' on the machine that made the volume, "+
 			"with the two values that 'lcfs key show' prints here", flag)
@@ -68,7 +69,7 @@ func (t *mountStream) prepareProjects() {
 }
 
 // submitCreation is submit for a CreateProject, which counts as under way until it has a result.
-func (q *commands) submitCreation(p *proposal) {
+func (q *commandPipeline) submitCreation(p *proposal) {
 	q.t.prepareProjects()
 	q.t.all.creating.Add(1)
 	q.submit(p)
@@ -79,21 +80,21 @@ func (q *commands) submitCreation(p *proposal) {
 	}
 }
 
-func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
-	if err := t.checkManager(seq, nil); err != nil {
+func (t *mountStream) buildCreateProject(seq uint64) (*state.CreateProject, error) {
+	if err := t.checkMayManageProject(seq, nil); err != nil {
 		return nil, err
 	}
-	t.all.update(func(table *sessions.Table) { table.Projects = true })
+	t.all.updateSessions(func(table *sessions.Table) { table.Projects = true })
 	k := &state.CreateProject{ID: lcfs.NewProjectID()} // a repeated command gets its first number
 	if t.memberKey != nil {
 		k.Creator = *t.memberKey
 	}
-	return k, t.checkShare(seq, k.Creator)
+	return k, t.checkProjectShare(seq, k.Creator)
 }
 
-// checkShare keeps a key that may manage only its own projects from using up those of the volume.
-// The other creations that are under way count as the key's.
-func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
+// checkProjectShare keeps a key that may manage only its own projects from using up those of the
+// volume. The other creations that are under way count as the key's.
+func (t *mountStream) checkProjectShare(seq uint64, creator [32]byte) (err error) {
 	if t.projectRight() == keys.RightProjects {
 		return nil
 	}
@@ -112,9 +113,9 @@ func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
 	return err
 }
 
-func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {
+func (t *mountStream) buildSetProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {
 	const op = "change the project"
-	switch err := t.checkManager(seq, &s.Project); {
+	switch err := t.checkMayManageProject(seq, &s.Project); {
 	case err != nil:
 		return nil, err
 	case s.GetReplicas() > lcfs.MaxReplicas:
@@ -134,9 +135,9 @@ func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProj
 	return k, nil
 }
 
-// writesInProjects reports whether a hello claims a write lease inside a project. A mount that
-// knows no borders has such a lease only if its worker has taken over from a newer one.
-func (all *Mounts) writesInProjects(h *wire.Hello) (yes bool) {
+// claimsWriteLeaseInProject reports whether a hello claims a write lease inside a project. A mount
+// that knows no borders has such a lease only if its worker has taken over from a newer one.
+func (all *Mounts) claimsWriteLeaseInProject(h *wire.Hello) (yes bool) {
 	exist := false
 	if all.term.View(func(v *state.View) { exist = v.HasProjects() }); !exist {
 		return false
@@ -176,17 +177,17 @@ func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 	return &wire.Projects{Json: text, Next: uint64(next)}
 }
 
-// addRules completes the answer to a ReserveRoom.
-func (all *Mounts) addRules(answer *wire.Reservation, id lcfs.ProjectID) {
+// addProjectRules completes the answer to a ReserveRoom.
+func (all *Mounts) addProjectRules(answer *wire.Reservation, id lcfs.ProjectID) {
 	all.term.View(func(v *state.View) {
 		left := v.MetadataLeft(id)
 		answer.Replicas, answer.MetadataLeft = uint32(v.AskedReplicas(id)), &left
 	})
 }
 
-func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
+func (t *mountStream) answerRulingProjects(id uint64, numbers []uint64) {
 	if len(numbers) > maxRulings {
-		t.refuse(id, lcfs.Errorf("find projects", lcfs.Limit, "%d numbers, of at most %d", len(numbers), maxRulings))
+		t.sendError(id, lcfs.Errorf("find projects", lcfs.Limit, "%d numbers, of at most %d", len(numbers), maxRulings))
 		return
 	}
 	r := &wire.Ruling{}

@@ -38,12 +38,12 @@ func TestProjectsBesideOlderMaster(t *testing.T) {
 	}
 	all.ring.Store(ring)
 	key := ring.Slots()[0].Member()
-	q := &commands{term: all.term, t: &mountStream{all: all, term: all.term, memberKey: &key}}
+	q := &commandPipeline{term: all.term, t: &mountStream{all: all, term: all.term, memberKey: &key}}
 	for _, c := range []*wire.Command{{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}},
 		{Body: &wire.Command_SetProject{SetProject: &wire.SetProject{}}},
 		{Body: &wire.Command_DeleteProject{DeleteProject: &wire.DeleteProject{}}}} {
 		c.Seq = 1
-		if _, err := q.translate(&proposal{command: c}); lcfs.KindOf(err) != lcfs.Unsupported {
+		if _, err := q.buildLogEntry(&proposal{command: c}); lcfs.KindOf(err) != lcfs.Unsupported {
 			t.Errorf("%T: %v", c.Body, err)
 		}
 	}
@@ -53,7 +53,7 @@ func TestProjectsBesideOlderMaster(t *testing.T) {
 	p := &proposal{command: &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: &wire.ReserveRoom{Project: 7}}}}
 	q.submit(p)
 	r, _ := p.wait()
-	if d := q.answer(p, r.(*state.Result)); d.Kind != 0 || !d.GetResult().GetReservation().GetUnlimited() {
+	if d := q.buildResultMessage(p, r.(*state.Result)); d.Kind != 0 || !d.GetResult().GetReservation().GetUnlimited() {
 		t.Errorf("a reservation: %v", d)
 	}
 }
@@ -65,7 +65,7 @@ func TestRoomOnFullDisk(t *testing.T) {
 		{Bytes: 5, Files: 6}: false} {
 		r := &wire.ReserveRoom{Keep: keep, Need: keep, Want: want}
 		p := &proposal{command: &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: r}}}
-		if p.frees() != frees {
+		if p.onlyFreesSpace() != frees {
 			t.Errorf("%v: frees is %v", r, !frees)
 		}
 	}

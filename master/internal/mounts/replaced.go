@@ -10,17 +10,17 @@ import (
 // replacedEvery is the least time between two searches for replaced sessions.
 const replacedEvery = 2 * time.Second
 
-// began schedules endReplaced for the time when it is clear which sessions are silent. The zero
-// Session stands for the sessions that began under an earlier leader, which may not have run the
-// search.
-func (all *Mounts) began(s state.Session) {
+// scheduleReplacedCheck schedules endReplacedSessions for the time when it is clear which sessions
+// are silent. The zero Session stands for the sessions that began under an earlier leader, which
+// may not have run the search.
+func (all *Mounts) scheduleReplacedCheck(s state.Session) {
 	time.AfterFunc(sessions.SilentLimit+time.Second, func() { all.begun.add(s) })
 }
 
-// endReplaced ends each silent session whose machine, host and mount point a later session uses.
-// Such a session belongs to a dead mount: a mount that was only cut off would have been heard by
-// now. begun lists new sessions, which may have ended meanwhile.
-func (all *Mounts) endReplaced(begun []state.Session) {
+// endReplacedSessions ends each silent session whose machine, host and mount point a later session
+// uses. Such a session belongs to a dead mount: a mount that was only cut off would have been heard
+// by now. begun lists new sessions, which may have ended meanwhile.
+func (all *Mounts) endReplacedSessions(begun []state.Session) {
 	var known []state.Session
 	all.term.View(func(v *state.View) { known = v.Sessions() })
 	type place struct{ member, host, mount string }

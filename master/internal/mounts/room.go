@@ -24,23 +24,24 @@ const (
 	replacedFor = 4 * time.Second
 )
 
-func amountOf(a *wire.Amount) lcfs.Amount {
+func amountFromWire(a *wire.Amount) lcfs.Amount {
 	return lcfs.Amount{Bytes: a.GetBytes(), Files: a.GetFiles()}
 }
 
-// reservesInVain reports whether a command is a ReserveRoom that the log may not contain yet. Such
-// a cluster has no projects, so every number stands for the volume.
-func (t *mountStream) reservesInVain(c *wire.Command) (yes bool) {
+// isUnsupportedReservation reports whether a command is a ReserveRoom that the log may not contain
+// yet. Such a cluster has no projects, so every number stands for the volume.
+func (t *mountStream) isUnsupportedReservation(c *wire.Command) (yes bool) {
 	if c.GetReserveRoom() != nil {
 		t.term.View(func(v *state.View) { yes = v.ClusterVersion() < state.Release4 })
 	}
 	return yes
 }
 
-// reserveRoom returns the command for a request. There is no overdraft while an older master runs.
-func (t *mountStream) reserveRoom(r *wire.ReserveRoom) (k state.Command) {
-	plain := state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountOf(r.Keep), Need: amountOf(r.Need),
-		Want: amountOf(r.Want)}
+// buildReserveRoom returns the command for a request. There is no overdraft while an older master
+// runs.
+func (t *mountStream) buildReserveRoom(r *wire.ReserveRoom) (k state.Command) {
+	plain := state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountFromWire(r.Keep),
+		Need: amountFromWire(r.Need), Want: amountFromWire(r.Want)}
 	k = &plain
 	t.term.View(func(v *state.View) {
 		if r.Overdraw && v.ClusterVersion() >= state.Release5 {
@@ -50,8 +51,9 @@ func (t *mountStream) reserveRoom(r *wire.ReserveRoom) (k state.Command) {
 	return k
 }
 
-// reservationOf returns the answer to a ReserveRoom, or nil if the state has refused the command.
-func reservationOf(r *state.Result) *wire.Reservation {
+// reservationReply returns the answer to a ReserveRoom, or nil if the state has refused the
+// command.
+func reservationReply(r *state.Result) *wire.Reservation {
 	switch held := r.ReservedRoom(); r.Kind {
 	case 0:
 		return &wire.Reservation{Held: &wire.Amount{Bytes: held.Bytes, Files: held.Files}, Others: r.More}
@@ -67,7 +69,7 @@ func (t *mountStream) answerMakeRoom(id uint64, request *wire.MakeRoom) {
 		t.out.push(&wire.Down{Id: id, Body: &wire.Down_RoomMade{RoomMade: &wire.RoomMade{Again: again}}})
 	}
 	if !t.mayWrite() {
-		t.refuse(id, errOnlyReads)
+		t.sendError(id, errOnlyReads)
 		return
 	}
 	if t.makingRoom.Add(1) > maxMakingRoom {
@@ -100,27 +102,27 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 				widest = p.ID
 			}
 		}
-		rivals, orphans = reservedUnder(v, chain, competes), v.Counters().Orphans > 0
+		rivals, orphans = reservationsWithin(v, chain, countsAgainstQuota), v.Counters().Orphans > 0
 	})
-	done = all.recallRoom(slices.DeleteFunc(rivals, func(r state.Reservation) bool {
+	done = all.recallReservations(slices.DeleteFunc(rivals, func(r state.Reservation) bool {
 		return r.Session == sid && r.Project == project
 	}))
 	if !orphans || widest == 0 {
 		return done
 	}
-	round := all.nextRound(widest)
+	round := all.nextFreeRound(widest)
 	select {
 	case <-round.over:
-		return done && round.complete && (waited >= replacedFor || !all.holdsReplaced(widest, sid, project))
+		return done && round.complete && (waited >= replacedFor || !all.holdsReplacedFile(widest, sid, project))
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// holdsReplaced reports whether a mount may be holding a file within a project only because a
+// holdsReplacedFile reports whether a mount may be holding a file within a project only because a
 // rename has replaced it. It leaves out the files of one session in one project, which that mount
 // knows better.
-func (all *Mounts) holdsReplaced(within lcfs.ProjectID, sid lcfs.SessionID, project lcfs.ProjectID) (found bool) {
+func (all *Mounts) holdsReplacedFile(within lcfs.ProjectID, sid lcfs.SessionID, project lcfs.ProjectID) (found bool) {
 	for after, more := lcfs.Ino(0), true; more && !found; {
 		all.term.View(func(v *state.View) {
 			page := v.Orphans(after, term.PageSize)
@@ -148,12 +150,12 @@ func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
 		var excess []state.Reservation
 		all.term.View(func(v *state.View) {
 			p, _ := v.Project(project)
-			excess = reservedUnder(v, []state.Project{p}, exceeds)
+			excess = reservationsWithin(v, []state.Project{p}, countsAgainstExceededQuota)
 		})
 		if len(excess) == 0 {
 			return
 		}
-		all.recallRoom(excess)
+		all.recallReservations(excess)
 		select {
 		case <-time.After(returnPoll):
 		case <-ctx.Done():
@@ -162,18 +164,20 @@ func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
 	}
 }
 
-// competes reports whether reserved room counts against a quota of a project.
-func competes(p state.Project, held lcfs.Amount) bool {
+// countsAgainstQuota reports whether reserved room counts against a quota of a project.
+func countsAgainstQuota(p state.Project, held lcfs.Amount) bool {
 	return p.Quota.Bytes > 0 && held.Bytes > 0 || p.Quota.Files > 0 && held.Files > 0
 }
 
-// exceeds is competes for the quotas that are below the project's use plus its reservations.
-func exceeds(p state.Project, held lcfs.Amount) bool {
-	return competes(p, held.Min(p.Used.Add(p.Reserved).Sub(p.Quota)))
+// countsAgainstExceededQuota is countsAgainstQuota for the quotas that are below the project's use
+// plus its reservations.
+func countsAgainstExceededQuota(p state.Project, held lcfs.Amount) bool {
+	return countsAgainstQuota(p, held.Min(p.Used.Add(p.Reserved).Sub(p.Quota)))
 }
 
-// reservedUnder returns the reservations inside one of these projects for which limits is true.
-func reservedUnder(v *state.View, quotas []state.Project,
+// reservationsWithin returns the reservations inside one of these projects for which limits is
+// true.
+func reservationsWithin(v *state.View, quotas []state.Project,
 	limits func(state.Project, lcfs.Amount) bool) []state.Reservation {
 	if !slices.ContainsFunc(quotas, func(p state.Project) bool { return limits(p, p.Reserved) }) {
 		return nil
@@ -189,10 +193,10 @@ func reservedUnder(v *state.View, quotas []state.Project,
 	})
 }
 
-// recallRoom asks the mounts to return reservations, and deletes the reservations that no mount
-// trusts any more: the mount is silent, or a worker of an older release has taken it over. It
+// recallReservations asks the mounts to return reservations, and deletes the reservations that no
+// mount trusts any more: the mount is silent, or a worker of an older release has taken it over. It
 // reports whether the log took all deletions.
-func (all *Mounts) recallRoom(list []state.Reservation) (done bool) {
+func (all *Mounts) recallReservations(list []state.Reservation) (done bool) {
 	var expired []state.Reservation
 	now := time.Now()
 	all.mu.Lock()

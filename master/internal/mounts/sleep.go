@@ -12,9 +12,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// noteAsleep writes a silent session's leases, locks and open inodes to the log, in the form of a
-// hello. The next leader then need not wait for the mount's own hello.
-func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
+// writeSleepNote writes a silent session's leases, locks and open inodes to the log, in the form of
+// a hello. The next leader then need not wait for the mount's own hello.
+func (all *Mounts) writeSleepNote(sid lcfs.SessionID) {
 	if !all.term.ClusterAtLeast(state.Release2) {
 		return
 	}
@@ -31,7 +31,7 @@ func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 	if err != nil {
 		all.log.Warn("the next leader will wait for a session that is silent", "session", sid, "err", err)
 	}
-	all.update(func(t *sessions.Table) { t.FinishSleep(now, sid, err == nil) })
+	all.updateSessions(func(t *sessions.Table) { t.FinishSleep(now, sid, err == nil) })
 }
 
 // putToSleep ends the stream of a session and returns its encoded sleep note, or nil if the mount
@@ -44,7 +44,7 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 		return nil
 	}
 	held := all.dropStream(sid)
-	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: numbers(all.opens.All(sid)),
+	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: inosToWire(all.opens.All(sid)),
 		Shards: all.decoders[sid]}
 	for _, lease := range had.Leases {
 		if lease.Write {
@@ -63,22 +63,22 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	return has
 }
 
-// noteAwake removes a session's sleep note from the log. From then on the next leader waits for the
-// session's hello.
-func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
+// removeSleepNote removes a session's sleep note from the log. From then on the next leader waits
+// for the session's hello.
+func (all *Mounts) removeSleepNote(sid lcfs.SessionID) error {
 	all.noting.Lock() // a sleep note may be on its way into the log
 	wait := all.term.Submit(&state.PutSleepNote{SID: sid})
 	all.noting.Unlock()
 	err := wait()
 	if err == nil {
-		all.update(func(t *sessions.Table) { t.FinishWake(sid) })
+		all.updateSessions(func(t *sessions.Table) { t.FinishWake(sid) })
 	}
 	return err
 }
 
-// readNotes loads the sleep notes at the start of a term. The leader waits for the hello of each
-// session without a note.
-func (all *Mounts) readNotes(now time.Time) {
+// loadSleepNotes loads the sleep notes at the start of a term. The leader waits for the hello of
+// each session without a note.
+func (all *Mounts) loadSleepNotes(now time.Time) {
 	var list []state.PutSleepNote
 	all.term.View(func(v *state.View) { list, all.table.Notes = v.SleepNotes(), v.ClusterVersion() >= state.Release2 })
 	for _, s := range list {
@@ -86,15 +86,15 @@ func (all *Mounts) readNotes(now time.Time) {
 		err := proto.Unmarshal(s.Has, h)
 		var held []locks.Lock
 		if err == nil {
-			held, err = readLocks(s.SID, h.Locks)
+			held, err = parseLocks(s.SID, h.Locks)
 		}
 		if err != nil {
 			all.log.Warn("a note of a silent session makes no sense", "session", s.SID, "err", err)
 			continue
 		}
-		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: readLeases(h, false),
+		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: claimedLeases(h, false),
 			Forgets: h.Forgets})
-		all.opens.Replace(s.SID, all.withDirs(h.Open))
+		all.opens.Replace(s.SID, all.pairWithLeaseDirs(h.Open))
 		all.locks.Replace(s.SID, held)
 		all.decoders[s.SID] = h.Shards
 	}

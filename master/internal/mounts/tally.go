@@ -13,8 +13,8 @@ type tallies struct {
 	of  map[lcfs.SessionID]*status.Tally
 }
 
-// tell adds the activity that the mount reports.
-func (t *mountStream) tell(s *tally.Sum) {
+// addTally adds the activity that the mount reports.
+func (t *mountStream) addTally(s *tally.Sum) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if t.all.byID[t.sid] == t { // otherwise the session may have ended

@@ -18,18 +18,18 @@ type Snapshots interface {
 	DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error
 }
 
-// queueTemporary queues a request to take or drop a temporary snapshot. The reader cannot answer
-// it, because this mount's flush passes the reader, too. Dropping needs no right.
-func (t *mountStream) queueTemporary(q temporaryRequest) {
+// queueTemporarySnapshot queues a request to take or drop a temporary snapshot. The reader cannot
+// answer it, because this mount's flush passes the reader, too. Dropping needs no right.
+func (t *mountStream) queueTemporarySnapshot(q temporaryRequest) {
 	const op = "take a temporary snapshot"
 	switch {
 	case q.take && (t.readOnly || !t.mayWrite()):
-		t.refuse(q.id, errOnlyReads)
+		t.sendError(q.id, errOnlyReads)
 	case q.take && t.projectRight() == 0:
-		t.refuse(q.id, lacksRight(op, "the right", "--projects=own"))
+		t.sendError(q.id, missingRightError(op, "the right", "--projects=own"))
 	case t.temporariesDue.Add(1) > maxTemporaries:
 		t.temporariesDue.Add(-1)
-		t.refuse(q.id, lcfs.Errorf(op, lcfs.Limit, "%d requests of this mount are under way", maxTemporaries))
+		t.sendError(q.id, lcfs.Errorf(op, lcfs.Limit, "%d requests of this mount are under way", maxTemporaries))
 	default:
 		t.temporaries.add(q)
 	}
@@ -41,9 +41,9 @@ type temporaryRequest struct {
 	take    bool
 }
 
-// answerTemporaries answers requests in order, so that a request that the mount has given up cannot
-// replace the snapshot of a later one. One flush serves them all.
-func (t *mountStream) answerTemporaries(requests []temporaryRequest) {
+// answerTemporarySnapshots answers requests in order, so that a request that the mount has given up
+// cannot replace the snapshot of a later one. One flush serves them all.
+func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
 	if slices.ContainsFunc(requests, func(q temporaryRequest) bool { return q.take }) {
 		if without := t.all.snapshots.Flush(t.ctx); len(without) > 0 && t.ctx.Err() == nil {
 			t.all.log.Warn("a temporary snapshot may lack changes that were not synced", "mounts", without)
@@ -59,7 +59,7 @@ func (t *mountStream) answerTemporaries(requests []temporaryRequest) {
 		}
 		t.temporariesDue.Add(-1)
 		if err != nil {
-			t.refuse(q.id, err)
+			t.sendError(q.id, err)
 		} else {
 			t.out.put(&wire.Down{Id: q.id, Body: &wire.Down_Temporary{Temporary: name}})
 		}

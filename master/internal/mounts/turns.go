@@ -29,9 +29,9 @@ type inodeQueue struct {
 	users   int           // guarded by changeQueues.mu
 }
 
-// await returns when it is the caller's turn to change the inodes, after queueLimit, or when ctx
-// ends.
-func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
+// awaitTurn returns when it is the caller's turn to change the inodes, after queueLimit, or when
+// ctx ends.
+func (all *changeQueues) awaitTurn(ctx context.Context, inos []lcfs.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, queueLimit)
 	defer cancel()
 	for _, ino := range inos {
@@ -43,7 +43,7 @@ func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
 		}
 		t.users++
 		all.mu.Unlock()
-		t.await(ctx)
+		t.awaitTurn(ctx)
 		time.AfterFunc(turnLimit, func() { // a mount that arrives until then waits for this change
 			all.mu.Lock()
 			defer all.mu.Unlock()
@@ -54,7 +54,7 @@ func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
 	}
 }
 
-func (t *inodeQueue) await(ctx context.Context) {
+func (t *inodeQueue) awaitTurn(ctx context.Context) {
 	select {
 	case t.next <- struct{}{}:
 	case <-ctx.Done():
@@ -71,8 +71,8 @@ func (t *inodeQueue) await(ctx context.Context) {
 	<-t.next
 }
 
-// changed gives the turn to the next mount for each inode that a commit has changed.
-func (all *changeQueues) changed(c *meta.Commit) {
+// passTurns gives the turn to the next mount for each inode that a commit has changed.
+func (all *changeQueues) passTurns(c *meta.Commit) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for i := range c.Inodes {

@@ -18,7 +18,7 @@ func TestOneAfterAnother(t *testing.T) {
 		went := make(chan int, many)
 		for i := range many {
 			go func() {
-				all.await(t.Context(), []lcfs.Ino{lcfs.RootIno, lcfs.RootIno + 1 + lcfs.Ino(i)})
+				all.awaitTurn(t.Context(), []lcfs.Ino{lcfs.RootIno, lcfs.RootIno + 1 + lcfs.Ino(i)})
 				went <- i
 			}()
 			synctest.Wait()
@@ -27,7 +27,7 @@ func TestOneAfterAnother(t *testing.T) {
 		began := time.Now()
 		for i := range many {
 			if i > 0 && i < many/2 {
-				all.changed(c)
+				all.passTurns(c)
 			} else if i > 0 {
 				time.Sleep(turnLimit)
 			}

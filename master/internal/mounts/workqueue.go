@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// stays is how long an idle worker waits for more work.
-const stays = 100 * time.Millisecond
+// workerLinger is how long an idle worker waits for more work.
+const workerLinger = 100 * time.Millisecond
 
 // workQueue runs work in order, in a goroutine that exists only while there is work: there may be
 // thousands of mounts, and most are idle most of the time.
@@ -20,7 +20,7 @@ type workQueue[T any] struct {
 	mu      sync.Mutex
 	todo    []T
 	there   bool          // the worker goroutine exists
-	working bool          // work is running, in the worker or in a caller of lend
+	working bool          // work is running, in the worker or in a caller of addOrRunInCaller
 	more    chan struct{} // signals added work; capacity 1
 }
 
@@ -28,12 +28,12 @@ func (q *workQueue[T]) add(v T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.todo = append(q.todo, v)
-	q.wake()
+	q.wakeWorker()
 }
 
-// lend is like add, but if the queue is idle it leaves the work on v to the caller, which must run
-// rest. Later work waits for rest.
-func (q *workQueue[T]) lend(v T) (rest func()) {
+// addOrRunInCaller is like add, but if the queue is idle it leaves the work on v to the caller,
+// which must run rest. Later work waits for rest.
+func (q *workQueue[T]) addOrRunInCaller(v T) (rest func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.working || len(q.todo) > 0 {
@@ -46,17 +46,18 @@ func (q *workQueue[T]) lend(v T) (rest func()) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.working = false
-		q.wake()
+		q.wakeWorker()
 	}
 }
 
-// wake starts or signals the worker if there is work and none is running. The caller holds mu.
-func (q *workQueue[T]) wake() {
+// wakeWorker starts or signals the worker if there is work and none is running. The caller holds
+// mu.
+func (q *workQueue[T]) wakeWorker() {
 	switch {
-	case !q.due():
+	case !q.hasWorkToStart():
 	case !q.there:
 		q.there, q.more = true, make(chan struct{}, 1)
-		q.run(q.all)
+		q.run(q.runWorker)
 	default:
 		select {
 		case q.more <- struct{}{}:
@@ -65,12 +66,12 @@ func (q *workQueue[T]) wake() {
 	}
 }
 
-func (q *workQueue[T]) due() bool { return len(q.todo) > 0 && !q.working }
+func (q *workQueue[T]) hasWorkToStart() bool { return len(q.todo) > 0 && !q.working }
 
-func (q *workQueue[T]) all() {
+func (q *workQueue[T]) runWorker() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.due() || q.done != nil && q.await() {
+	for q.hasWorkToStart() || q.done != nil && q.awaitMoreWork() {
 		todo := q.todo
 		q.todo, q.working = nil, true
 		q.mu.Unlock()
@@ -81,12 +82,12 @@ func (q *workQueue[T]) all() {
 	q.there = false
 }
 
-// await reports whether more work arrives within a moment. The caller holds mu; await releases it
-// while waiting.
-func (q *workQueue[T]) await() bool {
-	late := time.NewTimer(stays)
+// awaitMoreWork reports whether more work arrives within a moment. The caller holds mu, which is
+// released while waiting.
+func (q *workQueue[T]) awaitMoreWork() bool {
+	late := time.NewTimer(workerLinger)
 	defer late.Stop()
-	for wait := true; wait && !q.due(); {
+	for wait := true; wait && !q.hasWorkToStart(); {
 		q.mu.Unlock()
 		select {
 		case <-q.more:
@@ -97,5 +98,5 @@ func (q *workQueue[T]) await() bool {
 		}
 		q.mu.Lock()
 	}
-	return q.due()
+	return q.hasWorkToStart()
 }

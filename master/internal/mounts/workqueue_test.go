@@ -20,7 +20,7 @@ func TestWorkQueue(t *testing.T) {
 		for i, step := range []struct {
 			pause   time.Duration
 			started int
-		}{{0, 1}, {stays / 2, 1}, {stays / 2, 1}, {2 * stays, 2}} {
+		}{{0, 1}, {workerLinger / 2, 1}, {workerLinger / 2, 1}, {2 * workerLinger, 2}} {
 			time.Sleep(step.pause)
 			q.add(2 * i)
 			q.add(2*i + 1)
@@ -49,9 +49,9 @@ func TestWorkQueueLends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var did []int
 		q := &workQueue[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
-		rest := q.lend(1)
+		rest := q.addOrRunInCaller(1)
 		q.add(2)
-		if q.lend(3) != nil {
+		if q.addOrRunInCaller(3) != nil {
 			t.Error("work is lent behind other work")
 		}
 		if synctest.Wait(); len(did) > 0 {

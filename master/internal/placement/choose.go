@@ -72,9 +72,9 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 			eligible[s.Doubt] = append(eligible[s.Doubt], s)
 		}
 	}
-	chosen := pick(rnd, w.Zones, nil, eligible[Trusted], w.Replicas)
-	chosen = pick(rnd, w.Zones, chosen, eligible[Avoided], w.Replicas)
-	chosen = pick(rnd, w.Zones, chosen, eligible[Shunned], w.Least)
+	chosen := pickServers(rnd, w.Zones, nil, eligible[Trusted], w.Replicas)
+	chosen = pickServers(rnd, w.Zones, chosen, eligible[Avoided], w.Replicas)
+	chosen = pickServers(rnd, w.Zones, chosen, eligible[Shunned], w.Least)
 	n, needed := len(chosen), w.Least
 	if !w.Thin {
 		needed = max(needed, min(w.Replicas, n+full))
@@ -93,9 +93,9 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	return ids, nil
 }
 
-// pick moves servers of from to chosen until chosen has want servers or from is used up. taken
-// lists the zones of further replicas.
-func pick(rnd *rand.Rand, taken []string, chosen, from []Server, want int) []Server {
+// pickServers moves servers of from to chosen until chosen has want servers or from is used up.
+// taken lists the zones of further replicas.
+func pickServers(rnd *rand.Rand, taken []string, chosen, from []Server, want int) []Server {
 	from = slices.Clone(from)
 	inZone := func(zone string) (n int) {
 		for _, s := range chosen {

@@ -39,7 +39,7 @@ func (cl *Cluster) With(r state.Rule) *Cluster {
 	return &own
 }
 
-func (cl *Cluster) server(id lcfs.ServerID) *Server {
+func (cl *Cluster) findServer(id lcfs.ServerID) *Server {
 	for i := range cl.Servers {
 		if cl.Servers[i].ID == id {
 			return &cl.Servers[i]
@@ -49,7 +49,7 @@ func (cl *Cluster) server(id lcfs.ServerID) *Server {
 }
 
 // Counts reports whether a replica has the committed bytes, and is on a live server that stays.
-func (cl *Cluster) Counts(r *state.Replica) bool { return r.Has() && cl.server(r.Server) != nil }
+func (cl *Cluster) Counts(r *state.Replica) bool { return r.Has() && cl.findServer(r.Server) != nil }
 
 // Code returns the code for the next chunks, or the zero Code if the cluster allows none. Dead
 // servers count, because a chunk keeps its code.
@@ -66,17 +66,17 @@ func CodeFor(zones []string, replicas int) erasure.Code {
 		return erasure.Code{}
 	}
 	for _, k := range widths[replicas-1] {
-		if code := (erasure.Code{Data: k, Parity: uint8(replicas - 1)}); holds(zones, code) {
+		if code := (erasure.Code{Data: k, Parity: uint8(replicas - 1)}); canHoldCode(zones, code) {
 			return code
 		}
 	}
 	return erasure.Code{}
 }
 
-// holds reports whether servers in these zones can hold a code. One server must stay free: the
-// conversion needs it, and a lost shard can be rebuilt there at once.
-func holds(zones []string, code erasure.Code) bool {
-	most, places, in := perZone(zones, code), 0, map[string]int{}
+// canHoldCode reports whether servers in these zones can hold a code. One server must stay free:
+// the conversion needs it, and a lost shard can be rebuilt there at once.
+func canHoldCode(zones []string, code erasure.Code) bool {
+	most, places, in := maxShardsPerZone(zones, code), 0, map[string]int{}
 	for _, zone := range zones {
 		if in[zone]++; in[zone] <= most {
 			places++
@@ -85,9 +85,9 @@ func holds(zones []string, code erasure.Code) bool {
 	return places >= int(code.Shards()) && len(zones) > int(code.Shards())
 }
 
-// perZone returns the most shards of a chunk that a conversion puts into one zone: as many as the
-// chunk may lose. A cluster with a single zone has no such limit.
-func perZone(zones []string, code erasure.Code) int {
+// maxShardsPerZone returns the most shards of a chunk that a conversion puts into one zone: as many
+// as the chunk may lose. A cluster with a single zone has no such limit.
+func maxShardsPerZone(zones []string, code erasure.Code) int {
 	for _, zone := range zones {
 		if zone != zones[0] {
 			return int(code.Parity)

@@ -68,11 +68,11 @@ func Plan(c *state.Chunk, cl *Cluster, f Facts) Step {
 	case margin+1 < cl.Wanted && f.NeedOnly:
 		step.Need = Repair
 	case margin+1 < cl.Wanted:
-		step = p.repair()
+		step = p.planRepair()
 	case c.Coded() && p.busy:
 	default:
-		if step = p.trim(); step.Need == Nothing && !p.busy {
-			step = p.convert()
+		if step = p.planTrim(); step.Need == Nothing && !p.busy {
+			step = p.planConversion()
 		}
 	}
 	step.Margin = margin
@@ -105,7 +105,7 @@ func newPlanner(c *state.Chunk, cl *Cluster, f Facts) *planner {
 		p.code = f.Code
 	}
 	for _, r := range c.Replicas {
-		s := cl.server(r.Server)
+		s := cl.findServer(r.Server)
 		if s == nil || !r.Has() && r.State != state.ReplicaCopying {
 			continue
 		}
@@ -124,38 +124,40 @@ func newPlanner(c *state.Chunk, cl *Cluster, f Facts) *planner {
 	}
 	// A cluster that has shrunk keeps the shards that it has, but cannot convert to their code.
 	p.sharded = cl.Coding && p.code.Valid() && int(p.code.Parity) == cl.Replicas-1 &&
-		(p.wholes == 0 || len(p.missing) == 0 || holds(cl.Zones, p.code))
+		(p.wholes == 0 || len(p.missing) == 0 || canHoldCode(cl.Zones, p.code))
 	p.fragile = c.Margin(cl.Counts) < 0 &&
 		slices.ContainsFunc(c.Replicas, func(r state.Replica) bool { return r.State == state.ReplicaStale })
 	return p
 }
 
-// repair raises the margin. Safety comes before zones here: a shard may go to a zone that is full.
-func (p *planner) repair() Step {
-	shard := p.lacking()
-	step := p.choose(Mend, shard, func(s *Server, r *state.Replica) bool {
-		return p.isFree(s, r) && r != nil && !slices.Contains(p.Failed, s.ID) &&
+// planRepair raises the margin. Safety comes before zones here: a shard may go to a zone that is
+// full.
+func (p *planner) planRepair() Step {
+	shard := p.nextMissingReplica()
+	step := p.chooseServer(Mend, shard, func(s *Server, r *state.Replica) bool {
+		return p.canTakeNewReplica(s, r) && r != nil && !slices.Contains(p.Failed, s.ID) &&
 			(r.Shard == shard || r.Shard == erasure.Whole || shard == erasure.Whole)
 	})
 	if step.Action == None {
-		step = p.choose(Add, shard, p.isFree)
+		step = p.chooseServer(Add, shard, p.canTakeNewReplica)
 	}
 	// One grown shard may leave the margin as it is, but enough of them reach any margin.
-	if grow := p.choose(Grow, erasure.Whole, p.canGrow); step.Action == None && (grow.Action != None || grow.Full) {
+	grow := p.chooseServer(Grow, erasure.Whole, p.canGrow)
+	if step.Action == None && (grow.Action != None || grow.Full) {
 		step = grow
 	}
 	step.Need = Repair
 	return step
 }
 
-// lacking returns the replica that a repair should make next.
-func (p *planner) lacking() erasure.Shard {
+// nextMissingReplica returns the replica that a repair should make next.
+func (p *planner) nextMissingReplica() erasure.Shard {
 	if !p.c.Coded() || len(p.missing) == 0 {
 		return erasure.Whole
 	}
 	shard := p.missing[0]
 	for _, r := range p.c.Replicas {
-		if r.State != state.ReplicaStale || p.cl.server(r.Server) == nil {
+		if r.State != state.ReplicaStale || p.cl.findServer(r.Server) == nil {
 			continue
 		}
 		if p.fragile && isWhole(&r) {
@@ -171,18 +173,19 @@ func (p *planner) lacking() erasure.Shard {
 	return erasure.Whole
 }
 
-// trim erases a replica that the chunk does not need: a stale one; then one that the chunk's final
-// form lacks, unless the conversion can use its place.
-func (p *planner) trim() Step {
-	r := p.spare(func(r *state.Replica) bool { return r.State == state.ReplicaStale })
+// planTrim erases a replica that the chunk does not need: a stale one; then one that the chunk's
+// final form lacks, unless the conversion can use its place.
+func (p *planner) planTrim() Step {
+	r := p.leastNeededReplica(func(r *state.Replica) bool { return r.State == state.ReplicaStale })
 	switch {
 	case r != nil:
 	case !p.c.Coded():
-		r = p.spare(isWhole)
+		r = p.leastNeededReplica(isWhole)
 	case !p.sharded && p.wholes >= p.cl.Replicas:
-		r = cmp.Or(p.spare(func(r *state.Replica) bool { return !isWhole(r) }), p.spare(isWhole))
-	case p.sharded && (len(p.missing) == 0 || p.convert().Need == Nothing):
-		r = cmp.Or(p.spare(p.isSecond), p.spare(isWhole))
+		r = cmp.Or(p.leastNeededReplica(func(r *state.Replica) bool { return !isWhole(r) }),
+			p.leastNeededReplica(isWhole))
+	case p.sharded && (len(p.missing) == 0 || p.planConversion().Need == Nothing):
+		r = cmp.Or(p.leastNeededReplica(p.isDuplicateShard), p.leastNeededReplica(isWhole))
 	}
 	if r == nil {
 		return Step{}
@@ -190,16 +193,16 @@ func (p *planner) trim() Step {
 	return Step{Need: Trimming, Action: Erase, Server: r.Server}
 }
 
-// convert takes a safe chunk one step towards its final form.
-func (p *planner) convert() (step Step) {
+// planConversion takes a safe chunk one step towards its final form.
+func (p *planner) planConversion() (step Step) {
 	switch {
 	case p.sharded && len(p.missing) > 0:
-		step = p.addShard()
+		step = p.planNewShard()
 	case p.sharded:
-		step = p.spread()
+		step = p.planZoneSpread()
 	case p.c.Coded() && p.wholes < p.cl.Wanted:
-		step = p.choose(Add, erasure.Whole, func(s *Server, r *state.Replica) bool {
-			return p.isFree(s, r) || p.canGrow(s, r)
+		step = p.chooseServer(Add, erasure.Whole, func(s *Server, r *state.Replica) bool {
+			return p.canTakeNewReplica(s, r) || p.canGrow(s, r)
 		})
 		if r := p.c.Replica(step.Server); r != nil && r.State == state.ReplicaGood {
 			step.Action = Grow
@@ -216,61 +219,62 @@ func (p *planner) convert() (step Step) {
 // shard afterwards.
 func (p *planner) awaitsErasure() bool {
 	return slices.ContainsFunc(p.c.Replicas, func(r state.Replica) bool {
-		return r.State == state.ReplicaErasing && p.cl.server(r.Server) != nil
+		return r.State == state.ReplicaErasing && p.cl.findServer(r.Server) != nil
 	})
 }
 
-// spread copies a shard out of a zone into which a repair has put too many. trim then erases the
-// shard in that zone.
-func (p *planner) spread() Step {
+// planZoneSpread copies a shard out of a zone into which a repair has put too many. planTrim then
+// erases the shard in that zone.
+func (p *planner) planZoneSpread() Step {
 	for i, from := range p.on {
-		if p.wholes == 0 && !p.zoneTakes(from) {
-			return p.choose(Add, p.held[i], func(s *Server, r *state.Replica) bool {
-				return p.isFree(s, r) && p.zoneTakes(s)
+		if p.wholes == 0 && !p.zoneCanTakeShard(from) {
+			return p.chooseServer(Add, p.held[i], func(s *Server, r *state.Replica) bool {
+				return p.canTakeNewReplica(s, r) && p.zoneCanTakeShard(s)
 			})
 		}
 	}
 	return Step{}
 }
 
-// addShard finds a place for a missing shard. Data shards go to free servers until a whole replica
-// is surplus. That replica becomes a parity shard, since its server has all the bytes for that.
-func (p *planner) addShard() Step {
+// planNewShard finds a place for a missing shard. Data shards go to free servers until a whole
+// replica is surplus. That replica becomes a parity shard, since its server has all the bytes for
+// that.
+func (p *planner) planNewShard() Step {
 	last := p.missing[len(p.missing)-1]
 	fits := func(r *state.Replica) bool {
-		s := p.cl.server(r.Server)
-		return s != nil && r.State == state.ReplicaGood && p.takes(s, last) && p.zoneTakes(s)
+		s := p.cl.findServer(r.Server)
+		return s != nil && r.State == state.ReplicaGood && p.canStoreShard(s, last) && p.zoneCanTakeShard(s)
 	}
 	replaceable := func(r *state.Replica) bool { return isWhole(r) && fits(r) }
-	second := func(r *state.Replica) bool { return p.isSecond(r) && fits(r) }
-	r := p.spare(second)
+	second := func(r *state.Replica) bool { return p.isDuplicateShard(r) && fits(r) }
+	r := p.leastNeededReplica(second)
 	if r == nil && p.wholes > 1 { // the last whole replica stays until the leader has tried the shards
-		r = p.spare(replaceable)
+		r = p.leastNeededReplica(replaceable)
 	}
 	if r != nil {
 		return Step{Action: Replace, Server: r.Server, Shard: last}
 	}
-	if !p.c.Coded() && !p.canFinish() {
-		return Step{Full: slices.ContainsFunc(p.cl.Servers, func(s Server) bool { return s.IsFull(p.size(1)) })}
+	if !p.c.Coded() && !p.canFinishConversion() {
+		return Step{Full: slices.ContainsFunc(p.cl.Servers, func(s Server) bool { return s.IsFull(p.shardSize(1)) })}
 	}
-	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
-		return p.isFree(s, r) && p.zoneTakes(s)
+	step := p.chooseServer(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
+		return p.canTakeNewReplica(s, r) && p.zoneCanTakeShard(s)
 	})
 	// If only the zones of whole replicas lack shards, one more whole replica frees such a place.
 	if step.Action == None && p.c.Coded() &&
 		slices.ContainsFunc(p.c.Replicas, func(r state.Replica) bool { return replaceable(&r) }) {
-		step = p.choose(Add, erasure.Whole, p.isFree)
+		step = p.chooseServer(Add, erasure.Whole, p.canTakeNewReplica)
 	}
 	return step
 }
 
-// canFinish reports whether enough servers have room for a whole conversion. A conversion that
-// stops halfway takes room and frees none.
-func (p *planner) canFinish() bool {
+// canFinishConversion reports whether enough servers have room for a whole conversion. A conversion
+// that stops halfway takes room and frees none.
+func (p *planner) canFinishConversion() bool {
 	free, all := 0, 0
 	for i := range p.cl.Servers {
-		if s := &p.cl.Servers[i]; p.takes(s, 1) {
-			if all++; p.isFree(s, p.c.Replica(s.ID)) {
+		if s := &p.cl.Servers[i]; p.canStoreShard(s, 1) {
+			if all++; p.canTakeNewReplica(s, p.c.Replica(s.ID)) {
 				free++
 			}
 		}
@@ -280,14 +284,15 @@ func (p *planner) canFinish() bool {
 
 func isWhole(r *state.Replica) bool { return r.Shard == erasure.Whole }
 
-// isSecond reports whether another server has the same shard.
-func (p *planner) isSecond(r *state.Replica) bool {
+// isDuplicateShard reports whether another server has the same shard.
+func (p *planner) isDuplicateShard(r *state.Replica) bool {
 	first := slices.Index(p.held, r.Shard)
 	return !isWhole(r) && first >= 0 && slices.Contains(p.held[first+1:], r.Shard)
 }
 
-// isFree reports whether a server can get a new replica. r is the server's present one, or nil.
-func (p *planner) isFree(s *Server, r *state.Replica) bool {
+// canTakeNewReplica reports whether a server can get a new replica. r is the server's present one,
+// or nil.
+func (p *planner) canTakeNewReplica(s *Server, r *state.Replica) bool {
 	return r == nil || r.State == state.ReplicaStale && s.ID != p.Spared
 }
 
@@ -295,31 +300,31 @@ func (p *planner) canGrow(s *Server, r *state.Replica) bool {
 	return r != nil && r.State == state.ReplicaGood && !isWhole(r) && !slices.Contains(p.Growing, s.ID)
 }
 
-// takes reports whether a server can store a shard now.
-func (p *planner) takes(s *Server, shard erasure.Shard) bool {
-	return s.Doubt < Suspect && s.Shards && s.Free >= p.size(shard)
+// canStoreShard reports whether a server can store a shard now.
+func (p *planner) canStoreShard(s *Server, shard erasure.Shard) bool {
+	return s.Doubt < Suspect && s.Shards && s.Free >= p.shardSize(shard)
 }
 
-// zoneTakes reports whether a server's zone may get another shard.
-func (p *planner) zoneTakes(s *Server) bool {
+// zoneCanTakeShard reports whether a server's zone may get another shard.
+func (p *planner) zoneCanTakeShard(s *Server) bool {
 	n := 0
 	for i, other := range p.on {
 		if other != s && other.Zone == s.Zone && p.held[i] != erasure.Whole {
 			n++
 		}
 	}
-	return n < perZone(p.cl.Zones, p.code)
+	return n < maxShardsPerZone(p.cl.Zones, p.code)
 }
 
-func (p *planner) size(shard erasure.Shard) int64 {
+func (p *planner) shardSize(shard erasure.Shard) int64 {
 	_, n := p.code.Range(p.c.Length, shard)
 	return int64(n)
 }
 
-// choose returns a step on one of the servers that ok accepts, in the zone that has the fewest
-// replicas of the same kind.
-func (p *planner) choose(a Action, shard erasure.Shard, ok func(*Server, *state.Replica) bool) Step {
-	wish := Wish{Replicas: 1, Least: 1, Size: p.size(shard)}
+// chooseServer returns a step on one of the servers that ok accepts, in the zone that has the
+// fewest replicas of the same kind.
+func (p *planner) chooseServer(a Action, shard erasure.Shard, ok func(*Server, *state.Replica) bool) Step {
+	wish := Wish{Replicas: 1, Least: 1, Size: p.shardSize(shard)}
 	for i, s := range p.on {
 		if (p.held[i] == erasure.Whole) == (shard == erasure.Whole) {
 			wish.Zones = append(wish.Zones, s.Zone)
@@ -343,15 +348,15 @@ func (p *planner) choose(a Action, shard erasure.Shard, ok func(*Server, *state.
 	return Step{Action: a, Server: chosen[0], Shard: shard}
 }
 
-// spare returns the least needed replica among those that ok accepts, if the other GOOD replicas
-// have the full margin. It prefers the zone with the most replicas, then the server From, then the
-// fullest server.
-func (p *planner) spare(ok func(*state.Replica) bool) (least *state.Replica) {
-	good := func(r *state.Replica) bool { return r.State == state.ReplicaGood && p.cl.server(r.Server) != nil }
+// leastNeededReplica returns the least needed replica among those that ok accepts, if the other
+// GOOD replicas have the full margin. It prefers the zone with the most replicas, then the server
+// From, then the fullest server.
+func (p *planner) leastNeededReplica(ok func(*state.Replica) bool) (least *state.Replica) {
+	good := func(r *state.Replica) bool { return r.State == state.ReplicaGood && p.cl.findServer(r.Server) != nil }
 	weight := func(r *state.Replica) (w float64) {
-		s := p.cl.server(r.Server)
+		s := p.cl.findServer(r.Server)
 		for i := range p.c.Replicas {
-			if o := &p.c.Replicas[i]; good(o) && isWhole(o) == isWhole(r) && p.cl.server(o.Server).Zone == s.Zone {
+			if o := &p.c.Replicas[i]; good(o) && isWhole(o) == isWhole(r) && p.cl.findServer(o.Server).Zone == s.Zone {
 				w += 4
 			}
 		}
@@ -362,7 +367,7 @@ func (p *planner) spare(ok func(*state.Replica) bool) (least *state.Replica) {
 	}
 	for i := range p.c.Replicas {
 		r := &p.c.Replicas[i]
-		if r.State != state.ReplicaGood && r.State != state.ReplicaStale || p.cl.server(r.Server) == nil || !ok(r) {
+		if r.State != state.ReplicaGood && r.State != state.ReplicaStale || p.cl.findServer(r.Server) == nil || !ok(r) {
 			continue
 		}
 		margin := p.c.Margin(func(o *state.Replica) bool { return o != r && good(o) })

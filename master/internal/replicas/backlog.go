@@ -49,15 +49,15 @@ func (b *Backlog) Stuck() uint64 { return uint64(b.Waits[Room] + b.Waits[Retry] 
 // Backlog returns the repairs still to do.
 func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
 
-// count adds a chunk to the backlog if it is closed and its margin is too low.
-func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
+// addIfShort adds a chunk to the backlog if it is closed and its margin is too low.
+func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 	lacks := r.With(c.Rule()).Wanted - 1 - c.Margin(r.Counts)
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
 	if why != Compare && !r.canRead(c) {
 		_, damaged := r.damaged[c.ID]
-		b.Fileless.count(c, damaged)
+		b.Fileless.addIfFileless(c, damaged)
 	}
 	var dead []state.Replica
 	for _, p := range c.Replicas {
@@ -79,11 +79,11 @@ func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	}
 }
 
-// halfGone reports whether half of the chunkservers have died at once. Such servers usually come
-// back, and repairing their chunks would fill the remaining disks. So, until more than half are up,
-// repair copies only chunks with a single replica and the chunks of a server that is being drained.
-// That may last for days; a chunk that drops to a single replica does not wait.
-func (r *repair) halfGone() bool {
+// areHalfOfServersDead reports whether half of the chunkservers have died at once. Such servers
+// usually come back, and repairing their chunks would fill the remaining disks. So, until more than
+// half are up, repair copies only chunks with a single replica and the chunks of a server that is
+// being drained. That may last for days; a chunk that drops to a single replica does not wait.
+func (r *repairer) areHalfOfServersDead() bool {
 	gone := map[lcfs.ServerID]bool{}
 	for _, seen := range []*Backlog{r.found, r.m.Backlog()} {
 		for id := range seen.Gone {

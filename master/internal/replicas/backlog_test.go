@@ -38,14 +38,15 @@ func TestHalfGone(t *testing.T) {
 		{"the third of six, long after two others", "abc", "", []*state.Chunk{chunk("a", "d", "b", "f"),
 			chunk("b", "e", "c", "f")}, false, 200},
 	} {
-		r := newRepair(&Manager{})
+		r := newRepairer(&Manager{})
 		r.m.backlog.Store(newBacklog())
 		r.survey = surveyOf(3, c.alive)
 		r.leaving = c.leaving
 		for _, chunk := range c.chunks {
-			r.found.count(r, chunk, Half)
+			r.found.addIfShort(r, chunk, Half)
 		}
-		if got := r.halfGone(); got != c.half || r.found.Bytes != c.bytes || r.found.Waits[Half] != r.found.Chunks {
+		if got := r.areHalfOfServersDead(); got != c.half || r.found.Bytes != c.bytes ||
+			r.found.Waits[Half] != r.found.Chunks {
 			t.Errorf("%s: half is gone: %v; %+v", c.what, got, r.found)
 		}
 	}
@@ -58,7 +59,7 @@ func TestPace(t *testing.T) {
 	now := time.Unix(0, 0)
 	run := func(seconds int, rate uint64) string {
 		for range seconds {
-			m.rate.note(now, rate > 0)
+			m.rate.takeSample(now, rate > 0)
 			now = now.Add(time.Second)
 			copied.Add(rate)
 		}

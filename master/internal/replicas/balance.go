@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -40,10 +39,10 @@ type Balance struct {
 	Left     int64           // estimated bytes still to move, even if rebalancing is off
 }
 
-// balance rebalances the chunkservers, for example after new ones have joined. A chunk on a full
-// server gets an extra replica on an emptier one. Once that replica is verified, trim erases the
-// least needed one, so the chunk never has less margin than wanted. Repair takes priority.
-type balance struct {
+// balancer rebalances the chunkservers, for example after new ones have joined. A chunk on a full
+// server gets an extra replica on an emptier one. Once that replica is verified, the trimmer erases
+// the least needed one, so the chunk never has less margin than wanted. Repair takes priority.
+type balancer struct {
 	m     *Manager
 	moves map[lcfs.ChunkID]move
 	after map[lcfs.ServerID]lcfs.ChunkID // the last chunk examined on each server
@@ -61,33 +60,33 @@ type move struct {
 	left     bool      // the replica on from is about to be erased
 }
 
-// balance rebalances until the term ends.
-func (m *Manager) balance() {
-	b := &balance{m: m, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
+// runBalancer rebalances until the term ends.
+func (m *Manager) runBalancer() {
+	b := &balancer{m: m, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
 	for {
 		select {
 		case <-m.term.Done():
 			return
 		case <-time.After(balanceEvery):
-			b.finish()
-			m.balanced.Store(b.round())
+			b.finishMoves()
+			m.balanced.Store(b.runRound())
 		}
 	}
 }
 
-// round starts moves between unequally full servers, unless a drain or a repair is running.
-func (b *balance) round() *Balance {
+// runRound starts moves between unequally full servers, unless a drain or a repair is running.
+func (b *balancer) runRound() *Balance {
 	is := &Balance{Setting: Paces[0]}
 	b.m.term.View(func(v *state.View) {
 		if s := v.Option(OptionBalance); s != "" {
 			is.Setting = s
 		}
 	})
-	if b.m.Draining() == "" && !b.m.repairs() {
-		if all := b.listFills(); all != nil {
-			is.Left = uneven(all)
+	if b.m.Draining() == "" && !b.m.isRepairing() {
+		if all := b.listServerFills(); all != nil {
+			is.Left = bytesToRebalance(all)
 			if time.Now().After(b.calm) {
-				b.even(all, is.Setting)
+				b.startMoves(all, is.Setting)
 			}
 		}
 	}
@@ -107,9 +106,9 @@ func (b *balance) round() *Balance {
 	return is
 }
 
-// repairs reports whether repair has chunks that it can work on. If repair is stuck for lack of
+// isRepairing reports whether repair has chunks that it can work on. If repair is stuck for lack of
 // room, moving other chunks may make some.
-func (m *Manager) repairs() bool {
+func (m *Manager) isRepairing() bool {
 	var under uint64
 	servers := len(m.servers.Streams()) // a project that asks for more holds up no other chunks
 	m.term.View(func(v *state.View) {
@@ -119,9 +118,9 @@ func (m *Manager) repairs() bool {
 	return under > m.Backlog().Stuck()
 }
 
-// listFills returns the servers that chunks can move between. It returns nil if they are about
-// equally full, or if one has so much to erase that it is better to wait.
-func (b *balance) listFills() (all []serverFill) {
+// listServerFills returns the servers that chunks can move between. It returns nil if they are
+// about equally full, or if one has so much to erase that it is better to wait.
+func (b *balancer) listServerFills() (all []serverFill) {
 	known, streams := b.m.servers.ListServers(), b.m.servers.Streams()
 	least, most := 1.0, 0.0
 	for _, s := range b.m.Candidates() {
@@ -129,7 +128,7 @@ func (b *balance) listFills() (all []serverFill) {
 		if s.Doubt != placement.Trusted || u.GetCapacity() == 0 || streams[s.ID] == nil {
 			continue
 		}
-		least, most = min(least, fullness(known[s.ID])), max(most, fullness(known[s.ID]))
+		least, most = min(least, usedFraction(known[s.ID])), max(most, usedFraction(known[s.ID]))
 		all = append(all, serverFill{s.ID, int64(u.Capacity) - int64(u.Free), int64(u.Capacity)})
 	}
 	if most-least < evenEnough && len(b.moves) == 0 {
@@ -140,7 +139,7 @@ func (b *balance) listFills() (all []serverFill) {
 	const much = evenEnough / 2 // of a disk
 	for i := range all {
 		s := &all[i]
-		bytes, ok := b.leaving(s.id)
+		bytes, ok := b.bytesToErase(s.id)
 		if !ok {
 			return nil
 		}
@@ -153,7 +152,7 @@ func (b *balance) listFills() (all []serverFill) {
 			// a chunk that has just arrived may count twice: better too few moves than a move back
 			if mv.from == s.id && !mv.left {
 				s.used -= mv.length
-			} else if mv.to == s.id && !mv.settled() {
+			} else if mv.to == s.id && !mv.isInReportedUsage() {
 				s.used += mv.length
 			}
 		}
@@ -161,14 +160,14 @@ func (b *balance) listFills() (all []serverFill) {
 	return all
 }
 
-// fullness returns the used fraction of a server's disks, from 0 to 1.
-func fullness(s chunkservers.Info) float64 {
+// usedFraction returns the used fraction of a server's disks, from 0 to 1.
+func usedFraction(s chunkservers.Info) float64 {
 	return 1 - float64(s.Usage.GetFree())/float64(max(s.Usage.GetCapacity(), 1))
 }
 
-// leaving returns the bytes that a server has yet to erase; ok is false if there are too many
+// bytesToErase returns the bytes that a server has yet to erase; ok is false if there are too many
 // orders to count. It skips moves that have not left yet, which the caller counts.
-func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
+func (b *balancer) bytesToErase(id lcfs.ServerID) (bytes int64, ok bool) {
 	after := lcfs.ChunkID(0)
 	for range maxLeaving / term.PageSize {
 		n := 0
@@ -191,19 +190,19 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 	return 0, false
 }
 
-// finish hands arrived chunks to trim, and forgets moves that have ended.
-func (b *balance) finish() {
+// finishMoves hands arrived chunks to the trimmer, and forgets moves that have ended.
+func (b *balancer) finishMoves() {
 	if len(b.moves) == 0 {
 		return
 	}
-	now := b.m.survey()
+	now := b.m.takeSurvey()
 	for id, mv := range b.moves {
-		c := b.m.chunk(id)
-		surplus := now.plan(&c, placement.Facts{NeedOnly: true}).Need == placement.Trimming
+		c := b.m.readChunk(id)
+		surplus := now.planStep(&c, placement.Facts{NeedOnly: true}).Need == placement.Trimming
 		p := c.Replica(mv.to)
 		good := p != nil && p.State == state.ReplicaGood
 		switch {
-		case !good && (p == nil || p.State != state.ReplicaCopying), mv.settled() && !surplus,
+		case !good && (p == nil || p.State != state.ReplicaCopying), mv.isInReportedUsage() && !surplus,
 			time.Since(mv.began) > moveLife:
 			delete(b.moves, id)
 			b.m.origins.Delete(id)
@@ -220,13 +219,15 @@ func (b *balance) finish() {
 	}
 }
 
-// settled reports whether the target server's reported usage includes the chunk by now.
-func (mv *move) settled() bool { return !mv.arrived.IsZero() && time.Since(mv.arrived) > usageAfter }
+// isInReportedUsage reports whether the target server's reported usage includes the chunk by now.
+func (mv *move) isInReportedUsage() bool {
+	return !mv.arrived.IsZero() && time.Since(mv.arrived) > usageAfter
+}
 
-// even starts moves from full servers to emptier ones.
-func (b *balance) even(all []serverFill, setting string) {
-	pace, now := paces[setting], b.m.survey()
-	slices.SortFunc(all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
+// startMoves starts moves from full servers to emptier ones.
+func (b *balancer) startMoves(all []serverFill, setting string) {
+	pace, now := paces[setting], b.m.takeSurvey()
+	slices.SortFunc(all, compareFills)
 	for i := range all {
 		to := &all[i]
 		n := 0
@@ -237,10 +238,10 @@ func (b *balance) even(all []serverFill, setting string) {
 		}
 		givers := all[i+1:] // sorted again after each move, the fullest last
 		for len(givers) > 0 && n < pace.moves && to.used+2*lcfs.MaxChunkSize < to.capacity {
-			slices.SortFunc(givers, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
-			if from := &givers[len(givers)-1]; !from.gives(to) {
+			slices.SortFunc(givers, compareFills)
+			if from := &givers[len(givers)-1]; !from.shouldMoveChunkTo(to) {
 				break
-			} else if b.begin(from, to, &now) {
+			} else if b.moveOneChunk(from, to, &now) {
 				n++
 			} else {
 				givers = givers[:len(givers)-1]
@@ -249,22 +250,22 @@ func (b *balance) even(all []serverFill, setting string) {
 	}
 }
 
-// begin starts moving one chunk between two servers, and reports whether it found a chunk worth
-// moving.
-func (b *balance) begin(from, to *serverFill, now *survey) bool {
+// moveOneChunk starts moving one chunk between two servers, and reports whether it found a chunk
+// worth moving.
+func (b *balancer) moveOneChunk(from, to *serverFill, now *survey) bool {
 	var page []state.Chunk
 	b.m.term.View(func(v *state.View) { page = v.ChunksOn(from.id, b.after[from.id], term.PageSize) })
 	for i := range page {
 		c := &page[i]
 		b.after[from.id] = c.ID
 		_, converting := b.m.converter.chunks.Load(c.ID)
-		if _, moving := b.moves[c.ID]; moving || converting || !worthMoving(c, from.id, to.id, &now.Cluster) {
+		if _, moving := b.moves[c.ID]; moving || converting || !isWorthMoving(c, from.id, to.id, &now.Cluster) {
 			continue
 		}
 		step := placement.Step{Action: placement.Add, Server: to.id, Shard: c.Replica(from.id).Shard}
 		size := c.Size(step.Shard)
 		b.m.origins.Store(c.ID, from.id)
-		if err := b.m.begin(c, step, c.Code, now); err != nil {
+		if err := b.m.startCopy(c, step, c.Code, now); err != nil {
 			b.m.origins.Delete(c.ID)
 			return false
 		}
@@ -279,9 +280,9 @@ func (b *balance) begin(from, to *serverFill, now *survey) bool {
 	return false
 }
 
-// worthMoving reports whether a chunk is at rest, is mostly live data, and would lose its replica
+// isWorthMoving reports whether a chunk is at rest, is mostly live data, and would lose its replica
 // on from once to has the same. The plan keeps that replica if the chunk's zones need it.
-func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) bool {
+func isWorthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) bool {
 	most := lcfs.MaxReplicas
 	if c.Coded() {
 		most = state.MaxCodedReplicas

@@ -21,16 +21,16 @@ const (
 // census sums up the forms of all chunks.
 type census struct {
 	status.Coding
-	policy       policy
+	policy       codingPolicy
 	unfreed      uint64 // further bytes on the disks if all chunks were whole
 	moreReplicas uint64 // replicas beyond those that the state's counters suggest
 }
 
-// count takes a census now and then, until the term ends.
-func (v *converter) count() {
+// runCensus takes a census now and then, until the term ends.
+func (v *converter) runCensus() {
 	for {
-		began, now := time.Now(), v.m.survey()
-		n := v.m.takeCensus(&now, v.m.policy(&now))
+		began, now := time.Now(), v.m.takeSurvey()
+		n := v.m.takeCensus(&now, v.m.currentCodingPolicy(&now))
 		v.census.Store(n)
 		pause := max(idleCount, idleShare*time.Since(began))
 		if n.Left > 0 {
@@ -56,15 +56,15 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// eachConvertible calls f for the chunks whose form may have to change, until f returns false.
-func (m *Manager) eachConvertible(p *policy, f func(*state.Chunk) bool) {
-	scan := chunkScan{lists: []list{class(byCode, state.ClassCoded)}}
+// eachConvertibleChunk calls f for the chunks whose form may have to change, until f returns false.
+func (m *Manager) eachConvertibleChunk(p *codingPolicy, f func(*state.Chunk) bool) {
+	scan := chunkScan{lists: []chunkList{listOfClass(byCode, state.ClassCoded)}}
 	if p.on {
-		scan = chunkScan{lists: []list{everyChunk()}}
+		scan = chunkScan{lists: []chunkList{listOfAllChunks()}}
 	}
-	for !scan.over() && !m.term.Over() {
+	for !scan.isOver() && !m.term.Over() {
 		var page []state.Chunk
-		m.term.View(func(v *state.View) { page, _ = scan.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = scan.nextPage(v, term.PageSize) })
 		for i := range page {
 			if c := &page[i]; c.State != state.ChunkDoomed && c.Length > 0 && !f(c) {
 				return
@@ -73,9 +73,9 @@ func (m *Manager) eachConvertible(p *policy, f func(*state.Chunk) bool) {
 	}
 }
 
-func (m *Manager) takeCensus(now *survey, p policy) *census {
+func (m *Manager) takeCensus(now *survey, p codingPolicy) *census {
 	n := &census{Coding: status.Coding{Counted: true}, policy: p}
-	m.eachConvertible(&p, func(c *state.Chunk) bool {
+	m.eachConvertibleChunk(&p, func(c *state.Chunk) bool {
 		n.add(c, now)
 		return true
 	})
@@ -95,7 +95,7 @@ func (n *census) add(c *state.Chunk, now *survey) {
 		}
 	}
 	if !c.Coded() || shards == 0 && wholes > 0 { // a shard on a dead server, or in erasure, keeps the code
-		n.addWhole(c)
+		n.addUncoded(c)
 		return
 	}
 	replicas := now.Asks(c.Rule())
@@ -104,7 +104,7 @@ func (n *census) add(c *state.Chunk, now *survey) {
 	n.moreReplicas += shards - min(shards, uint64(c.Code.Parity)+1)
 	twice := shards > uint64(bits.OnesCount64(seen))
 	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != replicas-1 ||
-		now.plan(c, placement.Facts{NeedOnly: true}).Need == placement.Conversion { // a zone has too many shards
+		now.planStep(c, placement.Facts{NeedOnly: true}).Need == placement.Conversion { // a zone has too many shards
 		n.Left += length
 	}
 	if wholes == 0 {
@@ -116,11 +116,11 @@ func (n *census) add(c *state.Chunk, now *survey) {
 	}
 }
 
-func (n *census) addWhole(c *state.Chunk) {
+func (n *census) addUncoded(c *state.Chunk) {
 	if !n.policy.on || c.IsHeld() {
 		return
 	}
-	why := n.policy.whyWhole(c)
+	why := n.policy.whyUncoded(c)
 	if why == "" {
 		n.Left += uint64(c.Length)
 		return

@@ -29,8 +29,8 @@ var Codings = []string{"off", codingOn}
 // and a place in the chunk's row.
 const CodingLeast = 8 << 20
 
-// policy says which chunks should become shards now.
-type policy struct {
+// codingPolicy says which chunks should become shards now.
+type codingPolicy struct {
 	on bool
 	// by the number of replicas; zero if coding is off, or the cluster allows no code
 	codes    [lcfs.MaxReplicas + 1]erasure.Code
@@ -40,8 +40,8 @@ type policy struct {
 	fast     bool  // no limit on the pace
 }
 
-func (m *Manager) policy(now *survey) policy {
-	p := policy{on: now.Coding, least: m.cfg.CodingLeast, settings: m.term.Cluster().Settings}
+func (m *Manager) currentCodingPolicy(now *survey) codingPolicy {
+	p := codingPolicy{on: now.Coding, least: m.cfg.CodingLeast, settings: m.term.Cluster().Settings}
 	for n := range p.codes {
 		if p.on {
 			p.codes[n] = placement.CodeFor(now.Zones, n)
@@ -56,43 +56,43 @@ func (m *Manager) policy(now *survey) policy {
 	return p
 }
 
-// code returns the code that a chunk without shards should get.
-func (p *policy) code(c *state.Chunk) erasure.Code { return p.codes[c.Wanted(p.settings)] }
+// codeFor returns the code that a chunk without shards should get.
+func (p *codingPolicy) codeFor(c *state.Chunk) erasure.Code { return p.codes[c.Wanted(p.settings)] }
 
-// whyWhole returns the reason why a chunk without shards stays whole, one of the constants
+// whyUncoded returns the reason why a chunk without shards stays whole, one of the constants
 // status.Uncoded…, or "" if the chunk should become shards.
-func (p *policy) whyWhole(c *state.Chunk) string {
+func (p *codingPolicy) whyUncoded(c *state.Chunk) string {
 	switch {
-	case !p.code(c).Valid():
+	case !p.codeFor(c).Valid():
 		return status.UncodedCluster
 	case c.State != state.ChunkClosed || c.Synced < c.Length || c.Changed > p.before:
 		return status.UncodedYoung
-	case c.Length < p.least || !p.code(c).Fits(c.Length):
+	case c.Length < p.least || !p.codeFor(c).Fits(c.Length):
 		return status.UncodedSmall
-	case worthwhile(c, false) && c.Kept == 0: // with bytes of snapshots it would wait for long
+	case isWorthCompacting(c, false) && c.Kept == 0: // with bytes of snapshots it would wait for long
 		return status.UncodedGarbage
 	}
 	return ""
 }
 
-// mergeable reports whether a chunk would become shards if it were not too small. It goes by the
+// isMergeable reports whether a chunk would become shards if it were not too small. It goes by the
 // policy of the last census.
-func (m *Manager) mergeable(c *state.Chunk) bool {
-	return !c.Coded() && m.converter.census.Load().policy.whyWhole(c) == status.UncodedSmall
+func (m *Manager) isMergeable(c *state.Chunk) bool {
+	return !c.Coded() && m.converter.census.Load().policy.whyUncoded(c) == status.UncodedSmall
 }
 
 // Coding describes erasure coding. The figures are those of the last census.
 func (m *Manager) Coding() status.Coding {
-	s, now := m.converter.census.Load().Coding, m.survey()
+	s, now := m.converter.census.Load().Coding, m.takeSurvey()
 	s.Setting, s.Uncoded = Codings[0], append([]status.Uncoded{}, s.Uncoded...)
 	if code := now.Code(); code.Valid() {
 		s.Code = code.String()
 	}
 	if now.Coding {
 		s.Setting = codingOn
-		s.Hindrance, s.Remedy = m.hindrance(&now, now.Replicas)
+		s.Hindrance, s.Remedy = m.whyCodingIsHeldUp(&now, now.Replicas)
 	}
-	switch faulty := m.converter.faults.first(); {
+	switch faulty := m.converter.faults.firstWaiting(); {
 	case s.Hindrance != "" || s.Left == 0:
 	case faulty != 0:
 		s.Hindrance = fmt.Sprintf("the parity of chunk %s has failed its check", faulty)
@@ -109,12 +109,12 @@ func (m *Manager) CodingChanged() {
 	signal(m.converter.changed)
 }
 
-// hindrance says why no further chunks that want so many replicas can become shards now, and how to
-// change that. what is "" if they can.
-func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
+// whyCodingIsHeldUp says why no further chunks that want so many replicas can become shards now,
+// and how to change that. what is "" if they can.
+func (m *Manager) whyCodingIsHeldUp(now *survey, replicas int) (what, remedy string) {
 	code := placement.CodeFor(now.Zones, replicas)
 	if !code.Valid() {
-		return m.whyNoCode(now)
+		return m.whyNoCodeFits(now)
 	}
 	var old, zones []string
 	for _, s := range now.Servers {
@@ -129,9 +129,9 @@ func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
 	}
 	switch mounts := m.mounts.WithoutShards(); {
 	case len(old) > 0:
-		return "chunkservers of an older release cannot store shards: " + some(old), "upgrade these chunkservers"
+		return "chunkservers of an older release cannot store shards: " + joinFirstNames(old), "upgrade these chunkservers"
 	case len(mounts) > 0:
-		return "mounts are of an older release, or have not answered the leader yet: " + some(mounts),
+		return "mounts are of an older release, or have not answered the leader yet: " + joinFirstNames(mounts),
 			"upgrade or unmount these mounts"
 	case placement.CodeFor(zones, replicas) != code:
 		return fmt.Sprintf("too few chunkservers work for the code %s", code),
@@ -140,7 +140,7 @@ func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
 	return "", ""
 }
 
-func (m *Manager) whyNoCode(now *survey) (what, remedy string) {
+func (m *Manager) whyNoCodeFits(now *survey) (what, remedy string) {
 	parity, servers := now.Replicas-1, len(now.Zones)
 	least := 2 + parity + 1 // two data shards, and a free server
 	switch {
@@ -148,7 +148,7 @@ func (m *Manager) whyNoCode(now *survey) (what, remedy string) {
 		return fmt.Sprintf("no code stands for replicas=%d", now.Replicas), "coding needs replicas=2 or replicas=3"
 	case servers < least:
 		remedy = fmt.Sprintf("add chunkservers until there are %d", least)
-		if command := m.commandToLower(now, 2); command != "" && placement.CodeFor(now.Zones, 2).Valid() {
+		if command := m.commandToLowerReplicas(now, 2); command != "" && placement.CodeFor(now.Zones, 2).Valid() {
 			remedy += ", or run '" + command + "', which survives the loss of one server only"
 		}
 		return fmt.Sprintf("coding with replicas=%d needs %d chunkservers, and there are %d", now.Replicas, least,
@@ -158,8 +158,8 @@ func (m *Manager) whyNoCode(now *survey) (what, remedy string) {
 		"add chunkservers in another zone"
 }
 
-// some lists the first few names.
-func some(names []string) string {
+// joinFirstNames lists the first few names.
+func joinFirstNames(names []string) string {
 	const most = 5
 	names = slices.Sorted(slices.Values(names))
 	if len(names) > most {
@@ -170,9 +170,9 @@ func some(names []string) string {
 
 // RoomForReplicas checks that all coded chunks would fit as so many whole replicas. Kind NoSpace.
 func (m *Manager) RoomForReplicas(replicas int) error {
-	now := m.survey()
+	now := m.takeSurvey()
 	now.Replicas = replicas
-	if needed, room := m.takeCensus(&now, policy{}).unfreed, now.roomOnDisks(replicas); needed > room {
+	if needed, room := m.takeCensus(&now, codingPolicy{}).unfreed, now.roomOnDisks(replicas); needed > room {
 		return lcfs.Errorf("turn shards into replicas", lcfs.NoSpace,
 			"whole replicas need %s more on the chunkservers, which have room for %s", status.Size(needed),
 			status.Size(room)).WithRemedy("delete files or add disks first")
@@ -194,9 +194,11 @@ func (s *survey) roomOnDisks(replicas int) uint64 {
 
 // CommandToLower returns the command that lowers the setting replicas to n, or "" if
 // RoomForReplicas might refuse it.
-func (m *Manager) CommandToLower(n int) string { return m.commandToLower(new(m.recentSurvey()), n) }
+func (m *Manager) CommandToLower(n int) string {
+	return m.commandToLowerReplicas(new(m.recentSurvey()), n)
+}
 
-func (m *Manager) commandToLower(now *survey, n int) string {
+func (m *Manager) commandToLowerReplicas(now *survey, n int) string {
 	switch {
 	case now.Coding && m.converter.census.Load().unfreed > now.roomOnDisks(n): // n replicas need no more
 		return ""

@@ -37,8 +37,8 @@ type compactor struct {
 	m       *Manager
 	refused chan struct{} // signals that a new chunk found no room
 	moving  atomic.Int64  // most bytes that a mount has to move now; 0 if the leader asks for none
-	demand  demand
-	gain    gain
+	demand  spaceDemand
+	gain    gainCache
 }
 
 func newCompactor(m *Manager) *compactor { return &compactor{m: m, refused: make(chan struct{}, 1)} }
@@ -46,7 +46,7 @@ func newCompactor(m *Manager) *compactor { return &compactor{m: m, refused: make
 // run compacts until the term ends. While there is room and nothing to compact, it merges small
 // chunks.
 func (c *compactor) run() {
-	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &deadScan{c: c}
+	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &garbageScan{c: c}
 	small := &merger{c: c, stuck: map[lcfs.ChunkID]setback{}}
 	for wait := compactSoon; ; {
 		select {
@@ -60,26 +60,26 @@ func (c *compactor) run() {
 			wait = compactSoon
 		}
 		maps.DeleteFunc(asked, func(_ lcfs.ChunkID, at time.Time) bool { return time.Since(at) > compactAgain })
-		chunks := scan.mostlyDead(tight, asked)
+		chunks := scan.nextChunksToCompact(tight, asked)
 		var asks *wire.Compact
 		if len(chunks) > 0 {
 			c.moving.Store(scan.live)
-			asks = c.windows(chunks)
+			asks = c.buildRequest(chunks)
 		} else {
 			c.moving.Store(0)
 		}
 		if asks == nil || !m.mounts.Compact(asks) {
 			c.pause(lookShare * time.Since(began))
-			if began = time.Now(); !tight && small.step() {
+			if began = time.Now(); !tight && small.scanAndMerge() {
 				wait = max(askAgain, time.Since(began)) // programs get at least half of the time
 			}
 			continue
 		}
-		if !m.LowOnSpace() || !c.emptied(chunks, asks, m.mounts.Compact) {
+		if !m.LowOnSpace() || !c.awaitEmptied(chunks, asks, m.mounts.Compact) {
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
-		} else if c.demand.lately(time.Now()) { // without demand, hurrying would only slow programs down
+		} else if c.demand.wasRefusedRecently(time.Now()) { // without demand, hurrying would only slow programs down
 			wait = 0
 		}
 	}
@@ -93,11 +93,11 @@ func (c *compactor) pause(d time.Duration) {
 	}
 }
 
-// emptied waits until the mounts have moved the requested windows, and then has the replicas of
-// empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
+// awaitEmptied waits until the mounts have moved the requested windows, and then has the replicas
+// of empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
 // directory's lease and have data to flush there. It returns false after compactLate without
 // progress.
-func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool) (done bool) {
+func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool) (done bool) {
 	if len(asks.Windows) == 0 {
 		return false
 	}
@@ -118,10 +118,10 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(
 		})
 		if now := time.Now(); live < before && before < math.MaxInt64 {
 			moved, asked = now, now
-			c.demand.nears(now)
+			c.demand.noteProgress(now)
 		} else if now.Sub(asked) > askAgain {
 			asked = now
-			ask(c.windows(chunks))
+			ask(c.buildRequest(chunks))
 		}
 		before = live
 	}
@@ -136,19 +136,19 @@ func compareWindows(a, b state.Window) int {
 // moveMargin is the free space, in bytes, that compaction needs beyond a chunk's live bytes.
 const moveMargin = 4 << 20
 
-// roomToMove returns a test of whether a chunk's live bytes fit into a new chunk with the wanted
+// newFitTest returns a test of whether a chunk's live bytes fit into a new chunk with the wanted
 // number of replicas. The new chunk may use the space reserved for compaction.
-func (c *compactor) roomToMove() (fits func(*state.Chunk) bool) {
+func (c *compactor) newFitTest() (fits func(*state.Chunk) bool) {
 	candidates, settings := c.m.candidatesFor(&wire.OpenChunk{Compact: true}), c.m.term.Cluster().Settings
 	var room [lcfs.MaxReplicas + 1]int64
 	for n := range room {
-		room[n] = freeOnEach(candidates, uint8(n)) - moveMargin
+		room[n] = largestChunkThatFits(candidates, uint8(n)) - moveMargin
 	}
 	return func(k *state.Chunk) bool { return k.Live <= room[k.Wanted(settings)] }
 }
 
-// freeOnEach returns the size of the largest chunk for which enough servers have room.
-func freeOnEach(candidates []placement.Server, replicas uint8) int64 {
+// largestChunkThatFits returns the size of the largest chunk for which enough servers have room.
+func largestChunkThatFits(candidates []placement.Server, replicas uint8) int64 {
 	if len(candidates) == 0 {
 		return 0
 	}
@@ -174,42 +174,42 @@ func (c *compactor) lacksSpace() bool {
 // it.
 const deadPages, noPages = 8, 100
 
-// mostlyDead scans the next pages and returns the closed chunks with the most garbage. A chunk
-// needs half garbage to qualify, or a tenth if space is tight. Snapshots may keep its live bytes
-// in place: see pins.
-func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
+// nextChunksToCompact scans the next pages and returns the closed chunks with the most garbage. A
+// chunk needs half garbage to qualify, or a tenth if space is tight. Snapshots may keep its live
+// bytes in place: see snapshotPins.
+func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	m := d.c.m
-	if tight != d.tight || d.over() {
-		m.term.View(func(v *state.View) { d.chunkScan = withDead(v, tight) })
+	if tight != d.tight || d.isOver() {
+		m.term.View(func(v *state.View) { d.chunkScan = newGarbageScan(v, tight) })
 		d.tight, d.pinned, d.waiting = tight, 0, 0
 	}
 	var best []*state.Chunk
 	d.live = lcfs.MaxChunkSize
-	pins, fits := m.pins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
+	pins, fits := m.readSnapshotPins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
 	var room int64
 	if tight {
-		fits, room = d.c.roomToMove(), freeOnEach(m.Candidates(), uint8(m.serversNeeded()))-moveMargin
+		fits, room = d.c.newFitTest(), largestChunkThatFits(m.Candidates(), uint8(m.serversNeeded()))-moveMargin
 	}
-	for n := 0; !d.over() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
+	for n := 0; !d.isOver() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
 		var page []state.Chunk
-		m.term.View(func(v *state.View) { page, _ = d.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = d.nextPage(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
 			switch _, asked := but[c.ID]; {
-			case !worthwhile(c, tight):
-			case !pins.allows(c, tight, room):
-				d.countWaiting(c, pins, fits(c))
+			case !isWorthCompacting(c, tight):
+			case !pins.allowsCompaction(c, tight, room):
+				d.countPinnedGarbage(c, pins, fits(c))
 			case !asked && fits(c):
 				best = append(best, c)
 			}
 		}
 	}
-	if d.over() {
+	if d.isOver() {
 		m.pinned.Store(d.pinned)
 		m.waiting.Store(d.waiting)
 	}
 	gain := func(c *state.Chunk) int64 { // chunks that go at once come first
-		if now, _ := pins.wins(c); now {
+		if now, _ := pins.compactionFrees(c); now {
 			return c.Dead() + lcfs.MaxChunkSize
 		}
 		return c.Dead()
@@ -225,8 +225,8 @@ func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	return ids
 }
 
-// deadScan is a scan of the chunks with garbage.
-type deadScan struct {
+// garbageScan is a scan of the chunks with garbage.
+type garbageScan struct {
 	chunkScan
 	c       *compactor
 	tight   bool
@@ -235,24 +235,24 @@ type deadScan struct {
 	live    int64 // upper bound of the live bytes in each chunk chosen last
 }
 
-// countWaiting counts the garbage of a chunk that snapshots keep. fits says that there is room for
-// its live bytes.
-func (d *deadScan) countWaiting(c *state.Chunk, p pins, fits bool) {
+// countPinnedGarbage counts the garbage of a chunk that snapshots keep. fits says that there is
+// room for its live bytes.
+func (d *garbageScan) countPinnedGarbage(c *state.Chunk, p snapshotPins, fits bool) {
 	d.waiting += c.Dead()
-	if _, later := p.wins(c); later && fits {
+	if _, later := p.compactionFrees(c); later && fits {
 		d.pinned += c.Dead()
 	}
 }
 
-// worthwhile reports whether a chunk has enough garbage to be compacted.
-func worthwhile(c *state.Chunk, tight bool) bool {
+// isWorthCompacting reports whether a chunk has enough garbage to be compacted.
+func isWorthCompacting(c *state.Chunk, tight bool) bool {
 	dead := c.Dead()
 	return c.State == state.ChunkClosed && c.Synced >= c.Length && dead >= state.WorthIt &&
 		(dead >= int64(c.Length)/2 || tight && dead >= int64(c.Length)/10)
 }
 
-// windows builds a request with the file windows that have bytes in these chunks.
-func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
+// buildRequest builds a request with the file windows that have bytes in these chunks.
+func (c *compactor) buildRequest(chunks []lcfs.ChunkID) *wire.Compact {
 	asks := &wire.Compact{}
 	in := map[lcfs.ChunkID]bool{}
 	for _, id := range chunks {
@@ -262,7 +262,7 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	indexed := false
 	c.m.term.View(func(v *state.View) { indexed = v.IsIndexed() })
 	if !indexed {
-		asks.Windows = c.search(in)
+		asks.Windows = c.findWindowsUsing(in)
 		return asks
 	}
 	uses := map[state.Window]bool{}
@@ -285,8 +285,9 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	return asks
 }
 
-// search scans all extents once, a page at a time, for the windows that use the given chunks.
-func (c *compactor) search(in map[lcfs.ChunkID]bool) (windows []*wire.WindowRef) {
+// findWindowsUsing scans all extents once, a page at a time, for the windows that use the given
+// chunks.
+func (c *compactor) findWindowsUsing(in map[lcfs.ChunkID]bool) (windows []*wire.WindowRef) {
 	var from meta.ExtentKey
 	for more := true; more && len(windows) < maxWindows && !c.m.term.Over(); {
 		c.m.term.View(func(v *state.View) {

@@ -9,7 +9,7 @@ import (
 // TestPins: a chunk that was closed before a snapshot was taken has files that stay in that, too.
 // Snapshots stop its compaction only if space is tight.
 func TestPins(t *testing.T) {
-	p := pins{stays: 10, goes: 20}
+	p := snapshotPins{stays: 10, goes: 20}
 	for name, c := range map[string]struct {
 		state.Chunk
 		room                     int64
@@ -24,8 +24,9 @@ func TestPins(t *testing.T) {
 		"only in snapshots":                {state.Chunk{Changed: 5, Kept: 100}, 999, false, false, false, false},
 	} {
 		c.Length = 1000
-		now, later := p.wins(&c.Chunk)
-		if roomy, tight := p.allows(&c.Chunk, false, 0), p.allows(&c.Chunk, true, c.room); now != c.now ||
+		now, later := p.compactionFrees(&c.Chunk)
+		roomy, tight := p.allowsCompaction(&c.Chunk, false, 0), p.allowsCompaction(&c.Chunk, true, c.room)
+		if now != c.now ||
 			later != c.later || roomy != c.roomy || tight != c.tight {
 			t.Errorf("a chunk %s: wins %v, later %v; compacted %v, and if space is tight %v", name, now, later, roomy, tight)
 		}

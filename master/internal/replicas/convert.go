@@ -36,7 +36,7 @@ type converter struct {
 
 	census atomic.Pointer[census]
 	chunks sync.Map // the ids of the chunks that are being converted
-	faults faults
+	faults parityFaults
 	idle   atomic.Bool // the last pass has found nothing that it could do
 	full   atomic.Bool // it has converted no chunk, and the servers lacked room for some
 }
@@ -55,7 +55,7 @@ func (v *converter) run() {
 			return
 		case <-v.due:
 		}
-		if failed := v.pass(); failed {
+		if failed := v.convertAll(); failed {
 			v.sleep(failedPause)
 		}
 	}
@@ -71,21 +71,21 @@ func (v *converter) sleep(d time.Duration) bool {
 	}
 }
 
-// outlook holds the conditions for conversions at one moment.
-type outlook struct {
+// conversionPlanner holds the conditions for conversions at one moment.
+type conversionPlanner struct {
 	survey
-	policy
+	codingPolicy
 	paused bool // a repair, a drain or a change of rules comes first
 }
 
-func (v *converter) look() *outlook {
+func (v *converter) newPlanner() *conversionPlanner {
 	m := v.m
-	o := &outlook{survey: m.recentSurvey()}
-	o.policy = m.policy(&o.survey)
+	o := &conversionPlanner{survey: m.recentSurvey()}
+	o.codingPolicy = m.currentCodingPolicy(&o.survey)
 	m.term.View(func(view *state.View) {
 		o.paused = !view.HeldRangesKnown() || view.ClusterVersion() < state.Release3
 	})
-	o.paused = o.paused || o.leaving != "" || o.changing || m.repairs()
+	o.paused = o.paused || o.leaving != "" || o.changing || m.isRepairing()
 	if !o.on {
 		return o
 	}
@@ -93,7 +93,7 @@ func (v *converter) look() *outlook {
 		if !code.Valid() {
 			continue
 		}
-		if what, _ := m.hindrance(&o.survey, n); what != "" {
+		if what, _ := m.whyCodingIsHeldUp(&o.survey, n); what != "" {
 			o.codes[n] = erasure.Code{} // chunks that have shards go on
 		}
 	}
@@ -103,28 +103,28 @@ func (v *converter) look() *outlook {
 	return o
 }
 
-// next returns the next step for a chunk.
-func (o *outlook) next(c *state.Chunk) placement.Step {
+// nextStep returns the next step for a chunk.
+func (o *conversionPlanner) nextStep(c *state.Chunk) placement.Step {
 	f := placement.Facts{NeedOnly: true}
-	if !c.Coded() && o.whyWhole(c) == "" {
-		f.Code = o.code(c)
+	if !c.Coded() && o.whyUncoded(c) == "" {
+		f.Code = o.codeFor(c)
 	}
-	return o.plan(c, f)
+	return o.planStep(c, f)
 }
 
-// pass converts each chunk that needs it, and reports whether a conversion has failed.
-func (v *converter) pass() bool {
+// convertAll converts each chunk that needs it, and reports whether a conversion has failed.
+func (v *converter) convertAll() bool {
 	var running sync.WaitGroup
 	var busy atomic.Int64
 	var failed, full, converted atomic.Bool
-	o, turn := v.look(), time.Now()
-	on, began := o.policy, false
-	v.m.eachConvertible(&on, func(c *state.Chunk) bool {
+	o, turn := v.newPlanner(), time.Now()
+	on, began := o.codingPolicy, false
+	v.m.eachConvertibleChunk(&on, func(c *state.Chunk) bool {
 		if time.Since(o.at) > outlookLife {
-			o = v.look()
+			o = v.newPlanner()
 		}
 		// A surplus shard may leave the margin as it is, and then repair does not meet the chunk.
-		step := o.next(c)
+		step := o.nextStep(c)
 		due := step.Need == placement.Conversion || step.Need == placement.Trimming && c.Coded()
 		if step.Full {
 			full.Store(true)
@@ -152,7 +152,7 @@ func (v *converter) pass() bool {
 		busy.Add(1)
 		running.Go(func() {
 			defer busy.Add(-1)
-			if err := v.convert(c.ID); err == nil {
+			if err := v.convertChunk(c.ID); err == nil {
 				converted.Store(true) // the room that this has freed may do for the other chunks
 				v.full.Store(false)
 			} else if !v.m.term.Over() {
@@ -169,44 +169,44 @@ func (v *converter) pass() bool {
 	return failed.Load()
 }
 
-// convert takes the steps of one chunk until the chunk is at rest or needs a repair.
-func (v *converter) convert(id lcfs.ChunkID) (err error) {
+// convertChunk takes the steps of one chunk until the chunk is at rest or needs a repair.
+func (v *converter) convertChunk(id lcfs.ChunkID) (err error) {
 	m := v.m
 	v.chunks.Store(id, nil)
 	defer m.CheckSoon(id)
 	defer v.chunks.Delete(id)
 	for range maxSteps {
-		c, o := m.chunk(id), v.look()
-		switch step := o.next(&c); step.Need {
+		c, o := m.readChunk(id), v.newPlanner()
+		switch step := o.nextStep(&c); step.Need {
 		case placement.Trimming:
 			err = m.eraseSurplus(&c, step.Server, &o.survey)
 		case placement.Conversion:
-			err = v.copy(&c, step, o)
+			err = v.copyAndAwait(&c, step, o)
 		default:
 			return nil
 		}
-		if err != nil && m.chunk(id).State == state.ChunkClosed { // else its files have been deleted
+		if err != nil && m.readChunk(id).State == state.ChunkClosed { // else its files have been deleted
 			return err
 		}
 	}
 	return nil
 }
 
-// copy makes the replica of a step, and waits until the replica is good.
-func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err error) {
+// copyAndAwait makes the replica of a step, and waits until the replica is good.
+func (v *converter) copyAndAwait(c *state.Chunk, step placement.Step, o *conversionPlanner) (err error) {
 	m, code := v.m, c.Code
 	if !c.Coded() {
 		if code, err = v.agreeOnParity(c, o); err != nil {
 			return err
 		}
 	}
-	if err := m.begin(c, step, code, &o.survey); err != nil {
+	if err := m.startCopy(c, step, code, &o.survey); err != nil {
 		return err
 	}
 	stream := o.streams[step.Server]
 	for began := time.Now(); v.sleep(copyEvery) && time.Since(began) < copyLate && !stream.Ended(); {
 		grows := stream.Grows(c.ID) // before the row, which changes first
-		row := m.chunk(c.ID)
+		row := m.readChunk(c.ID)
 		p := row.Replica(step.Server)
 		if p != nil && p.State == state.ReplicaGood && p.Shard == step.Shard {
 			return nil
@@ -224,13 +224,13 @@ func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err e
 // agreeOnParity has every server with a whole replica compute the roots of the parity shards, and
 // returns the code with these roots if all agree. No hash that a mount has committed covers the
 // parity, so a server with bad memory would otherwise go unnoticed.
-func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code, err error) {
+func (v *converter) agreeOnParity(c *state.Chunk, o *conversionPlanner) (agreed state.Code, err error) {
 	const op = "compute parity"
 	codes, errs := make([]state.Code, len(c.Replicas)), make([]error, len(c.Replicas))
 	var asking sync.WaitGroup
 	for i, p := range c.Replicas {
 		if o.Counts(&p) {
-			asking.Go(func() { codes[i], errs[i] = v.m.servers.ParityRoots(c, p, o.code(c)) })
+			asking.Go(func() { codes[i], errs[i] = v.m.servers.ParityRoots(c, p, o.codeFor(c)) })
 		}
 	}
 	asking.Wait()
@@ -241,7 +241,7 @@ func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code
 			return agreed, errs[i]
 		case !code.Valid(): // the server was not asked
 		case answers > 0 && code != agreed:
-			return agreed, v.noteFault(c.ID, lcfs.Errorf(op, lcfs.Corrupt, "its servers compute different parity"))
+			return agreed, v.noteParityFault(c.ID, lcfs.Errorf(op, lcfs.Corrupt, "its servers compute different parity"))
 		default:
 			agreed, answers = code, answers+1
 		}
@@ -252,24 +252,26 @@ func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code
 	return agreed, nil
 }
 
-// noteFault leaves a chunk alone for a while if the error shows wrong parity. It returns the error.
-func (v *converter) noteFault(id lcfs.ChunkID, err error) error {
+// noteParityFault leaves a chunk alone for a while if the error shows wrong parity. It returns the
+// error.
+func (v *converter) noteParityFault(id lcfs.ChunkID, err error) error {
 	if lcfs.KindOf(err) == lcfs.Corrupt {
 		v.faults.Store(id, time.Now().Add(v.m.cfg.ShardDelay))
 	}
 	return err
 }
 
-// faults maps the chunks whose parity has failed a check to the time of their next try.
-type faults struct{ sync.Map }
+// parityFaults maps the chunks whose parity has failed a check to the time of their next try.
+type parityFaults struct{ sync.Map }
 
-func (f *faults) has(id lcfs.ChunkID) bool {
+func (f *parityFaults) has(id lcfs.ChunkID) bool {
 	until, ok := f.Load(id)
 	return ok && time.Now().Before(until.(time.Time))
 }
 
-// first returns a chunk that waits for its next try, or 0. It forgets the chunks that are due.
-func (f *faults) first() (least lcfs.ChunkID) {
+// firstWaiting returns a chunk that waits for its next try, or 0. It forgets the chunks that are
+// due.
+func (f *parityFaults) firstWaiting() (least lcfs.ChunkID) {
 	for key := range f.Range {
 		if id := key.(lcfs.ChunkID); !f.has(id) {
 			f.Delete(id)

@@ -16,22 +16,22 @@ type copyRate struct {
 	copied *atomic.Uint64 // bytes
 
 	mu    sync.Mutex
-	marks []mark // samples from the last half minute with copies under way; guarded by mu
+	marks []copySample // samples from the last half minute with copies under way; guarded by mu
 }
 
-type mark struct {
+type copySample struct {
 	at     time.Time
 	copied uint64
 }
 
-// note takes a sample, at most once a second. busy says that copies are under way.
-func (r *copyRate) note(now time.Time, busy bool) {
+// takeSample takes a sample, at most once a second. busy says that copies are under way.
+func (r *copyRate) takeSample(now time.Time, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch n := len(r.marks); {
 	case n > 0 && now.Sub(r.marks[n-1].at) < time.Second:
 	case busy:
-		r.marks = append(r.marks[max(0, n-rateMarks):], mark{now, r.copied.Load()})
+		r.marks = append(r.marks[max(0, n-rateMarks):], copySample{now, r.copied.Load()})
 	case n > 0 && now.Sub(r.marks[n-1].at) > rateMarks*time.Second/2:
 		r.marks = nil
 	}

@@ -14,8 +14,8 @@ import (
 // roomLate is how long programs wait for space while none becomes free.
 const roomLate = 10 * time.Second
 
-// demand tracks programs that wait for disk space.
-type demand struct {
+// spaceDemand tracks programs that wait for disk space.
+type spaceDemand struct {
 	mu   sync.Mutex
 	last time.Time // when a new chunk last found no room
 	free uint64    // free bytes on the full chunkservers at that time
@@ -26,14 +26,14 @@ type demand struct {
 }
 
 // noteRefusal records that a new chunk with so many replicas has found no servers.
-func (d *demand) noteRefusal(replicas int, now time.Time) {
+func (d *spaceDemand) noteRefusal(replicas int, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.refused[replicas] = now
 }
 
-// mostRefused returns the most replicas that a recently refused chunk has wanted, or 0.
-func (d *demand) mostRefused(now time.Time) (replicas int) {
+// mostReplicasRefused returns the most replicas that a recently refused chunk has wanted, or 0.
+func (d *spaceDemand) mostReplicasRefused(now time.Time) (replicas int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for n, at := range d.refused {
@@ -47,12 +47,12 @@ func (d *demand) mostRefused(now time.Time) (replicas int) {
 // serversNeeded returns how many chunkservers must have room, so that programs can write: the
 // setting, or more while programs wait in a project that asks for more.
 func (m *Manager) serversNeeded() int {
-	return max(int(m.term.Cluster().Settings.Replicas), m.compactor.demand.mostRefused(time.Now()))
+	return max(int(m.term.Cluster().Settings.Replicas), m.compactor.demand.mostReplicasRefused(time.Now()))
 }
 
-// hopes records the free space and whether more is expected, and reports whether programs should
-// wait for it. They should not if the space has not grown for roomLate.
-func (d *demand) hopes(free uint64, comes bool, now time.Time) bool {
+// shouldWait records the free space and whether more is expected, and reports whether programs
+// should wait for it. They should not if the space has not grown for roomLate.
+func (d *spaceDemand) shouldWait(free uint64, comes bool, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if free > d.free || !d.hope || now.Sub(d.last) > roomLate {
@@ -62,31 +62,31 @@ func (d *demand) hopes(free uint64, comes bool, now time.Time) bool {
 	return comes && now.Sub(d.grew) < roomLate
 }
 
-// nears records progress towards more free space.
-func (d *demand) nears(now time.Time) {
+// noteProgress records progress towards more free space.
+func (d *spaceDemand) noteProgress(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.grew = now
 }
 
-// lately reports whether a new chunk recently found no room.
-func (d *demand) lately(now time.Time) bool {
+// wasRefusedRecently reports whether a new chunk recently found no room.
+func (d *spaceDemand) wasRefusedRecently(now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return now.Sub(d.last) < roomLate
 }
 
 // lastRefusal returns when a new chunk last found no room.
-func (d *demand) lastRefusal() time.Time {
+func (d *spaceDemand) lastRefusal() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.last
 }
 
-// makesRoom is called when a new chunk finds no room. It starts erasing and compacting at once, and
-// reports whether programs should wait for the result. Only the full servers count: programs may
-// go on deleting and writing on the others.
-func (c *compactor) makesRoom() bool {
+// tryToMakeRoom is called when a new chunk finds no room. It starts erasing and compacting at once,
+// and reports whether programs should wait for the result. Only the full servers count: programs
+// may go on deleting and writing on the others.
+func (c *compactor) tryToMakeRoom() bool {
 	select {
 	case c.refused <- struct{}{}:
 	default:
@@ -94,49 +94,49 @@ func (c *compactor) makesRoom() bool {
 	c.m.term.Wake()
 	signal(c.m.holder.due)
 	var free uint64
-	known, erasing := c.m.servers.ListServers(), c.m.holdsChunks()
+	known, erasing := c.m.servers.ListServers(), c.m.holdsChunksForBackups()
 	for _, s := range c.m.Candidates() {
 		if s.IsFull(lcfs.MaxChunkSize) {
 			free += known[s.ID].Usage.GetFree()
 			c.m.term.View(func(v *state.View) { erasing = erasing || len(v.EraseOrders(s.ID, 0, 1)) > 0 })
 		}
 	}
-	return c.demand.hopes(free, erasing || c.gain.enough(c), time.Now())
+	return c.demand.shouldWait(free, erasing || c.gain.canMakeRoom(c), time.Now())
 }
 
-// gain caches whether compaction can make room for a new chunk.
-type gain struct {
+// gainCache caches whether compaction can make room for a new chunk.
+type gainCache struct {
 	mu    sync.Mutex // held while the state is read, so concurrent callers share the answer
 	yes   bool
 	until time.Time
 }
 
-// enough reports whether compaction can make room for a new chunk; it reuses a recent answer. The
-// answer depends on the state alone, not on what the compactor is doing.
-func (g *gain) enough(c *compactor) bool {
+// canMakeRoom reports whether compaction can make room for a new chunk; it reuses a recent answer.
+// The answer depends on the state alone, not on what the compactor is doing.
+func (g *gainCache) canMakeRoom(c *compactor) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if began := time.Now(); began.After(g.until) {
 		working := slices.DeleteFunc(c.m.Candidates(), func(s placement.Server) bool { return s.Broken })
-		free := freeOnEach(working, uint8(c.m.serversNeeded()))
-		g.yes = c.canGain(lcfs.MaxChunkSize - free)
+		free := largestChunkThatFits(working, uint8(c.m.serversNeeded()))
+		g.yes = c.canFree(lcfs.MaxChunkSize - free)
 		g.until = time.Now().Add(lookShare * time.Since(began))
 	}
 	return g.yes
 }
 
-// canGain reports whether compaction can free this many bytes. That takes enough garbage in
+// canFree reports whether compaction can free this many bytes. That takes enough garbage in
 // compactable chunks, and room for the live bytes of one of them to start with.
-func (c *compactor) canGain(bytes int64) bool {
+func (c *compactor) canFree(bytes int64) bool {
 	m, t := c.m, chunkScan{}
-	m.term.View(func(v *state.View) { t = withDead(v, true) })
-	pins, fits, begins := m.pins(), c.roomToMove(), false
-	for n := 0; n < noPages && !t.over() && !m.term.Over(); n++ {
+	m.term.View(func(v *state.View) { t = newGarbageScan(v, true) })
+	pins, fits, begins := m.readSnapshotPins(), c.newFitTest(), false
+	for n := 0; n < noPages && !t.isOver() && !m.term.Over(); n++ {
 		var page []state.Chunk
-		m.term.View(func(v *state.View) { page, _ = t.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = t.nextPage(v, term.PageSize) })
 		for i := range page {
 			chunk := &page[i]
-			if wins, _ := pins.wins(chunk); wins && worthwhile(chunk, true) {
+			if wins, _ := pins.compactionFrees(chunk); wins && isWorthCompacting(chunk, true) {
 				bytes -= chunk.Dead()
 				begins = begins || fits(chunk)
 			}

@@ -8,7 +8,7 @@ import (
 // TestDemand has programs wait for room that is about to come, as long as it becomes more and then
 // a little longer.
 func TestDemand(t *testing.T) {
-	var d demand
+	var d spaceDemand
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
 		passed      time.Duration
@@ -25,11 +25,11 @@ func TestDemand(t *testing.T) {
 		{2 * roomLate, 16, true, true}, // for another program
 	} {
 		now = now.Add(c.passed)
-		if got := d.hopes(c.free, c.comes, now); got != c.want {
+		if got := d.shouldWait(c.free, c.comes, now); got != c.want {
 			t.Errorf("%d bytes free after %v: wait %v, want %v", c.free, now.Sub(time.Unix(1000, 0)), got, c.want)
 		}
 	}
-	if !d.lately(now.Add(roomLate/2)) || d.lately(now.Add(roomLate)) {
+	if !d.wasRefusedRecently(now.Add(roomLate/2)) || d.wasRefusedRecently(now.Add(roomLate)) {
 		t.Error("programs want room for as long as they have asked for it lately")
 	}
 }

@@ -35,16 +35,16 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		m.mu.Unlock()
 		m.term.Wake()
 	}()
-	d := &drain{m: m, id: id, proven: map[placed]struct{}{}}
+	d := &drain{m: m, id: id, proven: map[chunkReplica]struct{}{}}
 	var cancel context.CancelFunc
 	d.ctx, cancel = context.WithCancel(m.term.Context())
 	defer cancel()
-	m.term.Go(d.prove)
+	m.term.Go(d.runProofs)
 	for empty := 0; ; {
 		began := time.Now()
 		// The server must be seen empty twice: by then a chunk that was being placed when the drain
 		// began is in the state.
-		wanted, others := int(m.term.Cluster().Settings.Replicas), d.countOthers()
+		wanted, others := int(m.term.Cluster().Settings.Replicas), d.countOtherServers()
 		if others == 0 {
 			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks").
 				WithRemedy("add a chunkserver first")
@@ -52,7 +52,7 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 			return lcfs.Errorf(op, lcfs.Invalid, "%d copies of each chunk are wanted, and %d other chunkservers live",
 				wanted, others).WithRemedy("add one first, or lower the number with 'lcfs set replicas=%d'", others)
 		}
-		left, most, stuck := d.needing()
+		left, most, stuck := d.countChunksLeft()
 		if others < most {
 			return lcfs.Errorf(op, lcfs.Invalid,
 				"a project wants %d copies of chunks on this server, and %d other chunkservers live", most, others).
@@ -97,17 +97,17 @@ type drain struct {
 	id  lcfs.ServerID
 	ctx context.Context // ends with the drain
 
-	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; needing uses it
+	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; countChunksLeft uses it
 	left       uint64                     // chunks that needed the server at the last count
 	moved      time.Time                  // when that number last fell, or no copy waited for room
 
 	mu     sync.Mutex
-	proven map[placed]struct{} // replicas on other servers that were verified on disk; guarded by mu
+	proven map[chunkReplica]struct{} // replicas on other servers that were verified on disk; guarded by mu
 }
 
-// countOthers counts the other live chunkservers in the state: they may not have attached to a new
-// leader yet.
-func (d *drain) countOthers() (n int) {
+// countOtherServers counts the other live chunkservers in the state: they may not have attached to
+// a new leader yet.
+func (d *drain) countOtherServers() (n int) {
 	d.m.term.View(func(v *state.View) {
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleChunkserver && s.State == state.ServerAlive && s.ID != d.id {
@@ -118,14 +118,14 @@ func (d *drain) countOthers() (n int) {
 	return n
 }
 
-// placed is a replica of a chunk.
-type placed struct {
+// chunkReplica is a replica of a chunk.
+type chunkReplica struct {
 	chunk lcfs.ChunkID
 	state.Replica
 }
 
-// each calls f for every chunk on the server, with its good replicas on other live servers.
-func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
+// eachChunk calls f for every chunk on the server, with its good replicas on other live servers.
+func (d *drain) eachChunk(f func(c *state.Chunk, good []state.Replica)) {
 	for after, more := lcfs.ChunkID(0), true; more && d.ctx.Err() == nil; {
 		var page []state.Chunk
 		alive := map[lcfs.ServerID]bool{}
@@ -151,16 +151,16 @@ func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
 	}
 }
 
-// needing counts the chunks whose proven replicas on other servers lack the wanted margin, and
-// closes the open ones. most is the most replicas that one of them wants. While rules change, all
-// chunks count. stuck has those that no live server can copy, and says whether files have bytes in
-// each.
-func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
-	now, waited := d.m.survey(), d.sourceless
+// countChunksLeft counts the chunks whose proven replicas on other servers lack the wanted margin,
+// and closes the open ones. most is the most replicas that one of them wants. While rules change,
+// all chunks count. stuck has those that no live server can copy, and says whether files have bytes
+// in each.
+func (d *drain) countChunksLeft() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
+	now, waited := d.m.takeSurvey(), d.sourceless
 	changing := now.changing
 	d.sourceless, stuck = map[lcfs.ChunkID]time.Time{}, map[lcfs.ChunkID]bool{}
 	settings := d.m.term.Cluster().Settings
-	d.each(func(c *state.Chunk, good []state.Replica) {
+	d.eachChunk(func(c *state.Chunk, good []state.Replica) {
 		wanted := c.Wanted(settings)
 		isGood := func(p *state.Replica) bool { return slices.Contains(good, *p) }
 		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
@@ -169,7 +169,7 @@ func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
 		}
 		if c.State == state.ChunkClosed && !now.canRead(c) {
 			switch {
-			case !d.hasWaited(c, waited[c.ID], &now):
+			case !d.hasWaitedForRepair(c, waited[c.ID], &now):
 			case c.IsHeld() || c.Live == 0 && !c.Replica(d.id).Has():
 				return // no file has the chunk, and no snapshot could get it back from this server
 			default:
@@ -190,14 +190,14 @@ func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
 	return n, most, stuck
 }
 
-// hasWaited notes that no live server has a chunk, and reports whether repair has had its time to
-// mend the chunk. since is the note of the previous count.
-func (d *drain) hasWaited(c *state.Chunk, since time.Time, now *survey) bool {
+// hasWaitedForRepair notes that no live server has a chunk, and reports whether repair has had its
+// time to mend the chunk. since is the note of the previous count.
+func (d *drain) hasWaitedForRepair(c *state.Chunk, since time.Time, now *survey) bool {
 	if since.IsZero() {
 		since = now.at
 	}
 	d.sourceless[c.ID] = since
-	mends := len(now.growing(c)) > 0 || slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
+	mends := len(now.serversGrowingShards(c)) > 0 || slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying && now.alive[p.Server]
 	})
 	return !mends && now.at.Sub(since) > sourceFor
@@ -221,7 +221,7 @@ func (d *drain) explainStuck(stuck map[lcfs.ChunkID]bool) error {
 			remedy = "delete the files that 'lcfs verify MOUNTPOINT' names"
 		}
 	}
-	if names := d.m.nameSnapshots(d.m.findKeepers(kept)); remedy == "" && len(names) > 0 {
+	if names := d.m.snapshotNames(d.m.findSnapshotsUsing(kept)); remedy == "" && len(names) > 0 {
 		remedy = "run '" + CommandToDelete(names) + "': no present file has bytes in them"
 	}
 	return lcfs.WithRemedy(fmt.Errorf("no live chunkserver can give %d of the chunks of %s", len(stuck), d.id),
@@ -229,15 +229,15 @@ func (d *drain) explainStuck(stuck map[lcfs.ChunkID]bool) error {
 		cmp.Or(remedy, "wait a minute"), d.id)
 }
 
-// prove has the other servers show that their disks hold the chunks as committed, until the drain
-// ends. Each server proves about one replica at a time. The proof is needed because a replica that
-// is GOOD in the state may have rotted since it was last read.
-func (d *drain) prove() {
+// runProofs has the other servers show that their disks hold the chunks as committed, until the
+// drain ends. Each server proves about one replica at a time. The proof is needed because a replica
+// that is GOOD in the state may have rotted since it was last read.
+func (d *drain) runProofs() {
 	for d.ctx.Err() == nil {
 		began, idle := time.Now(), true
 		var running sync.WaitGroup
 		slots := make(chan struct{}, max(len(d.m.servers.Streams()), 1))
-		d.each(func(c *state.Chunk, good []state.Replica) {
+		d.eachChunk(func(c *state.Chunk, good []state.Replica) {
 			for _, p := range good {
 				if c.State != state.ChunkClosed || d.isProven(c, p) {
 					continue
@@ -245,7 +245,7 @@ func (d *drain) prove() {
 				idle = false
 				slots <- struct{}{}
 				running.Go(func() {
-					d.proveOne(c, p)
+					d.proveReplica(c, p)
 					<-slots
 				})
 			}
@@ -262,7 +262,7 @@ func (d *drain) prove() {
 	}
 }
 
-func (d *drain) proveOne(c *state.Chunk, p state.Replica) {
+func (d *drain) proveReplica(c *state.Chunk, p state.Replica) {
 	if d.ctx.Err() != nil {
 		return
 	}
@@ -272,12 +272,12 @@ func (d *drain) proveOne(c *state.Chunk, p state.Replica) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.proven[placed{c.ID, p}] = struct{}{}
+	d.proven[chunkReplica{c.ID, p}] = struct{}{}
 }
 
 func (d *drain) isProven(c *state.Chunk, p state.Replica) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, ok := d.proven[placed{c.ID, p}]
+	_, ok := d.proven[chunkReplica{c.ID, p}]
 	return ok
 }

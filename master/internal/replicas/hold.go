@@ -28,9 +28,9 @@ const (
 // Held sums up the chunks that exist only for backups.
 type Held struct{ Chunks, Bytes int64 }
 
-// holder ends the holds of backups that are too old or take room that programs need, and releases
-// the chunks that no backup needs.
-type holder struct {
+// holdReleaser ends the holds of backups that are too old or take room that programs need, and
+// releases the chunks that no backup needs.
+type holdReleaser struct {
 	m    *Manager
 	due  chan struct{}
 	held atomic.Pointer[Held] // as of the last scan
@@ -38,8 +38,8 @@ type holder struct {
 	released time.Time // when a chunk was last released; only run uses it
 }
 
-func newHolder(m *Manager) *holder {
-	h := &holder{m: m, due: make(chan struct{}, 1)}
+func newHoldReleaser(m *Manager) *holdReleaser {
+	h := &holdReleaser{m: m, due: make(chan struct{}, 1)}
 	h.held.Store(&Held{})
 	return h
 }
@@ -50,14 +50,14 @@ func (m *Manager) Held() Held { return *m.holder.held.Load() }
 // BackupsChanged makes the leader look at the held chunks at once.
 func (m *Manager) BackupsChanged() { signal(m.holder.due) }
 
-// holdsChunks reports whether some chunk exists only for backups.
-func (m *Manager) holdsChunks() (yes bool) {
+// holdsChunksForBackups reports whether some chunk exists only for backups.
+func (m *Manager) holdsChunksForBackups() (yes bool) {
 	m.term.View(func(v *state.View) { yes = len(v.ChunksInClass(state.ClassHeld, 0, 1)) > 0 })
 	return yes
 }
 
 // run works until the term ends.
-func (h *holder) run() {
+func (h *holdReleaser) run() {
 	for pause := holdEvery; ; {
 		select {
 		case <-h.m.term.Done():
@@ -66,7 +66,7 @@ func (h *holder) run() {
 		case <-time.After(pause):
 		}
 		began := time.Now()
-		if err := h.round(); err != nil && !h.m.term.Over() {
+		if err := h.runRound(); err != nil && !h.m.term.Over() {
 			h.m.log.Warn("chunks stay held for backups", "err", err)
 		}
 		took := time.Since(began)
@@ -75,7 +75,7 @@ func (h *holder) run() {
 	}
 }
 
-func (h *holder) round() error {
+func (h *holdReleaser) runRound() error {
 	var backups []state.Backup
 	var limit time.Duration
 	h.m.term.View(func(v *state.View) {
@@ -88,7 +88,7 @@ func (h *holder) round() error {
 			}
 		}
 	}
-	oldest, err := h.release()
+	oldest, err := h.releaseUnneededChunks()
 	if err != nil || oldest == nil || !h.lacksRoom() {
 		return err
 	}
@@ -101,7 +101,7 @@ func (h *holder) round() error {
 	return nil
 }
 
-func (h *holder) endHold(b *state.Backup) error {
+func (h *holdReleaser) endHold(b *state.Backup) error {
 	if _, err := h.m.term.Propose(&state.EndBackup{Number: b.Number}); lcfs.KindOf(err) != lcfs.NotFound {
 		return err
 	}
@@ -110,23 +110,23 @@ func (h *holder) endHold(b *state.Backup) error {
 
 // lacksRoom reports whether the held chunks should make room, although the last released ones have
 // had their effect: programs or repairs wait, or disks are nearly full and a new chunk would fit.
-func (h *holder) lacksRoom() bool {
+func (h *holdReleaser) lacksRoom() bool {
 	m, freed, now := h.m, h.released.Add(freedAfter), time.Now()
 	demand := &m.compactor.demand
-	return demand.lately(now) && demand.lastRefusal().After(freed) ||
+	return demand.wasRefusedRecently(now) && demand.lastRefusal().After(freed) ||
 		m.Backlog().Waits[Room] > 0 && now.After(freed.Add(2*idlePause)) ||
 		m.Held().Bytes >= lcfs.MaxChunkSize && now.After(freed) && m.LowOnSpace()
 }
 
-// release scans the held chunks, releases those that no backup needs, and counts the others. It
-// returns the oldest backup that needs one, or nil.
-func (h *holder) release() (oldest *state.Backup, err error) {
-	held, scan := &Held{}, chunkScan{lists: []list{class(byDead, state.ClassHeld)}}
-	for !scan.over() && !h.m.term.Over() {
+// releaseUnneededChunks scans the held chunks, releases those that no backup needs, and counts the
+// others. It returns the oldest backup that needs one, or nil.
+func (h *holdReleaser) releaseUnneededChunks() (oldest *state.Backup, err error) {
+	held, scan := &Held{}, chunkScan{lists: []chunkList{listOfClass(byDead, state.ClassHeld)}}
+	for !scan.isOver() && !h.m.term.Over() {
 		var page []state.Chunk
 		var holds state.Holds
 		h.m.term.View(func(v *state.View) {
-			page, _ = scan.next(v, term.PageSize)
+			page, _ = scan.nextPage(v, term.PageSize)
 			holds = v.Holds()
 		})
 		var spare []lcfs.ChunkID

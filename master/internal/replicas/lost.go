@@ -21,8 +21,8 @@ type Fileless struct {
 	kept map[lcfs.ChunkID]bool // at most maxShort of Kept
 }
 
-// count adds a closed chunk that cannot be read, unless a file has bytes in it.
-func (f *Fileless) count(c *state.Chunk, damaged bool) {
+// addIfFileless adds a closed chunk that cannot be read, unless a file has bytes in it.
+func (f *Fileless) addIfFileless(c *state.Chunk, damaged bool) {
 	switch {
 	case c.Live > 0:
 		return
@@ -46,8 +46,8 @@ func (s *survey) canRead(c *state.Chunk) bool {
 	return c.Margin(func(p *state.Replica) bool { return p.Has() && s.alive[p.Server] }) >= 0
 }
 
-// keepers finds the snapshots that have bytes in the chunks of Fileless.Kept.
-type keepers struct {
+// lostChunkSearch finds the snapshots that have bytes in the chunks of Fileless.Kept.
+type lostChunkSearch struct {
 	m     *Manager
 	due   chan struct{}                   // signals the end of a scan that has found such chunks
 	found atomic.Pointer[map[uint64]bool] // the numbers of the snapshots; nil: not known
@@ -55,7 +55,7 @@ type keepers struct {
 
 // run searches whenever the chunks have changed, until the term ends. A new snapshot never gets
 // such a chunk, since no file has it.
-func (k *keepers) run() {
+func (k *lostChunkSearch) run() {
 	var searched map[lcfs.ChunkID]bool
 	for {
 		select {
@@ -66,14 +66,15 @@ func (k *keepers) run() {
 		if chunks := k.m.Backlog().Fileless.kept; !maps.Equal(chunks, searched) {
 			began := time.Now()
 			searched = chunks
-			k.found.Store(new(k.m.findKeepers(chunks)))
+			k.found.Store(new(k.m.findSnapshotsUsing(chunks)))
 			k.m.compactor.pause(lookShare * time.Since(began))
 		}
 	}
 }
 
-// findKeepers returns the numbers of the snapshots that have bytes in some chunks without files.
-func (m *Manager) findKeepers(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
+// findSnapshotsUsing returns the numbers of the snapshots that have bytes in some chunks without
+// files.
+func (m *Manager) findSnapshotsUsing(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
 	found := map[uint64]bool{}
 	var snapshots []state.Snapshot
 	m.term.View(func(v *state.View) { snapshots = v.Snapshots() })
@@ -90,12 +91,12 @@ func (m *Manager) findKeepers(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
 // Fileless.Kept, as far as they are known.
 func (m *Manager) DamagedSnapshots() []string {
 	if found := m.keepers.found.Load(); found != nil {
-		return m.nameSnapshots(*found)
+		return m.snapshotNames(*found)
 	}
 	return nil
 }
 
-func (m *Manager) nameSnapshots(numbers map[uint64]bool) (names []string) {
+func (m *Manager) snapshotNames(numbers map[uint64]bool) (names []string) {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if numbers[s.Number] && !s.Going {

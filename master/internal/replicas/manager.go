@@ -56,7 +56,7 @@ type Manager struct {
 	log     *slog.Logger
 	servers Servers
 	mounts  Mounts
-	trims   trims
+	trims   trimQueue
 
 	snapshots Snapshots
 
@@ -66,9 +66,9 @@ type Manager struct {
 
 	compactor *compactor
 	converter *converter
-	holder    *holder
-	keepers   *keepers
-	opened    opened
+	holder    *holdReleaser
+	keepers   *lostChunkSearch
+	opened    openedChunks
 
 	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
@@ -77,7 +77,7 @@ type Manager struct {
 	rate     copyRate
 
 	// Only Reconcile uses these.
-	repair         *repair
+	repair         *repairer
 	idle           map[lcfs.ChunkID]idleness
 	looked, erases time.Time // the last check for idle chunks; the next scan of the erase orders
 
@@ -90,22 +90,22 @@ type Manager struct {
 // chunkservers have copied.
 func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Manager {
 	cfg.CodingLeast, cfg.ShardDelay = cmp.Or(cfg.CodingLeast, CodingLeast), cmp.Or(cfg.ShardDelay, ShardDelay)
-	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
+	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trimQueue, maxTrims),
 		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	m.backlog.Store(newBacklog())
 	m.balanced.Store(&Balance{Setting: Paces[0]})
-	m.repair, m.compactor, m.converter = newRepair(m), newCompactor(m), newConverter(m)
-	m.holder, m.keepers = newHolder(m), &keepers{m: m, due: make(chan struct{}, 1)}
+	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
+	m.holder, m.keepers = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}
 	return m
 }
 
 // Start trims, compacts, rebalances, converts and ends holds until the term ends.
 func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.mounts, m.snapshots = mounts, snapshots
-	m.term.Go(m.trim)
+	m.term.Go(m.runTrimmer)
 	m.term.Go(m.compactor.run)
-	m.term.Go(m.balance)
-	m.term.Go(m.converter.count)
+	m.term.Go(m.runBalancer)
+	m.term.Go(m.converter.runCensus)
 	m.term.Go(m.converter.run)
 	m.term.Go(m.holder.run)
 	m.term.Go(m.keepers.run)

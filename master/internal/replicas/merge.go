@@ -55,51 +55,51 @@ type mergeBatch struct {
 	live   int64
 }
 
-func (b *mergeBatch) full() bool { return b.live >= mergeBytes || len(b.chunks) >= mergeChunks }
+func (b *mergeBatch) isFull() bool { return b.live >= mergeBytes || len(b.chunks) >= mergeChunks }
 
-// step goes on with the scan, and merges a batch if one is ready. It reports whether the scan has
-// more to do.
-func (g *merger) step() (more bool) {
+// scanAndMerge goes on with the scan, and merges a batch if one is ready. It reports whether the
+// scan has more to do.
+func (g *merger) scanAndMerge() (more bool) {
 	if time.Now().Before(g.next) || !g.chooseRule() {
 		g.scan = chunkScan{}
 		return false
 	}
-	if g.scan.over() {
-		g.scan, g.took, g.moved, g.batch = chunkScan{lists: []list{everyChunk()}}, 0, false, mergeBatch{}
+	if g.scan.isOver() {
+		g.scan, g.took, g.moved, g.batch = chunkScan{lists: []chunkList{listOfAllChunks()}}, 0, false, mergeBatch{}
 		maps.DeleteFunc(g.stuck, func(_ lcfs.ChunkID, s setback) bool {
 			return time.Since(s.until) > max(s.pause, 24*time.Hour)
 		})
 	}
 	began := time.Now()
-	g.collect()
+	g.fillBatch()
 	g.took += time.Since(began)
-	if !g.batch.full() && !g.scan.over() {
+	if !g.batch.isFull() && !g.scan.isOver() {
 		return true
 	}
 	// Even a small rest follows the earlier batches of a scan: their chunk is still open.
-	if !g.batch.full() && !g.moved && g.batch.live < int64(g.c.m.cfg.CodingLeast) {
+	if !g.batch.isFull() && !g.moved && g.batch.live < int64(g.c.m.cfg.CodingLeast) {
 		g.next = time.Now().Add(mergeRest * g.took)
 		return false
 	}
 	for chunks := range slices.Chunk(g.batch.chunks, mergeAtOnce) {
-		if !g.move(chunks) {
+		if !g.mergeChunks(chunks) {
 			g.scan = chunkScan{}
 			return false
 		}
 	}
 	g.moved, g.batch = true, mergeBatch{}
-	return !g.scan.over()
+	return !g.scan.isOver()
 }
 
 // chooseRule gives a new scan the next rule whose chunks can be coded. It reports whether the scan
 // has such a rule.
 func (g *merger) chooseRule() bool {
-	m, now := g.c.m, g.c.m.survey()
+	m, now := g.c.m, g.c.m.takeSurvey()
 	hindered := func(r state.Rule) bool {
-		what, _ := m.hindrance(&now, now.Asks(r))
+		what, _ := m.whyCodingIsHeldUp(&now, now.Asks(r))
 		return what != ""
 	}
-	if !now.Coding || !g.scan.over() {
+	if !now.Coding || !g.scan.isOver() {
 		return now.Coding && !hindered(g.rule)
 	}
 	var rules []state.Rule
@@ -112,21 +112,21 @@ func (g *merger) chooseRule() bool {
 	return true
 }
 
-// collect adds the small chunks of the next pages to the batch, until that is full.
-func (g *merger) collect() {
+// fillBatch adds the small chunks of the next pages to the batch, until that is full.
+func (g *merger) fillBatch() {
 	m := g.c.m
-	for n := 0; n < noPages && !g.scan.over() && !m.term.Over(); n++ {
+	for n := 0; n < noPages && !g.scan.isOver() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
-		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = g.scan.nextPage(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if c.Rule() != g.rule || !worthMerging(c) || time.Now().Before(g.stuck[c.ID].until) ||
-				!m.mergeable(c) {
+			if c.Rule() != g.rule || !isWorthMerging(c) || time.Now().Before(g.stuck[c.ID].until) ||
+				!m.isMergeable(c) {
 				continue
 			}
 			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live
-			if g.batch.full() {
+			if g.batch.isFull() {
 				g.scan = chunkScan{lists: before.lists, after: c.ID}
 				return
 			}
@@ -134,32 +134,35 @@ func (g *merger) collect() {
 	}
 }
 
-// worthMerging reports whether a chunk's live bytes take no more room after moving, once the
+// isWorthMerging reports whether a chunk's live bytes take no more room after moving, once the
 // present snapshots are gone. Clones that share bytes would each get their own.
-func worthMerging(c *state.Chunk) bool { return c.Kept == 0 && c.Live > 0 && c.Live <= int64(c.Length) }
+func isWorthMerging(c *state.Chunk) bool {
+	return c.Kept == 0 && c.Live > 0 && c.Live <= int64(c.Length)
+}
 
-// move has a mount empty some chunks, and reports whether it did.
-func (g *merger) move(chunks []lcfs.ChunkID) bool {
+// mergeChunks has a mount empty some chunks, and reports whether it did.
+func (g *merger) mergeChunks(chunks []lcfs.ChunkID) bool {
 	m := g.c.m
 	ask := func(r *wire.Compact) bool { return m.mounts.Merge(r, g.turn) }
 	for !m.term.Over() && !g.c.lacksSpace() {
-		asks := g.c.windows(chunks)
+		asks := g.c.buildRequest(chunks)
 		if len(asks.Windows) == 0 {
 			return true
 		}
 		if !ask(asks) {
 			return false
 		}
-		if !g.c.emptied(chunks, asks, ask) {
-			g.leaveOut(chunks)
+		if !g.c.awaitEmptied(chunks, asks, ask) {
+			g.postponeChunks(chunks)
 			return false
 		}
 	}
 	return false
 }
 
-// leaveOut keeps the chunks that are not empty out of the next scans, which try another mount.
-func (g *merger) leaveOut(chunks []lcfs.ChunkID) {
+// postponeChunks keeps the chunks that are not empty out of the next scans, which try another
+// mount.
+func (g *merger) postponeChunks(chunks []lcfs.ChunkID) {
 	g.turn++
 	g.c.m.term.View(func(v *state.View) {
 		for _, id := range chunks {

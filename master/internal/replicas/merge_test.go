@@ -17,7 +17,7 @@ func TestWorthMerging(t *testing.T) {
 		"with bytes of a snapshot":     {state.Chunk{Live: 400, Kept: 500}, false},
 		"with bytes that clones share": {state.Chunk{Live: 1800}, false},
 	} {
-		if c.Length = 1000; worthMerging(&c.Chunk) != c.want {
+		if c.Length = 1000; isWorthMerging(&c.Chunk) != c.want {
 			t.Errorf("a chunk %s: want merging to be %v", name, c.want)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 // leader is silent.
 const attachAfter = 8 * time.Second
 
-// keptFree returns the bytes of a disk that are reserved for compaction, which needs space in order
-// to free space.
-func keptFree(capacity uint64) int64 {
+// compactionReserve returns the bytes of a disk that are reserved for compaction, which needs space
+// in order to free space.
+func compactionReserve(capacity uint64) int64 {
 	return max(lcfs.DiskSpare, int64(min(2*lcfs.MaxChunkSize, capacity/16)))
 }
 
@@ -85,16 +85,16 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	m.applyDoubts(candidates, o.Avoid, d, wish)
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
 		Replicas: asked, ForMoves: forMoves}
-	if err := m.choose(open, o, candidates, wish); err != nil {
+	if err := m.chooseServers(open, o, candidates, wish); err != nil {
 		m.compactor.demand.noteRefusal(wish.Replicas, time.Now())
-		return nil, m.refusal(op, err)
+		return nil, m.busyIfRoomMayCome(op, err)
 	}
 	return open, nil
 }
 
-// choose sets the servers of a chunk. It takes only the doubts from doubted, and reads the free
-// space again: other chunks may have taken it meanwhile.
-func (m *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
+// chooseServers sets the servers of a chunk. It takes only the doubts from doubted, and reads the
+// free space again: other chunks may have taken it meanwhile.
+func (m *Manager) chooseServers(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
 	wish placement.Wish) (err error) {
 	doubts := make(map[lcfs.ServerID]placement.Doubt, len(doubted))
 	for i := range doubted {
@@ -190,7 +190,7 @@ func (m *Manager) Candidates() []placement.Server {
 		for _, row := range rows {
 			written[row.ID] = v.BytesWritten(row.ID) - known[row.ID].Written
 		}
-		promised, open = m.opened.promised(v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList))
+		promised, open = m.opened.reservedSpace(v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList))
 	})
 	var out []placement.Server
 	for _, row := range rows {
@@ -199,15 +199,15 @@ func (m *Manager) Candidates() []placement.Server {
 			continue
 		}
 		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID],
-			Used: fullness(s), Shards: s.Shards}
+			Used: usedFraction(s), Shards: s.Shards}
 		if s.Usage != nil { // nil until the server has reported its usage
-			c.Kept = promised[row.ID] + keptFree(s.Usage.Capacity)
+			c.Kept = promised[row.ID] + compactionReserve(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept
 			if s := streams[row.ID]; s != nil && c.Free < (maxCopies+1)*lcfs.MaxChunkSize {
 				arriving := s.Arriving()
 				c.Kept, c.Free = c.Kept+arriving, c.Free-arriving
 			}
-			c.Broken = isBroken(s.Usage)
+			c.Broken = allDisksFailed(s.Usage)
 			if resting := int64(s.Usage.Resting); c.Broken || resting > 0 && c.Free-resting < lcfs.MaxChunkSize {
 				// its free space is on disks that keep failing or do not answer
 				c.Doubt = placement.Shunned
@@ -244,7 +244,7 @@ func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
 			alive++
 			r.Capacity += s.Usage.Capacity
 			r.Free += s.Usage.Free
-			r.Available += uint64(max(0, int64(s.Usage.Free)-keptFree(s.Usage.Capacity)))
+			r.Available += uint64(max(0, int64(s.Usage.Free)-compactionReserve(s.Usage.Capacity)))
 		}
 	}
 	if copies := uint64(min(alive, replicas)); copies > 1 {

@@ -13,10 +13,10 @@ import (
 // chunk that takes longer has been refused.
 const openLate = 10 * time.Second
 
-// opened holds the chunks for which this leader has chosen servers: the next choice must account
-// for them before they are in the state. Chunks for compaction stay here until they are closed, as
-// they use the reserved space.
-type opened struct {
+// openedChunks holds the chunks for which this leader has chosen servers: the next choice must
+// account for them before they are in the state. Chunks for compaction stay here until they are
+// closed, as they use the reserved space.
+type openedChunks struct {
 	choosing sync.Mutex // held from reading the free space until the choice is recorded
 
 	mu     sync.Mutex
@@ -30,7 +30,7 @@ type openedChunk struct {
 	seen     bool // the chunk was in the state at the last check
 }
 
-func (o *opened) add(k *state.OpenChunk, compacts bool) {
+func (o *openedChunks) add(k *state.OpenChunk, compacts bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.chunks == nil {
@@ -39,9 +39,9 @@ func (o *opened) add(k *state.OpenChunk, compacts bool) {
 	o.chunks[k.Salt] = &openedChunk{servers: k.Servers, compacts: compacts, at: time.Now()}
 }
 
-// promised returns, per server, the bytes by which open chunks may still grow and the number of
-// open chunks. The bytes exclude chunks for compaction. now lists the open chunks in the state.
-func (o *opened) promised(now []state.Chunk) (bytes map[lcfs.ServerID]int64, count map[lcfs.ServerID]int) {
+// reservedSpace returns, per server, the bytes by which open chunks may still grow and the number
+// of open chunks. The bytes exclude chunks for compaction. now lists the open chunks in the state.
+func (o *openedChunks) reservedSpace(now []state.Chunk) (bytes map[lcfs.ServerID]int64, count map[lcfs.ServerID]int) {
 	bytes, count = map[lcfs.ServerID]int64{}, map[lcfs.ServerID]int{}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -36,18 +36,18 @@ const (
 	compareFor = time.Minute     // a chunk without a good replica counts as damaged after this time
 )
 
-// repair copies closed chunks whose margin is too low, and hands those with a surplus to trim.
-// It scans such chunks a page at a time, as long as the state's counters show any. It examines the
-// chunks passed to CheckSoon first.
-type repair struct {
+// repairer copies closed chunks whose margin is too low, and hands those with a surplus to the
+// trimmer. It scans such chunks a page at a time, as long as the state's counters show any. It
+// examines the chunks passed to CheckSoon first.
+type repairer struct {
 	m       *Manager
 	scan    chunkScan
-	rested  time.Time // when the last scan ended
-	acted   bool      // this scan has placed a replica or closed a chunk
-	found   *Backlog  // the backlog found by this scan
-	copying uint64    // COPYING replicas seen in this scan
-	seen    situation // at the start of this scan
-	risky   time.Time // when a chunk without a margin last got a new replica
+	rested  time.Time    // when the last scan ended
+	acted   bool         // this scan has placed a replica or closed a chunk
+	found   *Backlog     // the backlog found by this scan
+	copying uint64       // COPYING replicas seen in this scan
+	seen    scanTriggers // at the start of this scan
+	risky   time.Time    // when a chunk without a margin last got a new replica
 	// for each number of replicas: when it last became achievable, or the setting rose to it
 	grown   [lcfs.MaxReplicas + 1]time.Time
 	number  int // of this scan; chunks that it does not meet are forgotten
@@ -57,8 +57,8 @@ type repair struct {
 	survey // as of this round
 }
 
-// situation holds the counts whose change makes another scan worthwhile.
-type situation struct {
+// scanTriggers holds the counts whose change makes another scan worthwhile.
+type scanTriggers struct {
 	chunks  [lcfs.MaxReplicas + 1]state.Levels // as in state.Tally
 	present int
 }
@@ -72,9 +72,9 @@ type shortage struct {
 	grown int                   // how often a shard was to grow
 }
 
-// failures counts the attempts on servers whose replica is STALE again. A failed growth leaves
-// no trace in the row; but it has failed if the chunk still needs a repair.
-func (w *shortage) failures(c *state.Chunk) int {
+// countFailedCopies counts the attempts on servers whose replica is STALE again. A failed growth
+// leaves no trace in the row; but it has failed if the chunk still needs a repair.
+func (w *shortage) countFailedCopies(c *state.Chunk) int {
 	n := w.grown
 	for _, p := range c.Replicas {
 		if p.State == state.ReplicaStale {
@@ -84,8 +84,8 @@ func (w *shortage) failures(c *state.Chunk) int {
 	return n
 }
 
-func newRepair(m *Manager) *repair {
-	return &repair{m: m, found: newBacklog(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
+func newRepairer(m *Manager) *repairer {
+	return &repairer{m: m, found: newBacklog(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
 }
 
 // CheckSoon makes repair examine a chunk in its next round.
@@ -97,10 +97,10 @@ func (m *Manager) CheckSoon(id lcfs.ChunkID) {
 	}
 }
 
-func (r *repair) round() {
+func (r *repairer) runRound() {
 	m := r.m
 	before := r.Cluster
-	r.survey = m.survey()
+	r.survey = m.takeSurvey()
 	for n := range r.grown {
 		if n > before.Present && n <= r.Present || n > before.Wanted && n <= r.Wanted {
 			r.grown[n] = m.term.Now()
@@ -111,16 +111,16 @@ func (r *repair) round() {
 	m.urgent = map[lcfs.ChunkID]struct{}{}
 	m.mu.Unlock()
 	var first, page []state.Chunk
-	var list reason
+	var list listReason
 	m.term.View(func(v *state.View) {
 		n := v.CountChunks()
-		if r.scan.over() && r.due(&n) {
-			r.scan = r.wanting(v, n.Rules)
+		if r.scan.isOver() && r.isScanDue(&n) {
+			r.scan = r.beginScan(v, n.Rules)
 			r.rested = time.Time{}
 			r.number++
 		}
-		if !r.scan.over() {
-			page, list = r.scan.next(v, repairPage)
+		if !r.scan.isOver() {
+			page, list = r.scan.nextPage(v, repairPage)
 		} else if under, _ := n.CountUneven(max(1, r.Present)); under == 0 && r.leaving == "" {
 			m.backlog.Store(newBacklog())
 		}
@@ -136,15 +136,15 @@ func (r *repair) round() {
 		})
 	}
 	for i := range first {
-		r.visit(&first[i])
+		r.examineChunk(&first[i])
 	}
 	for i := range page {
-		again := r.again(&page[i], list) // before visit changes the chunk
-		if why := r.visit(&page[i]); !again {
-			r.found.count(r, &page[i], why)
+		again := r.wasInEarlierList(&page[i], list) // before visit changes the chunk
+		if why := r.examineChunk(&page[i]); !again {
+			r.found.addIfShort(r, &page[i], why)
 		}
 	}
-	if !r.scan.over() {
+	if !r.scan.isOver() {
 		m.term.Wake()
 	} else if r.rested.IsZero() {
 		r.rested = time.Now()
@@ -158,10 +158,10 @@ func (r *repair) round() {
 	m.damaged.Store(int64(len(r.damaged)))
 }
 
-// due reports whether it is time for another scan.
-func (r *repair) due(n *state.Tally) bool {
+// isScanDue reports whether it is time for another scan.
+func (r *repairer) isScanDue(n *state.Tally) bool {
 	under, over := n.CountUneven(max(1, r.Present))
-	rested, now := time.Since(r.rested), situation{n.ByWanted, r.Present}
+	rested, now := time.Since(r.rested), scanTriggers{n.ByWanted, r.Present}
 	due := rested > scanPause || (under+over+r.copying > 0 || r.leaving != "") &&
 		(r.acted || now != r.seen || rested > idlePause)
 	if due {
@@ -170,11 +170,11 @@ func (r *repair) due(n *state.Tally) bool {
 	return due
 }
 
-// visit examines a chunk and records whether it is damaged. A chunk is damaged if its intact
+// examineChunk examines a chunk and records whether it is damaged. A chunk is damaged if its intact
 // replicas do not give it, although its servers have had time to report their replicas and mend
 // them from one another.
-func (r *repair) visit(c *state.Chunk) WaitReason {
-	why := r.look(c)
+func (r *repairer) examineChunk(c *state.Chunk) WaitReason {
+	why := r.startNeededCopies(c)
 	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() || c.Margin((*state.Replica).Has) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
@@ -184,19 +184,19 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 	})
 	w := r.short[c.ID]
 	_, known := r.damaged[c.ID]
-	if !known && (copying || w != nil && w.failures(c) == 0 && r.m.term.Now().Sub(w.since) < compareFor) {
+	if !known && (copying || w != nil && w.countFailedCopies(c) == 0 && r.m.term.Now().Sub(w.since) < compareFor) {
 		return Compare
 	}
 	r.damaged[c.ID] = r.number
 	return why
 }
 
-// look repeats the orders for a chunk's unfinished copies, and starts new copies if the chunk's
-// margin is too low and it has no reason to wait.
-func (r *repair) look(c *state.Chunk) WaitReason {
-	copying := r.repeatCopies(c)
-	step := r.plan(c, placement.Facts{NeedOnly: true})
-	if r.outgrown(c, step.Margin+1, r.m.term.Now()) {
+// startNeededCopies repeats the orders for a chunk's unfinished copies, and starts new copies if
+// the chunk's margin is too low and it has no reason to wait.
+func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
+	copying := r.repeatCopyOrders(c)
+	step := r.planStep(c, placement.Facts{NeedOnly: true})
+	if r.isOpenWithTooFewReplicas(c, step.Margin+1, r.m.term.Now()) {
 		r.acted = true // the mount continues in another chunk, and this one gets copied
 		if _, err := r.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
 			r.m.log.Warn("chunk with few replicas not closed", "chunk", c.ID, "err", err)
@@ -222,29 +222,29 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 		}
 	}
 	w.met = r.number
-	if r.needsRedo(c) && (!r.finish(c) || r.m.term.Now().Sub(w.since) < RepairDelay) {
+	if r.needsRedo(c) && (!r.retryFinalize(c) || r.m.term.Now().Sub(w.since) < RepairDelay) {
 		return Nothing
 	}
 	now := time.Now()
 	switch {
-	case w.failures(c) > 0 && now.Before(w.retry):
+	case w.countFailedCopies(c) > 0 && now.Before(w.retry):
 		return Retry
-	case step.Margin > 0 && r.halfGone() && c.Replica(r.leaving) == nil:
+	case step.Margin > 0 && r.areHalfOfServersDead() && c.Replica(r.leaving) == nil:
 		return Half
 	case step.Margin > 0 && now.Sub(r.risky) < riskFirst:
 		return Risky
 	}
 	for range state.MaxCodedReplicas {
-		if why, ok := r.place(c, w); !ok {
+		if why, ok := r.startNextStep(c, w); !ok {
 			return why
 		}
 	}
 	return Nothing
 }
 
-// repeatCopies gives the orders for a chunk's COPYING replicas again, since a server may have been
-// away when its order was first given. It reports whether a copy is under way.
-func (r *repair) repeatCopies(c *state.Chunk) (copying bool) {
+// repeatCopyOrders gives the orders for a chunk's COPYING replicas again, since a server may have
+// been away when its order was first given. It reports whether a copy is under way.
+func (r *repairer) repeatCopyOrders(c *state.Chunk) (copying bool) {
 	for _, p := range c.Replicas {
 		if p.State == state.ReplicaCopying && r.alive[p.Server] && p.Server != r.leaving {
 			copying = true
@@ -254,18 +254,20 @@ func (r *repair) repeatCopies(c *state.Chunk) (copying bool) {
 			}
 		}
 	}
-	return copying || len(r.growing(c)) > 0
+	return copying || len(r.serversGrowingShards(c)) > 0
 }
 
-// outgrown reports whether an open chunk has fewer replicas than a new chunk would need now.
-func (r *repair) outgrown(c *state.Chunk, live int, now time.Time) bool {
+// isOpenWithTooFewReplicas reports whether an open chunk has fewer replicas than a new chunk would
+// need now.
+func (r *repairer) isOpenWithTooFewReplicas(c *state.Chunk, live int, now time.Time) bool {
 	opened, wanted := time.Unix(0, c.Changed), r.With(c.Rule()).Wanted
 	return c.State == state.ChunkOpen && live < wanted &&
-		(opened.Before(r.grown[wanted]) || now.Sub(opened) > ThinLife) && r.eligible() > live
+		(opened.Before(r.grown[wanted]) || now.Sub(opened) > ThinLife) && r.countWorkingServers() > live
 }
 
-// eligible counts the chunkservers that work. A full one counts, too: see placement.Choose.
-func (r *repair) eligible() (n int) {
+// countWorkingServers counts the chunkservers that work. A full one counts, too: see
+// placement.Choose.
+func (r *repairer) countWorkingServers() (n int) {
 	for _, s := range r.Servers {
 		if s.Doubt < placement.Suspect {
 			n++
@@ -276,16 +278,16 @@ func (r *repair) eligible() (n int) {
 
 // needsRedo reports whether the chunk is stranded: the masters hold bytes of it that may be on no
 // disk. A WRITING replica does not count, as finalizing it may still fail.
-func (r *repair) needsRedo(c *state.Chunk) bool {
+func (r *repairer) needsRedo(c *state.Chunk) bool {
 	return c.Synced < c.Length && !slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return r.alive[p.Server] && p.State == state.ReplicaGood
 	})
 }
 
-// finish has servers retry finalizing their replicas of a stranded chunk, however long that takes:
-// nothing else brings the masters' bytes to a disk. It reports whether all these servers have
-// answered that they cannot.
-func (r *repair) finish(c *state.Chunk) (inVain bool) {
+// retryFinalize has servers retry finalizing their replicas of a stranded chunk, however long that
+// takes: nothing else brings the masters' bytes to a disk. It reports whether all these servers
+// have answered that they cannot.
+func (r *repairer) retryFinalize(c *state.Chunk) (inVain bool) {
 	inVain = true
 	for _, p := range c.Replicas {
 		switch s := r.streams[p.Server]; {
@@ -300,21 +302,21 @@ func (r *repair) finish(c *state.Chunk) (inVain bool) {
 	return inVain
 }
 
-// mayFinish reports whether a server that could not finalize its replica of a stranded chunk may
-// succeed later, whatever it says now. A server with a failed disk never will.
-func (r *repair) mayFinish(c *state.Chunk, id lcfs.ServerID) bool {
+// mayFinalizeLater reports whether a server that could not finalize its replica of a stranded chunk
+// may succeed later, whatever it says now. A server with a failed disk never will.
+func (r *repairer) mayFinalizeLater(c *state.Chunk, id lcfs.ServerID) bool {
 	s := r.streams[id]
 	return s != nil && s.Failure(c.ID) != lcfs.NotFound && s.FailedDisks() == 0
 }
 
-// place takes the next step of a repair. If ok is false, the chunk needs no more, or must wait for
-// the reason why.
-func (r *repair) place(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
-	step := r.plan(c, r.facts(c, w))
+// startNextStep takes the next step of a repair. If ok is false, the chunk needs no more, or must
+// wait for the reason why.
+func (r *repairer) startNextStep(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
+	step := r.planStep(c, r.planFacts(c, w))
 	if step.Need != placement.Repair {
 		return Nothing, false
 	}
-	if why, wait := r.waits(c, w, step); wait {
+	if why, wait := r.mustWait(c, w, step); wait {
 		return why, false
 	}
 	s := r.streams[step.Server]
@@ -324,8 +326,8 @@ func (r *repair) place(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
 	if w.tried[step.Server]++; step.Action == placement.Grow {
 		w.grown++
 	}
-	w.retry = time.Now().Add(min(firstRetry<<min(w.failures(c), 10), lastRetry))
-	if err := r.m.begin(c, step, c.Code, &r.survey); err != nil {
+	w.retry = time.Now().Add(min(firstRetry<<min(w.countFailedCopies(c), 10), lastRetry))
+	if err := r.m.startCopy(c, step, c.Code, &r.survey); err != nil {
 		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", step.Server, "err", err)
 		return Nothing, false
 	}
@@ -335,8 +337,8 @@ func (r *repair) place(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
 	return Nothing, true
 }
 
-// facts tells the plan which stale replicas of a chunk should not be mended now.
-func (r *repair) facts(c *state.Chunk, w *shortage) (f placement.Facts) {
+// planFacts tells the plan which stale replicas of a chunk should not be mended now.
+func (r *repairer) planFacts(c *state.Chunk, w *shortage) (f placement.Facts) {
 	for _, p := range c.Replicas {
 		if p.State != state.ReplicaStale {
 			continue
@@ -346,15 +348,15 @@ func (r *repair) facts(c *state.Chunk, w *shortage) (f placement.Facts) {
 		}
 		// Spare one stale replica of a stranded chunk: with a new epoch it could no longer be
 		// finalized.
-		if f.Spared == "" && r.needsRedo(c) && r.mayFinish(c, p.Server) {
+		if f.Spared == "" && r.needsRedo(c) && r.mayFinalizeLater(c, p.Server) {
 			f.Spared = p.Server
 		}
 	}
 	return f
 }
 
-// waits reports whether a step of a repair has to wait, and why.
-func (r *repair) waits(c *state.Chunk, w *shortage, step placement.Step) (why WaitReason, wait bool) {
+// mustWait reports whether a step of a repair has to wait, and why.
+func (r *repairer) mustWait(c *state.Chunk, w *shortage, step placement.Step) (why WaitReason, wait bool) {
 	writing, away := false, lcfs.ServerID("")
 	for _, p := range c.Replicas {
 		if !r.alive[p.Server] && p.State != state.ReplicaErasing {

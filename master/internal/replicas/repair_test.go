@@ -26,21 +26,21 @@ func surveyOf(replicas int, alive string) survey {
 // TestSlowCopiesFail has repair meet a chunk while two attempts to mend it are running. When both
 // have failed, repair pauses and counts the chunk as damaged.
 func TestSlowCopiesFail(t *testing.T) {
-	r := newRepair(&Manager{term: &term.Term{}})
+	r := newRepairer(&Manager{term: &term.Term{}})
 	r.survey = surveyOf(2, "ab")
 	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Live: 1, Length: 100, Synced: 100, Replicas: []state.Replica{
 		{Server: "a", State: state.ReplicaCopying}, {Server: "b", State: state.ReplicaCopying}}}
 	r.short[c.ID] = &shortage{since: time.Now(), retry: time.Now().Add(time.Hour),
 		tried: map[lcfs.ServerID]int{"a": 1, "b": 1}}
-	if r.visit(c); len(r.damaged) > 0 {
+	if r.examineChunk(c); len(r.damaged) > 0 {
 		t.Error("the chunk counts as damaged while its copies may succeed")
 	}
 	c.Replicas[0].State, c.Replicas[1].State = state.ReplicaStale, state.ReplicaStale
-	if why := r.visit(c); why != Retry || len(r.damaged) != 1 {
+	if why := r.examineChunk(c); why != Retry || len(r.damaged) != 1 {
 		t.Errorf("the chunk waits for reason %d, and %d chunks are damaged", why, len(r.damaged))
 	}
 	c.Replicas[0].State, c.Replicas[1].State = state.ReplicaGood, state.ReplicaGood
-	if r.visit(c); len(r.damaged)+len(r.short) > 0 {
+	if r.examineChunk(c); len(r.damaged)+len(r.short) > 0 {
 		t.Error("repair remembers a chunk that is whole again")
 	}
 }
@@ -49,7 +49,7 @@ func TestSlowCopiesFail(t *testing.T) {
 // not if there could not be more when it was opened.
 func TestOutgrown(t *testing.T) {
 	grown := time.Unix(1000, 0)
-	r := &repair{survey: surveyOf(3, "abc")}
+	r := &repairer{survey: surveyOf(3, "abc")}
 	r.grown[3] = grown
 	for _, c := range []struct {
 		opened, passed time.Duration // since more can be made · since it was opened
@@ -63,16 +63,16 @@ func TestOutgrown(t *testing.T) {
 	} {
 		opened := grown.Add(c.opened)
 		chunk := &state.Chunk{State: state.ChunkOpen, Changed: opened.UnixNano()}
-		if got := r.outgrown(chunk, c.live, opened.Add(c.passed)); got != c.want {
+		if got := r.isOpenWithTooFewReplicas(chunk, c.live, opened.Add(c.passed)); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
 	r.Servers[0].Free = 0
-	if !r.outgrown(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
+	if !r.isOpenWithTooFewReplicas(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
 		t.Error("a chunk grows with two replicas, as the third server is full")
 	}
 	r.Servers[0].Doubt = placement.Suspect
-	if r.outgrown(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
+	if r.isOpenWithTooFewReplicas(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
 		t.Error("the next chunk would have no more")
 	}
 }

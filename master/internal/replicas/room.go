@@ -12,9 +12,9 @@ type Snapshots interface {
 	Yield() bool
 }
 
-// spare returns the free bytes that a server should have beyond its reservations. With less,
-// snapshots are dropped; the spare bytes take the programs' writes in the meantime.
-func spare(capacity uint64) int64 {
+// wantedSpareBytes returns the free bytes that a server should have beyond its reservations. With
+// less, snapshots are dropped; the spare bytes take the programs' writes in the meantime.
+func wantedSpareBytes(capacity uint64) int64 {
 	return 2*lcfs.MaxChunkSize + int64(min(capacity/nearlyFull, 16<<30))
 }
 
@@ -24,7 +24,7 @@ func (m *Manager) LowOnSpace() bool {
 	known := m.servers.ListServers()
 	full, others := 0, 0
 	for _, s := range m.Candidates() {
-		if u := known[s.ID].Usage; u != nil && s.Free < spare(u.Capacity) {
+		if u := known[s.ID].Usage; u != nil && s.Free < wantedSpareBytes(u.Capacity) {
 			full++
 		} else {
 			others++
@@ -44,34 +44,34 @@ func (m *Manager) Erasing() (yes bool) {
 }
 
 // Pinned returns the bytes of garbage in chunks that would be worth compacting without the
-// scheduled snapshots: see pins.
+// scheduled snapshots: see snapshotPins.
 func (m *Manager) Pinned() int64 { return m.pinned.Load() }
 
 // Waiting returns the bytes of garbage in chunks that are worth compacting, and that stay until
 // snapshots go.
 func (m *Manager) Waiting() int64 { return m.waiting.Load() }
 
-// pins says how snapshots limit compaction. If a chunk was closed before a snapshot was taken, the
-// snapshot has its files, too. Resealing them elsewhere stores them twice, until the old chunk goes
-// with the last such snapshot. That limits compaction only if space is tight.
-type pins struct{ stays, goes int64 } // the times of the newest manual snapshot, and of the newest other one
+// snapshotPins says how snapshots limit compaction. If a chunk was closed before a snapshot was
+// taken, the snapshot has its files, too. Resealing them elsewhere stores them twice, until the old
+// chunk goes with the last such snapshot. That limits compaction only if space is tight.
+type snapshotPins struct{ stays, goes int64 } // the times of the newest manual snapshot, and of the newest other one
 
-// wins reports whether compacting a chunk frees space at once, and whether it does once the
-// scheduled snapshots are gone.
-func (p pins) wins(c *state.Chunk) (now, later bool) {
+// compactionFrees reports whether compacting a chunk frees space at once, and whether it does once
+// the scheduled snapshots are gone.
+func (p snapshotPins) compactionFrees(c *state.Chunk) (now, later bool) {
 	later = c.Changed > p.stays
 	return later && c.Kept == 0 && c.Changed > p.goes, later
 }
 
-// allows reports whether a chunk's live bytes should move. If space is tight, that must free space
-// at once. But the cluster cannot drop a named snapshot, and the next one would have the chunk
-// again: so a few live bytes move out of such a chunk, if they fit into the programs' room.
-func (p pins) allows(c *state.Chunk, tight bool, room int64) bool {
-	now, later := p.wins(c)
+// allowsCompaction reports whether a chunk's live bytes should move. If space is tight, that must
+// free space at once. But the cluster cannot drop a named snapshot, and the next one would have the
+// chunk again: so a few live bytes move out of such a chunk, if they fit into the programs' room.
+func (p snapshotPins) allowsCompaction(c *state.Chunk, tight bool, room int64) bool {
+	now, later := p.compactionFrees(c)
 	return c.Live > 0 && (!tight || now || !later && c.Live <= min(int64(c.Length)/4, room))
 }
 
-func (m *Manager) pins() (p pins) {
+func (m *Manager) readSnapshotPins() (p snapshotPins) {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if !s.IsManual() || s.Going {
@@ -84,11 +84,11 @@ func (m *Manager) pins() (p pins) {
 	return p
 }
 
-// refusal turns the error for a new chunk into Busy, which the mount does not pass on to programs,
-// if servers or space may be available soon.
-func (m *Manager) refusal(op string, err error) error {
+// busyIfRoomMayCome turns the error for a new chunk into Busy, which the mount does not pass on to
+// programs, if servers or space may be available soon.
+func (m *Manager) busyIfRoomMayCome(op string, err error) error {
 	kind := lcfs.KindOf(err)
-	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (m.compactor.makesRoom() || m.snapshots.Yield()) {
+	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (m.compactor.tryToMakeRoom() || m.snapshots.Yield()) {
 		// the master itself is available: retrying on another stream would not help
 		kind = lcfs.Busy
 	}

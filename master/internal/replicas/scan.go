@@ -11,46 +11,46 @@ import (
 // of such chunks, or all chunks while the state has no such lists yet. A chunk may be in several
 // lists.
 type chunkScan struct {
-	lists []list
+	lists []chunkList
 	after lcfs.ChunkID // the position in the first list
 }
 
-// list yields chunks in the order of their ids.
-type list struct {
-	why  reason
+// chunkList yields chunks in the order of their ids.
+type chunkList struct {
+	why  listReason
 	page func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk
 }
 
-// reason says why a chunk is in a list.
-type reason uint8
+// listReason says why a chunk is in a list.
+type listReason uint8
 
 const (
-	anyReason reason = iota // the list has every chunk
-	byNumber                // the chunk's margin is lower or higher than wanted
-	byState                 // a replica is COPYING or STALE
-	byServer                // a replica is on the server that is being drained
-	byDead                  // the chunk has much garbage
-	byCode                  // the chunk has shards
+	anyReason listReason = iota // the list has every chunk
+	byNumber                    // the chunk's margin is lower or higher than wanted
+	byState                     // a replica is COPYING or STALE
+	byServer                    // a replica is on the server that is being drained
+	byDead                      // the chunk has much garbage
+	byCode                      // the chunk has shards
 )
 
-func everyChunk() list {
-	return list{anyReason, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
+func listOfAllChunks() chunkList {
+	return chunkList{anyReason, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
 		return v.Chunks(after, limit)
 	}}
 }
 
-func class(why reason, k state.Class) list {
-	return list{why, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
+func listOfClass(why listReason, k state.Class) chunkList {
+	return chunkList{why, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
 		return v.ChunksInClass(k, after, limit)
 	}}
 }
 
-// over reports whether the scan has ended, or has not begun.
-func (t *chunkScan) over() bool { return len(t.lists) == 0 }
+// isOver reports whether the scan has ended, or has not begun.
+func (t *chunkScan) isOver() bool { return len(t.lists) == 0 }
 
-// next returns up to limit further chunks, and the reason of their list. An empty page means that
-// the scan is over.
-func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reason) {
+// nextPage returns up to limit further chunks, and the reason of their list. An empty page means
+// that the scan is over.
+func (t *chunkScan) nextPage(v *state.View, limit int) (page []state.Chunk, why listReason) {
 	for len(t.lists) > 0 && len(page) == 0 {
 		why = t.lists[0].why
 		if page = t.lists[0].page(v, t.after, limit); len(page) < limit {
@@ -62,38 +62,39 @@ func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reas
 	return page, why
 }
 
-// wanting begins a scan for repair. It yields the chunks with too few or too many replicas, those
+// beginScan begins a scan for repair. It yields the chunks with too few or too many replicas, those
 // with the fewest first; then the chunks with COPYING or STALE replicas; and last the chunks on the
 // server that is being drained.
-func (r *repair) wanting(v *state.View, rules []state.Rule) chunkScan {
+func (r *repairer) beginScan(v *state.View, rules []state.Rule) chunkScan {
 	if !v.HeldRangesKnown() {
-		return chunkScan{lists: []list{everyChunk()}}
+		return chunkScan{lists: []chunkList{listOfAllChunks()}}
 	}
-	var lists []list
+	var lists []chunkList
 	for n := range lcfs.MaxReplicas + 1 {
 		for _, rule := range rules {
-			if r.uneven(rule, n) {
-				lists = append(lists, class(byNumber, state.LevelClass(rule, n)))
+			if r.isWrongReplicaCount(rule, n) {
+				lists = append(lists, listOfClass(byNumber, state.LevelClass(rule, n)))
 			}
 		}
 	}
-	lists = append(lists, class(byState, state.ClassUneven))
+	lists = append(lists, listOfClass(byState, state.ClassUneven))
 	if id := r.leaving; id != "" {
-		lists = append(lists, list{byServer, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
+		lists = append(lists, chunkList{byServer, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
 			return v.ChunksOn(id, after, limit)
 		}})
 	}
 	return chunkScan{lists: lists}
 }
 
-// uneven reports whether so many replicas are too few or too many for a chunk with this rule.
-func (r *repair) uneven(rule state.Rule, live int) bool {
+// isWrongReplicaCount reports whether so many replicas are too few or too many for a chunk with
+// this rule.
+func (r *repairer) isWrongReplicaCount(rule state.Rule, live int) bool {
 	cl := r.With(rule)
 	return live < cl.Wanted || live > cl.Replicas
 }
 
-// again reports whether a chunk was in an earlier list of the scan.
-func (r *repair) again(c *state.Chunk, why reason) bool {
+// wasInEarlierList reports whether a chunk was in an earlier list of the scan.
+func (r *repairer) wasInEarlierList(c *state.Chunk, why listReason) bool {
 	if why != byState && why != byServer {
 		return false
 	}
@@ -101,17 +102,17 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 	odd := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying || p.State == state.ReplicaStale
 	})
-	return r.uneven(c.Rule(), live) || why == byServer && odd
+	return r.isWrongReplicaCount(c.Rule(), live) || why == byServer && odd
 }
 
-// withDead begins a scan of the chunks with much garbage.
-func withDead(v *state.View, tight bool) chunkScan {
+// newGarbageScan begins a scan of the chunks with much garbage.
+func newGarbageScan(v *state.View, tight bool) chunkScan {
 	if !v.HeldRangesKnown() {
-		return chunkScan{lists: []list{everyChunk()}}
+		return chunkScan{lists: []chunkList{listOfAllChunks()}}
 	}
-	lists := []list{class(byDead, state.ClassHalfDead)}
+	lists := []chunkList{listOfClass(byDead, state.ClassHalfDead)}
 	if tight {
-		lists = append(lists, class(byDead, state.ClassPartlyDead))
+		lists = append(lists, listOfClass(byDead, state.ClassPartlyDead))
 	}
 	return chunkScan{lists: lists}
 }

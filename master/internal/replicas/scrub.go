@@ -21,24 +21,24 @@ const (
 	scrubAtOnce  = 2048 // most reads on all chunkservers; each takes a connection
 )
 
-// scrubbing is one run of Scrub.
-type scrubbing struct {
+// scrubRun is one run of Scrub.
+type scrubRun struct {
 	m                                 *Manager
 	ctx                               context.Context
-	places                            chan struct{}                   // semaphore: one element per read
-	queues                            map[lcfs.ServerID]chan scrubbed // used only by the goroutine that runs all
+	places                            chan struct{}                    // semaphore: one element per read
+	queues                            map[lcfs.ServerID]chan scrubItem // used only by the goroutine that runs all
 	readers                           sync.WaitGroup
 	read, bytes, damaged, unreachable atomic.Uint64
 }
 
-type scrubbed struct {
+type scrubItem struct {
 	chunk   state.Chunk
 	replica state.Replica
 }
 
-func newScrubbing(ctx context.Context, m *Manager) *scrubbing {
-	return &scrubbing{m: m, ctx: ctx, places: make(chan struct{}, scrubAtOnce),
-		queues: map[lcfs.ServerID]chan scrubbed{}}
+func newScrubRun(ctx context.Context, m *Manager) *scrubRun {
+	return &scrubRun{m: m, ctx: ctx, places: make(chan struct{}, scrubAtOnce),
+		queues: map[lcfs.ServerID]chan scrubItem{}}
 }
 
 // Scrub has all disks of all chunkservers read back their replicas in parallel, and sends the
@@ -47,7 +47,7 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.term.Context(), cancel)()
-	s := newScrubbing(ctx, m)
+	s := newScrubRun(ctx, m)
 	var n state.Counters
 	m.term.View(func(v *state.View) { n = v.Counters() })
 	total := m.converter.census.Load().moreReplicas
@@ -65,7 +65,7 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	}
 	done := make(chan struct{})
 	go func() {
-		s.all()
+		s.scrubAll()
 		close(done)
 	}()
 	tick := time.NewTicker(scrubNews)
@@ -87,10 +87,10 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	}
 }
 
-// all hands the good replicas of all closed chunks to their servers' workers, and returns when the
-// workers are done.
-func (s *scrubbing) all() {
-	defer s.end()
+// scrubAll hands the good replicas of all closed chunks to their servers' workers, and returns when
+// the workers are done.
+func (s *scrubRun) scrubAll() {
+	defer s.stopWorkers()
 	for after, more := lcfs.ChunkID(0), true; more && s.ctx.Err() == nil; {
 		var page []state.Chunk
 		s.m.term.View(func(v *state.View) { page = v.Chunks(after, term.PageSize) })
@@ -102,7 +102,7 @@ func (s *scrubbing) all() {
 					continue
 				}
 				select {
-				case s.queue(p.Server) <- scrubbed{c, p}:
+				case s.queueFor(p.Server) <- scrubItem{c, p}:
 				case <-s.ctx.Done():
 				}
 			}
@@ -110,37 +110,38 @@ func (s *scrubbing) all() {
 	}
 }
 
-// queue returns a chunkserver's queue of replicas. The first call for a server starts its workers.
-func (s *scrubbing) queue(id lcfs.ServerID) chan<- scrubbed {
+// queueFor returns a chunkserver's queue of replicas. The first call for a server starts its
+// workers.
+func (s *scrubRun) queueFor(id lcfs.ServerID) chan<- scrubItem {
 	q := s.queues[id]
 	if q == nil {
-		q = make(chan scrubbed, scrubQueue)
+		q = make(chan scrubItem, scrubQueue)
 		s.queues[id] = q
 		disks := min(max(s.m.servers.ListServers()[id].Usage.GetDisks(), 1), scrubQueue)
 		for range scrubPerDisk * disks {
-			s.readers.Go(func() { s.each(q) })
+			s.readers.Go(func() { s.runWorker(q) })
 		}
 	}
 	return q
 }
 
-// end closes the queues and waits for the workers.
-func (s *scrubbing) end() {
+// stopWorkers closes the queues and waits for the workers.
+func (s *scrubRun) stopWorkers() {
 	for _, q := range s.queues {
 		close(q)
 	}
 	s.readers.Wait()
 }
 
-func (s *scrubbing) each(queue <-chan scrubbed) {
+func (s *scrubRun) runWorker(queue <-chan scrubItem) {
 	for one := range queue {
 		s.places <- struct{}{}
-		s.one(&one)
+		s.scrubReplica(&one)
 		<-s.places
 	}
 }
 
-func (s *scrubbing) one(r *scrubbed) {
+func (s *scrubRun) scrubReplica(r *scrubItem) {
 	if s.ctx.Err() != nil {
 		return
 	}

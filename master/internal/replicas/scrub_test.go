@@ -34,16 +34,16 @@ func TestScrubAllDisks(t *testing.T) {
 	for _, disks := range []uint32{1, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &reading{disks: disks, release: make(chan struct{})}
-			s := newScrubbing(t.Context(), &Manager{servers: r})
+			s := newScrubRun(t.Context(), &Manager{servers: r})
 			for range 50 {
-				s.queue("cs-0") <- scrubbed{}
+				s.queueFor("cs-0") <- scrubItem{}
 			}
 			synctest.Wait()
 			if got := r.now.Load(); got != int32(scrubPerDisk*disks) {
 				t.Errorf("%d replicas are read at once from %d disks", got, disks)
 			}
 			close(r.release)
-			if s.end(); s.read.Load() != 50 {
+			if s.stopWorkers(); s.read.Load() != 50 {
 				t.Errorf("%d of 50 read", s.read.Load())
 			}
 		})

@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -22,12 +21,12 @@ func TestEven(t *testing.T) {
 		{"disks of different sizes", []serverFill{{"a", 90 * gib, 100 * gib}, {"b", 100 * gib, 400 * gib}, {"c", 0, 50 * gib}}},
 		{"nearly even", []serverFill{{"a", 50 * gib, 100 * gib}, {"b", 46 * gib, 100 * gib}}},
 	} {
-		should, moved := uneven(c.all), int64(0)
+		should, moved := bytesToRebalance(c.all), int64(0)
 		for {
-			from := slices.MaxFunc(c.all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
-			to := slices.MinFunc(c.all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
-			if !from.gives(&to) {
-				if from.full()-to.full() > 0.1 {
+			from := slices.MaxFunc(c.all, compareFills)
+			to := slices.MinFunc(c.all, compareFills)
+			if !from.shouldMoveChunkTo(&to) {
+				if from.usedFraction()-to.usedFraction() > 0.1 {
 					t.Errorf("%s: ends with %s", c.what, fullnesses(c.all))
 				}
 				break
@@ -52,7 +51,7 @@ func TestEven(t *testing.T) {
 
 func fullnesses(all []serverFill) (text string) {
 	for _, s := range all {
-		text += fmt.Sprintf("%s %.0f%% ", s.id, 100*s.full())
+		text += fmt.Sprintf("%s %.0f%% ", s.id, 100*s.usedFraction())
 	}
 	return text
 }

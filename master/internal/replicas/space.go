@@ -18,10 +18,10 @@ func (m *Manager) spaceFor(replicas int) *status.Space {
 	draining := m.Draining()
 	for id, s := range m.servers.ListServers() {
 		u := s.Usage
-		if !s.Here || u == nil || id == draining || isBroken(u) {
+		if !s.Here || u == nil || id == draining || allDisksFailed(u) {
 			continue
 		}
-		room := int64(u.Free) - int64(u.Resting) - keptFree(u.Capacity)
+		room := int64(u.Free) - int64(u.Resting) - compactionReserve(u.Capacity)
 		if u.Resting == 0 || room >= lcfs.MaxChunkSize { // else new chunks do without the server
 			free = append(free, uint64(max(0, room)))
 		}
@@ -32,8 +32,10 @@ func (m *Manager) spaceFor(replicas int) *status.Space {
 	return &status.Space{Free: placement.Room(free, replicas), Replicas: replicas}
 }
 
-// isBroken reports whether all disks of a server have failed.
-func isBroken(u *wire.Usage) bool { return u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks) }
+// allDisksFailed reports whether all disks of a server have failed.
+func allDisksFailed(u *wire.Usage) bool {
+	return u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks)
+}
 
 // MarkFull marks the chunkservers that get no new chunk, for lack of room or of a working disk.
 func (m *Manager) MarkFull(servers []status.Chunkserver) {

@@ -16,14 +16,14 @@ import (
 type survey struct {
 	placement.Cluster
 	at       time.Time
-	reserves []int64                // for each element of Servers: see keptFree
+	reserves []int64                // for each element of Servers: see compactionReserve
 	changing bool                   // see View.RulesChanging
 	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
 	leaving  lcfs.ServerID          // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
 }
 
-func (m *Manager) survey() survey {
+func (m *Manager) takeSurvey() survey {
 	s := survey{at: time.Now(), alive: map[lcfs.ServerID]bool{}, leaving: m.Draining(), streams: m.servers.Streams()}
 	candidates := map[lcfs.ServerID]placement.Server{}
 	for _, c := range m.Candidates() {
@@ -51,7 +51,7 @@ func (m *Manager) survey() survey {
 	})
 	known := m.servers.ListServers()
 	for _, c := range s.Servers {
-		s.reserves = append(s.reserves, keptFree(known[c.ID].Usage.GetCapacity()))
+		s.reserves = append(s.reserves, compactionReserve(known[c.ID].Usage.GetCapacity()))
 	}
 	settings := m.term.Cluster().Settings
 	s.Replicas, s.MinReplicas = int(settings.Replicas), int(settings.MinReplicas)
@@ -67,7 +67,7 @@ const surveyLife = 100 * time.Millisecond
 func (m *Manager) recentSurvey() survey {
 	s := m.surveyed.Load()
 	if s == nil || time.Since(s.at) > surveyLife {
-		s = new(m.survey())
+		s = new(m.takeSurvey())
 		m.surveyed.Store(s)
 	}
 	own := *s
@@ -75,15 +75,15 @@ func (m *Manager) recentSurvey() survey {
 	return own
 }
 
-// plan returns the next step for a chunk. It adds the growing shards and a seed to the facts.
-func (s *survey) plan(c *state.Chunk, f placement.Facts) placement.Step {
-	f.Growing, f.Seed = s.growing(c), rand.Uint64()
+// planStep returns the next step for a chunk. It adds the growing shards and a seed to the facts.
+func (s *survey) planStep(c *state.Chunk, f placement.Facts) placement.Step {
+	f.Growing, f.Seed = s.serversGrowingShards(c), rand.Uint64()
 	return placement.Plan(c, &s.Cluster, f)
 }
 
-// growing returns the servers that are making whole replicas of their shards of a chunk. The state
-// does not know them.
-func (s *survey) growing(c *state.Chunk) (ids []lcfs.ServerID) {
+// serversGrowingShards returns the servers that are making whole replicas of their shards of a
+// chunk. The state does not know them.
+func (s *survey) serversGrowingShards(c *state.Chunk) (ids []lcfs.ServerID) {
 	for _, p := range c.Replicas {
 		if stream := s.streams[p.Server]; p.Shard != erasure.Whole && stream != nil && stream.Grows(c.ID) {
 			ids = append(ids, p.Server)
@@ -92,15 +92,15 @@ func (s *survey) growing(c *state.Chunk) (ids []lcfs.ServerID) {
 	return ids
 }
 
-// chunk returns a chunk's row, or the zero Chunk.
-func (m *Manager) chunk(id lcfs.ChunkID) (c state.Chunk) {
+// readChunk returns a chunk's row, or the zero Chunk.
+func (m *Manager) readChunk(id lcfs.ChunkID) (c state.Chunk) {
 	m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
 	return c
 }
 
-// begin starts the copy of a step that adds, mends, replaces or grows a replica. It brings c up to
-// date, and takes the room from the server in now. code is the code of a new shard.
-func (m *Manager) begin(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
+// startCopy starts the copy of a step that adds, mends, replaces or grows a replica. It brings c up
+// to date, and takes the room from the server in now. code is the code of a new shard.
+func (m *Manager) startCopy(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
 	const op = "place replica"
 	s := now.streams[step.Server]
 	if s == nil {
@@ -111,10 +111,10 @@ func (m *Manager) begin(c *state.Chunk, step placement.Step, code state.Code, no
 			return lcfs.Errorf(op, lcfs.Busy, "%s has other orders, or has just failed to do this", step.Server)
 		}
 	} else {
-		if err := m.logPlacement(c, step, code, now); err != nil {
+		if err := m.proposeReplica(c, step, code, now); err != nil {
 			return err
 		}
-		*c = m.chunk(c.ID)
+		*c = m.readChunk(c.ID)
 		p := c.Replica(step.Server)
 		if p == nil || p.State != state.ReplicaCopying {
 			return lcfs.Errorf(op, lcfs.NotFound, "the chunk or its new replica is gone")
@@ -129,17 +129,17 @@ func (m *Manager) begin(c *state.Chunk, step placement.Step, code state.Code, no
 	return nil
 }
 
-// logPlacement records a COPYING replica in the state.
-func (m *Manager) logPlacement(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
+// proposeReplica records a COPYING replica in the state.
+func (m *Manager) proposeReplica(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
 	var cmd state.Command = &state.AddReplica{Chunk: c.ID, Server: step.Server} // older masters know only this one
 	if step.Shard != erasure.Whole {
 		place := &state.PlaceReplica{Chunk: c.ID, Server: step.Server, Shard: step.Shard, Code: code}
 		if step.Action == placement.Replace {
-			proven, err := m.proveOthers(c, step.Server, &now.Cluster)
+			proven, err := m.proveOtherReplicas(c, step.Server, &now.Cluster)
 			if err != nil {
 				return err
 			}
-			place.Proven = proofs(proven)
+			place.Proven = proofsOf(proven)
 		}
 		cmd = place
 	}

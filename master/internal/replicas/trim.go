@@ -10,50 +10,51 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const maxTrims = 256 // most chunks that wait for trim
+const maxTrims = 256 // most chunks that wait for the trimmer
 
-// trims queues the chunks that have a surplus replica. If the queue is full, the next scan of
+// trimQueue queues the chunks that have a surplus replica. If the queue is full, the next scan of
 // repair offers the chunk again.
-type trims chan lcfs.ChunkID
+type trimQueue chan lcfs.ChunkID
 
-func (t trims) offer(id lcfs.ChunkID) {
+func (t trimQueue) offer(id lcfs.ChunkID) {
 	select {
 	case t <- id:
 	default:
 	}
 }
 
-// trim erases surplus replicas until the term ends.
-func (m *Manager) trim() {
+// runTrimmer erases surplus replicas until the term ends.
+func (m *Manager) runTrimmer() {
 	for {
 		select {
 		case <-m.term.Done():
 			return
 		case id := <-m.trims:
-			if err := m.trimOne(id); err != nil && !m.term.Over() {
+			if err := m.trimChunk(id); err != nil && !m.term.Over() {
 				m.log.Warn("surplus replica stays", "chunk", id, "err", err)
 			}
 		}
 	}
 }
 
-// trimOne erases one replica of a chunk, if the chunk has a surplus.
-func (m *Manager) trimOne(id lcfs.ChunkID) error {
+// trimChunk erases one replica of a chunk, if the chunk has a surplus.
+func (m *Manager) trimChunk(id lcfs.ChunkID) error {
 	if _, busy := m.converter.chunks.Load(id); busy || m.converter.faults.has(id) {
 		return nil // the conversion trims the chunk, now or later
 	}
-	c, now := m.chunk(id), m.recentSurvey()
+	c, now := m.readChunk(id), m.recentSurvey()
 	if now.changing {
 		return nil // the state would refuse; the next scan offers the chunk again
 	}
-	if step := now.plan(&c, placement.Facts{From: m.origin(id), NeedOnly: true}); step.Need == placement.Trimming {
+	step := now.planStep(&c, placement.Facts{From: m.moveSource(id), NeedOnly: true})
+	if step.Need == placement.Trimming {
 		return m.eraseSurplus(&c, step.Server, &now)
 	}
 	return nil
 }
 
-// origin returns the server that a chunk is moving away from, or "".
-func (m *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
+// moveSource returns the server that a chunk is moving away from, or "".
+func (m *Manager) moveSource(id lcfs.ChunkID) lcfs.ServerID {
 	from, _ := m.origins.Load(id)
 	s, _ := from.(lcfs.ServerID)
 	return s
@@ -61,12 +62,12 @@ func (m *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
 
 // eraseSurplus erases a chunk's replica on a server, once the other replicas are proven.
 func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) error {
-	proven, err := m.proveOthers(c, id, &now.Cluster)
+	proven, err := m.proveOtherReplicas(c, id, &now.Cluster)
 	if err != nil {
 		return err
 	}
 	epoch := c.Replica(id).Epoch
-	var cmd state.Command = &state.TrimReplica{Chunk: c.ID, Server: id, Epoch: epoch, Proven: proofs(proven)}
+	var cmd state.Command = &state.TrimReplica{Chunk: c.ID, Server: id, Epoch: epoch, Proven: proofsOf(proven)}
 	if !c.Coded() { // older masters know only this command
 		erase := &state.EraseReplica{Chunk: c.ID, Server: id, Epoch: epoch}
 		for _, p := range proven {
@@ -79,10 +80,10 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 	return err
 }
 
-// proveOthers has servers other than id prove that their disks hold a chunk, until the proven
-// replicas have the full margin. Without those proofs the state lets no replica go. If the last
-// whole replica is to go, the leader also decodes leaves from the shards.
-func (m *Manager) proveOthers(c *state.Chunk, id lcfs.ServerID, cl *placement.Cluster) ([]state.Replica, error) {
+// proveOtherReplicas has servers other than id prove that their disks hold a chunk, until the
+// proven replicas have the full margin. Without those proofs the state lets no replica go. If the
+// last whole replica is to go, the leader also decodes leaves from the shards.
+func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, cl *placement.Cluster) ([]state.Replica, error) {
 	const op = "prove replicas"
 	var proven []state.Replica
 	enough := func() bool {
@@ -106,13 +107,13 @@ func (m *Manager) proveOthers(c *state.Chunk, id lcfs.ServerID, cl *placement.Cl
 	isWhole := func(p state.Replica) bool { return p.Shard == erasure.Whole }
 	if p := c.Replica(id); isWhole(*p) && p.State == state.ReplicaGood && !slices.ContainsFunc(proven, isWhole) {
 		if err := m.servers.CheckDecoding(c, proven); err != nil {
-			return nil, m.converter.noteFault(c.ID, err)
+			return nil, m.converter.noteParityFault(c.ID, err)
 		}
 	}
 	return proven, nil
 }
 
-func proofs(proven []state.Replica) (list []state.Proof) {
+func proofsOf(proven []state.Replica) (list []state.Proof) {
 	for _, p := range proven {
 		list = append(list, state.Proof{Server: p.Server, Epoch: p.Epoch})
 	}

@@ -82,7 +82,7 @@ func TestProveOthers(t *testing.T) {
 	} {
 		m, now := managerOf(c.servers), surveyOf(2, "abcd")
 		m.draining = c.draining
-		proven, err := m.proveOthers(c.chunk, "a", &now.Cluster)
+		proven, err := m.proveOtherReplicas(c.chunk, "a", &now.Cluster)
 		got := ""
 		for _, p := range proven {
 			got += fmt.Sprint(p.Server)
@@ -95,7 +95,7 @@ func TestProveOthers(t *testing.T) {
 
 // TestAgreeOnParity: the parity roots of one server are not enough.
 func TestAgreeOnParity(t *testing.T) {
-	o := &outlook{survey: surveyOf(2, "abcd"), policy: policy{settings: state.Settings{Replicas: 2}}}
+	o := &conversionPlanner{survey: surveyOf(2, "abcd"), codingPolicy: codingPolicy{settings: state.Settings{Replicas: 2}}}
 	o.codes[2] = erasure.Code{Data: 2, Parity: 1}
 	code, err := managerOf(witnesses{}).converter.agreeOnParity(chunkOf(0, 0), o)
 	if err != nil || code.Code != o.codes[2] {
@@ -138,7 +138,7 @@ func TestWorthMoving(t *testing.T) {
 		c.change(k)
 		now.Coding = true
 		now.Servers[0].Zone, now.Servers[1].Zone, now.Servers[3].Zone = c.zones[0], c.zones[1], c.zones[2]
-		if got := worthMoving(k, "a", "d", &now.Cluster); got != c.want {
+		if got := isWorthMoving(k, "a", "d", &now.Cluster); got != c.want {
 			t.Errorf("%s: moves %v", c.what, got)
 		}
 	}

@@ -25,24 +25,24 @@ func (m *Manager) Reconcile() {
 	for _, s := range m.servers.Streams() {
 		busy = busy || s.Copying() > 0
 	}
-	m.rate.note(time.Now(), busy)
-	m.finalize()
-	if now := time.Now(); now.After(m.erases) { // erase scans all erase orders, also those not due yet
+	m.rate.takeSample(time.Now(), busy)
+	m.finalizeReplicas()
+	if now := time.Now(); now.After(m.erases) { // eraseGarbage scans all erase orders, also those not due yet
 		pause := eraseEvery
-		if m.erase() {
+		if m.eraseGarbage() {
 			pause = 0
 		}
 		m.erases = now.Add(max(pause, lookShare*time.Since(now)))
 	}
-	m.repair.round()
+	m.repair.runRound()
 	if time.Since(m.looked) >= idleEvery {
 		m.looked = time.Now()
-		m.idle = m.closeIdle(m.idle)
+		m.idle = m.closeIdleChunks(m.idle)
 	}
 }
 
-// finalize has the replicas of closed chunks brought to their final length and verified.
-func (m *Manager) finalize() {
+// finalizeReplicas has the replicas of closed chunks brought to their final length and verified.
+func (m *Manager) finalizeReplicas() {
 	streams := m.servers.Streams()
 	if len(streams) == 0 {
 		return
@@ -65,10 +65,10 @@ func (m *Manager) finalize() {
 	}
 }
 
-// erase has garbage replicas deleted after a grace period, in which mounts may still read them.
-// There is no grace period if the chunk is empty or space is low. erase reports whether space is
-// low.
-func (m *Manager) erase() (short bool) {
+// eraseGarbage has garbage replicas deleted after a grace period, in which mounts may still read
+// them. There is no grace period if the chunk is empty or space is low. eraseGarbage reports
+// whether space is low.
+func (m *Manager) eraseGarbage() (short bool) {
 	known := m.servers.ListServers()
 	short = m.LowOnSpace()
 	for id, s := range m.servers.Streams() {
@@ -103,9 +103,9 @@ type idleness struct {
 	since  time.Time
 }
 
-// closeIdle closes open chunks that have not grown for idleAfter, so that they can be verified and
-// copied.
-func (m *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
+// closeIdleChunks closes open chunks that have not grown for idleAfter, so that they can be
+// verified and copied.
+func (m *Manager) closeIdleChunks(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
 	now := map[lcfs.ChunkID]idleness{}
 	for last, more := (state.Chunk{}), true; more && !m.term.Over(); {
 		var page []state.Chunk

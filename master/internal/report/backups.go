@@ -50,20 +50,20 @@ func (d *diagnosis) checkBackups() (out []status.Reason) {
 		since = time.Since(b.Time)
 	}
 	if f.every > 0 && since > f.every+backupsLate && f.led > backupsLate {
-		out = append(out, about("", status.Healthy, "the masters' automatic backups are overdue",
+		out = append(out, newReason("", status.Healthy, "the masters' automatic backups are overdue",
 			"see the masters' logs, and whether their disks have room"))
 	}
 	if b := d.Backups.Manual; b != nil && !b.Held && time.Since(b.Time) < f.hold {
-		out = append(out, about("", status.Healthy,
+		out = append(out, newReason("", status.Healthy,
 			fmt.Sprintf("the backup of %s may no longer restore all files, as its hold has ended early",
 				b.Time.Format(time.DateTime)), "make a new one with 'lcfs backup FILE'"))
 	}
 	return out
 }
 
-// checkFileless reports chunks that cannot be read, and that only snapshots have. lost is their
-// number.
-func (d *diagnosis) checkFileless(lost uint64) []status.Reason {
+// checkLostSnapshotChunks reports chunks that cannot be read, and that only snapshots have. lost is
+// their number.
+func (d *diagnosis) checkLostSnapshotChunks(lost uint64) []status.Reason {
 	if lost == 0 {
 		return nil
 	}
@@ -74,8 +74,8 @@ func (d *diagnosis) checkFileless(lost uint64) []status.Reason {
 		}
 		remedy = "bring back the chunkservers and disks that have them, or run '" + replicas.CommandToDelete(names) + "'"
 	}
-	return []status.Reason{about("", status.Degraded,
-		fmt.Sprintf("%s damaged, but no present file: %s %s", what, plural(lost, "chunk"), d.words().lost), remedy)}
+	return []status.Reason{newReason("", status.Degraded,
+		fmt.Sprintf("%s damaged, but no present file: %s %s", what, plural(lost, "chunk"), d.chunkWording().lost), remedy)}
 }
 
 // backupMetrics show status.Backups.
@@ -83,16 +83,16 @@ type backupMetrics struct{ time, held emitter }
 
 func (c *clusterMetrics) describeBackups() {
 	c.backups = backupMetrics{
-		time: c.gauge("lcfs_cluster_backup_timestamp_seconds",
+		time: c.newGauge("lcfs_cluster_backup_timestamp_seconds",
 			"When the newest backup of the masters began: an automatic one, or a manual one of 'lcfs backup'.", "kind"),
-		held: c.gauge("lcfs_cluster_backup_held_bytes", "Length of the chunks that stay only for these backups."),
+		held: c.newGauge("lcfs_cluster_backup_held_bytes", "Length of the chunks that stay only for these backups."),
 	}
 }
 
 func (m *backupMetrics) collect(ch chan<- prometheus.Metric, s *status.Backups) {
 	for kind, b := range map[string]*status.Backup{"automatic": s.Automatic, "manual": s.Manual} {
 		if b != nil {
-			m.time(ch, inSeconds(b.Time), kind)
+			m.time(ch, unixSeconds(b.Time), kind)
 		}
 	}
 	m.held(ch, float64(s.HeldBytes))

@@ -19,7 +19,7 @@ const maxLabelled = 200
 // clusterMetrics show the status of the cluster and the work of programs in all mounts. Only the
 // leader has them, so that a scraper of all masters counts nothing twice.
 type clusterMetrics struct {
-	described
+	metricDescs
 	leading func() *Reporter
 
 	health, servers, up, certificate           emitter
@@ -43,70 +43,70 @@ type clusterMetrics struct {
 func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c := &clusterMetrics{leading: leading, tally: tally.NewMetrics("lcfs_cluster_",
 		"in all mounts since this master began to lead. Mounts tell it every 10 s.")}
-	c.health = c.gauge("lcfs_cluster_health",
+	c.health = c.newGauge("lcfs_cluster_health",
 		"What 'lcfs status' says: 0 HEALTHY, 1 DEGRADED, 2 AT RISK, 3 UNAVAILABLE.")
-	c.servers = c.gauge("lcfs_cluster_servers", "Masters and chunkservers, by state.", "role", "state")
-	c.up = c.gauge("lcfs_cluster_server_up", "1 for a master or chunkserver that answers, 0 for one that should.",
+	c.servers = c.newGauge("lcfs_cluster_servers", "Masters and chunkservers, by state.", "role", "state")
+	c.up = c.newGauge("lcfs_cluster_server_up", "1 for a master or chunkserver that answers, 0 for one that should.",
 		"server", "role")
-	c.info = c.gauge("lcfs_cluster_server_info", "Always 1; the labels have a server's machine and address.",
+	c.info = c.newGauge("lcfs_cluster_server_info", "Always 1; the labels have a server's machine and address.",
 		"server", "role", "host", "addr")
-	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
-	c.describeReach()
+	c.free = c.newGauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
+	c.describeReachability()
 	c.describeCoding()
 	c.describeProjects()
 	c.describeBackups()
-	c.closed = c.gauge("lcfs_cluster_master_unreachable",
+	c.closed = c.newGauge("lcfs_cluster_master_unreachable",
 		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
-	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
+	c.certificate = c.newGauge("lcfs_cluster_certificate_end_timestamp_seconds",
 		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
-	c.chunks = c.gauge("lcfs_cluster_chunks",
+	c.chunks = c.newGauge("lcfs_cluster_chunks",
 		"Chunks by the number of copies that can be read; the last number also has those with more. "+
 			"A coded chunk counts as the copies that survive as many losses.", "copies")
-	c.wanted = c.gauge("lcfs_cluster_wanted_copies", "Copies of a chunk, unless its projects ask otherwise.")
-	c.missing = c.gauge("lcfs_cluster_under_replicated_chunks", "Chunks with fewer copies than that.")
-	c.damaged = c.gauge("lcfs_cluster_damaged_chunks",
+	c.wanted = c.newGauge("lcfs_cluster_wanted_copies", "Copies of a chunk, unless its projects ask otherwise.")
+	c.missing = c.newGauge("lcfs_cluster_under_replicated_chunks", "Chunks with fewer copies than that.")
+	c.damaged = c.newGauge("lcfs_cluster_damaged_chunks",
 		"Chunks that are damaged on all copies: 'lcfs verify' names the files.")
-	c.capacity = c.gauge("lcfs_cluster_server_capacity_bytes", "Size of a chunkserver's disks.", "server", "zone")
-	c.used = c.gauge("lcfs_cluster_server_used_bytes", "What is used on a chunkserver's disks.", "server", "zone")
-	c.replicas = c.gauge("lcfs_cluster_server_chunks", "Chunks of which a chunkserver has a copy or a shard.", "server", "zone")
-	c.failed = c.gauge("lcfs_cluster_server_failed_disks",
+	c.capacity = c.newGauge("lcfs_cluster_server_capacity_bytes", "Size of a chunkserver's disks.", "server", "zone")
+	c.used = c.newGauge("lcfs_cluster_server_used_bytes", "What is used on a chunkserver's disks.", "server", "zone")
+	c.replicas = c.newGauge("lcfs_cluster_server_chunks", "Chunks of which a chunkserver has a copy or a shard.", "server", "zone")
+	c.failed = c.newGauge("lcfs_cluster_server_failed_disks",
 		"Disks of a chunkserver that get nothing new, for a while or until they are repaired.", "server", "zone")
-	c.masterFree = c.gauge("lcfs_cluster_master_disk_free_bytes",
+	c.masterFree = c.newGauge("lcfs_cluster_master_disk_free_bytes",
 		"Room on the disk of a master, without which no names can be changed.", "server")
-	c.masterSize = c.gauge("lcfs_cluster_master_disk_size_bytes", "Size of that disk.", "server")
-	c.recopies = c.gauge("lcfs_cluster_recopies", "Copies that are being made, or wait for their turn.", "state")
-	c.left = c.gauge("lcfs_cluster_missing_bytes", "Bytes that still have to be copied for chunks with too few copies.")
-	c.balance = c.gauge("lcfs_cluster_balance_bytes",
+	c.masterSize = c.newGauge("lcfs_cluster_master_disk_size_bytes", "Size of that disk.", "server")
+	c.recopies = c.newGauge("lcfs_cluster_recopies", "Copies that are being made, or wait for their turn.", "state")
+	c.left = c.newGauge("lcfs_cluster_missing_bytes", "Bytes that still have to be copied for chunks with too few copies.")
+	c.balance = c.newGauge("lcfs_cluster_balance_bytes",
 		"Bytes that would have to move, about, until all chunkservers are equally full.")
-	c.recopied = c.counter("lcfs_cluster_recopied_bytes_total",
+	c.recopied = c.newCounter("lcfs_cluster_recopied_bytes_total",
 		"Bytes of copies that were made anew or moved, and verified, since this master started.")
-	c.yielded = c.gauge("lcfs_cluster_yielded_snapshots",
+	c.yielded = c.newGauge("lcfs_cluster_yielded_snapshots",
 		"Snapshots that have gone before their time within a day, as disks were full.")
-	c.mounts = c.gauge("lcfs_cluster_mounts",
+	c.mounts = c.newGauge("lcfs_cluster_mounts",
 		"Mounts by state: live, late (silent for 10 s or more) or lost (not connected to this leader).", "state")
-	c.leases = c.gauge("lcfs_master_leases", "Leases on directories. On the master that leads.")
-	c.recalled = c.gauge("lcfs_master_recalled_leases",
+	c.leases = c.newGauge("lcfs_master_leases", "Leases on directories. On the master that leads.")
+	c.recalled = c.newGauge("lcfs_master_recalled_leases",
 		"Leases on directories that others wait for. On the master that leads.")
-	c.unsettled = c.gauge("lcfs_master_unsettled",
+	c.unsettled = c.newGauge("lcfs_master_unsettled",
 		"Batches of changes that wait for an answer. On the master that leads.")
-	c.oldest = c.gauge("lcfs_master_oldest_unsettled_seconds",
+	c.oldest = c.newGauge("lcfs_master_oldest_unsettled_seconds",
 		"Age of the oldest of them. On the master that leads.")
 	of := " in one mount since this master began to lead, for the " + strconv.Itoa(maxLabelled) +
 		" that were there first; lcfs_cluster_ without mount_ has all."
 	labels := []string{"client", "host", "mount"}
-	c.mountCount = c.counter("lcfs_cluster_mount_operations_total", "Operations"+of, append(labels, "operation")...)
-	c.mountTime = c.counter("lcfs_cluster_mount_operation_seconds_total",
+	c.mountCount = c.newCounter("lcfs_cluster_mount_operations_total", "Operations"+of, append(labels, "operation")...)
+	c.mountTime = c.newCounter("lcfs_cluster_mount_operation_seconds_total",
 		"How long programs have waited for operations"+of, append(labels, "operation")...)
-	c.mountRead = c.counter("lcfs_cluster_mount_read_bytes_total", "Bytes read past the page cache"+of, labels...)
-	c.wrote = c.counter("lcfs_cluster_mount_written_bytes_total", "Bytes written"+of, labels...)
-	c.mountErrors = c.counter("lcfs_cluster_mount_io_errors_total",
+	c.mountRead = c.newCounter("lcfs_cluster_mount_read_bytes_total", "Bytes read past the page cache"+of, labels...)
+	c.wrote = c.newCounter("lcfs_cluster_mount_written_bytes_total", "Bytes written"+of, labels...)
+	c.mountErrors = c.newCounter("lcfs_cluster_mount_io_errors_total",
 		"Operations that ended with an input/output error"+of, labels...)
 	return c
 }
 
 // Describe lists all metrics.
 func (c *clusterMetrics) Describe(ch chan<- *prometheus.Desc) {
-	c.described.Describe(ch)
+	c.metricDescs.Describe(ch)
 	c.tally.Describe(ch)
 }
 
@@ -126,7 +126,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.health(ch, float64(status.Severity(s.Health)))
 	c.collectServers(ch, s)
-	c.collectReach(ch, s)
+	c.collectReachability(ch, s)
 	c.collectChunks(ch, s)
 	c.coding.collect(ch, &s.Coding)
 	c.projects.collect(ch, s.Projects)
@@ -153,7 +153,7 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 			c.up(ch, up, string(id), role)
 		}
 		if v.Ends != nil {
-			c.certificate(ch, inSeconds(*v.Ends), string(id), role)
+			c.certificate(ch, unixSeconds(*v.Ends), string(id), role)
 		}
 	}
 	for _, m := range s.Masters {
@@ -226,9 +226,9 @@ func (c *clusterMetrics) collectMounts(ch chan<- prometheus.Metric, all []status
 	c.unsettled(ch, unsettled)
 	c.oldest(ch, oldest)
 	if first != nil {
-		c.certificate(ch, inSeconds(*first.Ends), first.Client, "client")
+		c.certificate(ch, unixSeconds(*first.Ends), first.Client, "client")
 	}
-	for at, t := range firstMounts(all) {
+	for at, t := range talliesOfOldestMounts(all) {
 		c.mountRead(ch, float64(t.Read), at[:]...)
 		c.wrote(ch, float64(t.Written), at[:]...)
 		c.mountErrors(ch, float64(t.Failed), at[:]...)
@@ -241,9 +241,10 @@ func (c *clusterMetrics) collectMounts(ch chan<- prometheus.Metric, all []status
 	}
 }
 
-// firstMounts returns the work of programs in the oldest maxLabelled mounts, by client, host and
-// mount point. A mount that has just replaced another one at the same place is added to that one.
-func firstMounts(all []status.Mount) map[[3]string]status.Tally {
+// talliesOfOldestMounts returns the work of programs in the oldest maxLabelled mounts, by client,
+// host and mount point. A mount that has just replaced another one at the same place is added to
+// that one.
+func talliesOfOldestMounts(all []status.Mount) map[[3]string]status.Tally {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b status.Mount) int { return cmp.Compare(a.Began, b.Began) })
 	out := map[[3]string]status.Tally{}
@@ -259,4 +260,4 @@ func firstMounts(all []status.Mount) map[[3]string]status.Tally {
 	return out
 }
 
-func inSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
+func unixSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }

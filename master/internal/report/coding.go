@@ -13,14 +13,14 @@ import (
 // findings are only hints: the data is as safe as wanted.
 func (d *diagnosis) checkCoding() (out []status.Reason) {
 	if k := &d.Coding; k.On() && k.Hindrance != "" {
-		out = append(out, about("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy))
+		out = append(out, newReason("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy))
 	}
 	if n := len(d.oldMounts); n > 0 && d.Coding.Chunks > 0 {
 		who := strings.Join(d.oldMounts[:min(n, namedServers)], ", ")
 		if n > namedServers {
 			who += fmt.Sprintf(" and %d more", n-namedServers)
 		}
-		out = append(out, about("", status.Healthy,
+		out = append(out, newReason("", status.Healthy,
 			"an older lcfs runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
 			"update lcfs there, and mount again"))
 	}
@@ -30,9 +30,9 @@ func (d *diagnosis) checkCoding() (out []status.Reason) {
 // chunkWords has the parts of reasons that speak of replicas.
 type chunkWords struct{ lost, last, few, wait, half, damaged string }
 
-// words returns the words that are true for this cluster. A chunk with shards has no copies to
-// count, only servers that it can spare.
-func (d *diagnosis) words() chunkWords {
+// chunkWording returns the words that are true for this cluster. A chunk with shards has no copies
+// to count, only servers that it can spare.
+func (d *diagnosis) chunkWording() chunkWords {
 	spare, copies := fmt.Sprintf("the %d wanted", d.Chunks.Wanted-1), fmt.Sprintf("the %d wanted", d.Chunks.Wanted)
 	if len(d.Chunks.Groups) > 0 {
 		spare, copies = "wanted", "wanted"
@@ -54,15 +54,15 @@ type codingMetrics struct{ on, held, chunks, bytes, stored, freed, left, uncoded
 
 func (c *clusterMetrics) describeCoding() {
 	c.coding = codingMetrics{
-		on:     c.gauge("lcfs_cluster_coding_enabled", "1 while the setting coding is on."),
-		held:   c.gauge("lcfs_cluster_coding_held_up", "1 while coding is on and no chunk can be coded: see 'lcfs status'."),
-		chunks: c.gauge("lcfs_cluster_coded_chunks", "Chunks that are stored as shards."),
-		bytes:  c.gauge("lcfs_cluster_coded_bytes", "Length of the chunks that are stored as shards."),
-		stored: c.gauge("lcfs_cluster_coded_stored_bytes", "Bytes that coded chunks take on the disks."),
-		freed:  c.gauge("lcfs_cluster_coding_freed_bytes", "Bytes that whole copies of the coded chunks would take beyond that."),
-		left: c.gauge("lcfs_cluster_coding_left_bytes",
+		on:     c.newGauge("lcfs_cluster_coding_enabled", "1 while the setting coding is on."),
+		held:   c.newGauge("lcfs_cluster_coding_held_up", "1 while coding is on and no chunk can be coded: see 'lcfs status'."),
+		chunks: c.newGauge("lcfs_cluster_coded_chunks", "Chunks that are stored as shards."),
+		bytes:  c.newGauge("lcfs_cluster_coded_bytes", "Length of the chunks that are stored as shards."),
+		stored: c.newGauge("lcfs_cluster_coded_stored_bytes", "Bytes that coded chunks take on the disks."),
+		freed:  c.newGauge("lcfs_cluster_coding_freed_bytes", "Bytes that whole copies of the coded chunks would take beyond that."),
+		left: c.newGauge("lcfs_cluster_coding_left_bytes",
 			"Length of the chunks that are due to become shards, or copies again."),
-		uncoded: c.gauge("lcfs_cluster_uncoded_bytes", "Length of the chunks that stay whole although coding is on.", "why"),
+		uncoded: c.newGauge("lcfs_cluster_uncoded_bytes", "Length of the chunks that stay whole although coding is on.", "why"),
 	}
 }
 

@@ -36,7 +36,7 @@ func TestHealthOfShards(t *testing.T) {
 			d.Chunkservers = append(d.Chunkservers, status.Chunkserver{ID: "c" + id, State: status.Alive})
 		}
 		k.change(d)
-		health, reasons := d.judge()
+		health, reasons := d.judgeHealth()
 		if got := said(reasons); health != k.want || !strings.HasPrefix(got, k.begins) || (got == "") != (k.begins == "") {
 			t.Errorf("%s because %q, want %s because %q", health, got, k.want, k.begins)
 		}

@@ -10,7 +10,7 @@ import (
 
 // describeDeadMaster makes the reason for a master that does not run.
 func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.Reason {
-	what, works := d.describeDeath(m.ID, m.Host), d.filesWork()
+	what, works := d.describeDeath(m.ID, m.Host), d.canReadAndWrite()
 	switch {
 	case !m.Votes:
 		health, what = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
@@ -34,53 +34,53 @@ func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.R
 	switch {
 	case run <= stay/2:
 	case !m.Votes:
-		remedy += orDrain(m.ID)
-	case d.isDown(m.Host):
-		remedy += orReplace(m.ID, "server remove")
+		remedy += adviseDrain(m.ID)
+	case d.isMachineDown(m.Host):
+		remedy += adviseReplacement(m.ID, "server remove")
 	default:
-		remedy += orReplace(m.ID, "drain")
+		remedy += adviseReplacement(m.ID, "drain")
 	}
-	return about(m.ID, health, what, remedy)
+	return newReason(m.ID, health, what, remedy)
 }
 
 // describeDeadChunkserver makes the reason for a chunkserver that is dead. It advises only a
 // command that can succeed now.
 func (d *diagnosis) describeDeadChunkserver(c *status.Chunkserver) status.Reason {
-	r := about(c.ID, status.Degraded, d.describeDeath(c.ID, c.Host), d.adviseStart(c.Host))
-	if dead, alive := d.countServersOn(c.Host); dead > 0 && alive == 0 && d.filesWork() {
+	r := newReason(c.ID, status.Degraded, d.describeDeath(c.ID, c.Host), d.adviseStart(c.Host))
+	if dead, alive := d.countServersOn(c.Host); dead > 0 && alive == 0 && d.canReadAndWrite() {
 		r.What += "; files work"
 	}
 	switch {
 	case c.NeverServed:
 		r.What = fmt.Sprintf("%s has joined, but never served", c.ID)
-		r.Remedy += orDrain(c.ID)
+		r.Remedy += adviseDrain(c.ID)
 	case c.Astray:
 		r.What = fmt.Sprintf("%s has never reported to this leader, and counts as dead", c.ID)
-		r.Remedy = "see whether it runs; " + d.ifMoved()
+		r.Remedy = "see whether it runs; " + d.adviseIfMastersMoved()
 	case slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.Leaving }):
 		r.Remedy += ", or wait until the drain that is under way has ended"
 	case d.Chunks.ByReplicas[0] > 0:
 		r.Remedy += ", as it may have the only copy of some chunks; if it is gone for good, see " +
 			"'Lost, stolen, or gone' in docs/OPERATIONS.md"
 	case d.canDrain():
-		r.Remedy += orDrain(c.ID)
+		r.Remedy += adviseDrain(c.ID)
 	default:
-		r.Remedy += orReplace(c.ID, "server remove")
+		r.Remedy += adviseReplacement(c.ID, "server remove")
 	}
 	return r
 }
 
-func orDrain(id lcfs.ServerID) string {
+func adviseDrain(id lcfs.ServerID) string {
 	return fmt.Sprintf(", or take it out for good with 'lcfs drain %s'", id)
 }
 
-func orReplace(id lcfs.ServerID, command string) string {
+func adviseReplacement(id lcfs.ServerID, command string) string {
 	return fmt.Sprintf(", or take it out for good with 'lcfs %s %s' and add another: see docs/BROKEN.md", command, id)
 }
 
 // describeDeath says that a server is dead, and that its machine is down if it is.
 func (d *diagnosis) describeDeath(id lcfs.ServerID, host string) string {
-	if d.isDown(host) {
+	if d.isMachineDown(host) {
 		return fmt.Sprintf("machine %s is down, so %s is dead", host, id)
 	}
 	return fmt.Sprintf("%s is dead", id)
@@ -89,7 +89,7 @@ func (d *diagnosis) describeDeath(id lcfs.ServerID, host string) string {
 // adviseStart says what to start, so that a dead server on a machine runs again.
 func (d *diagnosis) adviseStart(host string) string {
 	switch {
-	case d.isDown(host):
+	case d.isMachineDown(host):
 		return "start the machine"
 	case host != "":
 		return "start it on " + host
@@ -97,9 +97,9 @@ func (d *diagnosis) adviseStart(host string) string {
 	return "start it"
 }
 
-// isDown reports whether a machine has several servers, and neither they nor a mount run there. A
-// single dead server says nothing about its machine.
-func (d *diagnosis) isDown(host string) bool {
+// isMachineDown reports whether a machine has several servers, and neither they nor a mount run
+// there. A single dead server says nothing about its machine.
+func (d *diagnosis) isMachineDown(host string) bool {
 	dead, alive := d.countServersOn(host)
 	return dead > 1 && alive == 0 &&
 		!slices.ContainsFunc(d.Mounts, func(m status.Mount) bool { return m.Host == host && m.State == "live" })
@@ -128,9 +128,10 @@ func (d *diagnosis) countServersOn(host string) (dead, alive int) {
 	return dead, alive
 }
 
-// filesWork reports whether programs can read all files, and write.
-func (d *diagnosis) filesWork() bool {
-	return d.Chunks.ByReplicas[0] == 0 && d.countTakers() >= max(1, d.minReplicas) && d.leastRefused() == 0 &&
+// canReadAndWrite reports whether programs can read all files, and write.
+func (d *diagnosis) canReadAndWrite() bool {
+	return d.Chunks.ByReplicas[0] == 0 && d.countServersWithRoom() >= max(1, d.minReplicas) &&
+		d.fewestReplicasRefused() == 0 &&
 		!slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.Unreached != nil })
 }
 
@@ -138,6 +139,6 @@ func (d *diagnosis) filesWork() bool {
 // for all replicas, and have room for them.
 func (d *diagnosis) canDrain() bool {
 	groups := d.Chunks.ByWanted()
-	return d.countTakers() >= max(d.Chunks.Wanted, groups[len(groups)-1].Wanted) && d.backlog.Stuck() == 0 &&
+	return d.countServersWithRoom() >= max(d.Chunks.Wanted, groups[len(groups)-1].Wanted) && d.backlog.Stuck() == 0 &&
 		(d.Space == nil || d.Space.Free >= uint64(d.backlog.Bytes))
 }

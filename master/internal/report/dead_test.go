@@ -51,7 +51,7 @@ func TestAdviceForDeadServer(t *testing.T) {
 	} {
 		d := newMachines()
 		k.change(d)
-		_, reasons := d.judge()
+		_, reasons := d.judgeHealth()
 		if got := strings.Join(command.FindAllString(said(reasons), -1), " "); got != k.want {
 			t.Errorf("%s: want %s in\n%s", k.name, k.want, said(reasons))
 		}
@@ -74,7 +74,7 @@ func TestDeadMachine(t *testing.T) {
 		d := newMachines()
 		d.Masters[2].Alive = false
 		change(d)
-		if d.Health, d.Reasons = d.judge(); d.Headline() != want {
+		if d.Health, d.Reasons = d.judgeHealth(); d.Headline() != want {
 			t.Errorf("the headline is %q, want %q", d.Headline(), want)
 		}
 	}

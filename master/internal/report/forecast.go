@@ -36,14 +36,14 @@ func (f *forecast) get(t *term.Term, coding *status.Coding) time.Time {
 	} else if now.Sub(f.at) >= state.SampleEvery {
 		var day []events.Minute
 		t.View(func(v *state.View) { day = events.Minutes(v, now.Add(-min(24*time.Hour, now.Sub(f.from)))) })
-		f.full, f.at = fullOn(day), now
+		f.full, f.at = predictFullTime(day), now
 	}
 	return f.full
 }
 
-// fullOn returns when the chunkservers' disks will be full if they go on filling as they did in
-// minutes. It returns the zero time if that is not soon, or if there are too few samples.
-func fullOn(minutes []events.Minute) time.Time {
+// predictFullTime returns when the chunkservers' disks will be full if they go on filling as they
+// did in minutes. It returns the zero time if that is not soon, or if there are too few samples.
+func predictFullTime(minutes []events.Minute) time.Time {
 	if len(minutes) == 0 {
 		return time.Time{}
 	}
@@ -57,7 +57,7 @@ func fullOn(minutes []events.Minute) time.Time {
 		return time.Time{}
 	}
 	// compare the means of both halves, so that short-lived files count little
-	before, after := mean(seen[:len(seen)/2]), mean(seen[len(seen)/2:])
+	before, after := meanUsage(seen[:len(seen)/2]), meanUsage(seen[len(seen)/2:])
 	rate := (after.used - before.used) / (after.at - before.at) // bytes a second
 	left := float64(last.Capacity) - float64(last.Used)
 	if rate <= 0 || left/rate > soon.Seconds() {
@@ -66,9 +66,9 @@ func fullOn(minutes []events.Minute) time.Time {
 	return last.At.Add(time.Duration(left / rate * float64(time.Second)))
 }
 
-type point struct{ at, used float64 }
+type usagePoint struct{ at, used float64 }
 
-func mean(minutes []events.Minute) (p point) {
+func meanUsage(minutes []events.Minute) (p usagePoint) {
 	for _, m := range minutes {
 		p.at += float64(m.At.Unix()) / float64(len(minutes))
 		p.used += float64(m.Used) / float64(len(minutes))

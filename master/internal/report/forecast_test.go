@@ -33,7 +33,7 @@ func TestFullOn(t *testing.T) {
 		{"it grows too slowly", day(24, 2, 452, 9800), -1},
 		{"it shrinks", day(24, -2, 452, 500), -1},
 	} {
-		got := fullOn(c.minutes)
+		got := predictFullTime(c.minutes)
 		if days := int(got.Sub(now).Round(24*time.Hour) / (24 * time.Hour)); got.IsZero() != (c.days < 0) ||
 			c.days >= 0 && days != c.days {
 			t.Errorf("%s: full on %v", c.what, got)
@@ -49,7 +49,7 @@ func TestSumRoom(t *testing.T) {
 	s.Chunks.UnderReplicated = 5
 	for private, want := range map[bool]events.Room{false: {Used: 3, Capacity: 30, Missing: 5},
 		true: {Used: 3, Capacity: 30}} {
-		if got := sumRoom(s, private); got != want {
+		if got := sumDiskSpace(s, private); got != want {
 			t.Errorf("private %v: %v, want %v", private, got, want)
 		}
 	}

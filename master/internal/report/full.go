@@ -7,10 +7,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// checkFull names the chunkservers that have no room for another chunk. The finding is only a hint
-// while enough other servers have room.
-func (d *diagnosis) checkFull() []status.Reason {
-	full := d.listFull()
+// checkFullServers names the chunkservers that have no room for another chunk. The finding is only
+// a hint while enough other servers have room.
+func (d *diagnosis) checkFullServers() []status.Reason {
+	full := d.listFullServers()
 	if len(full) == 0 {
 		return nil
 	}
@@ -24,10 +24,10 @@ func (d *diagnosis) checkFull() []status.Reason {
 	default:
 		r.What += fmt.Sprintf(" and %d more are full", len(full)-namedServers)
 	}
-	switch refused := d.leastRefused(); {
+	switch refused := d.fewestReplicasRefused(); {
 	case refused == 0:
 		r.What += "; new data goes to the other chunkservers"
-	case d.countTakers() == 0:
+	case d.countServersWithRoom() == 0:
 		r.Health, r.What = status.Degraded, r.What+", so programs find no space for new data"
 	default:
 		r.Health = status.Degraded
@@ -36,7 +36,7 @@ func (d *diagnosis) checkFull() []status.Reason {
 	return []status.Reason{r}
 }
 
-func (d *diagnosis) listFull() (ids []lcfs.ServerID) {
+func (d *diagnosis) listFullServers() (ids []lcfs.ServerID) {
 	for _, c := range d.Chunkservers {
 		if c.Full {
 			ids = append(ids, c.ID)
@@ -45,8 +45,8 @@ func (d *diagnosis) listFull() (ids []lcfs.ServerID) {
 	return ids
 }
 
-// countTakers counts the chunkservers that can take a new chunk.
-func (d *diagnosis) countTakers() (n int) {
+// countServersWithRoom counts the chunkservers that can take a new chunk.
+func (d *diagnosis) countServersWithRoom() (n int) {
 	for _, c := range d.Chunkservers {
 		if c.State == status.Alive && !c.Full && !c.Unfit {
 			n++
@@ -55,13 +55,13 @@ func (d *diagnosis) countTakers() (n int) {
 	return n
 }
 
-// leastRefused returns the lowest number of replicas that the volume or a project wants, and that
-// full chunkservers keep new chunks from getting. It returns 0 if there is none.
-func (d *diagnosis) leastRefused() (replicas int) {
-	if len(d.listFull()) == 0 {
+// fewestReplicasRefused returns the lowest number of replicas that the volume or a project wants,
+// and that full chunkservers keep new chunks from getting. It returns 0 if there is none.
+func (d *diagnosis) fewestReplicasRefused() (replicas int) {
+	if len(d.listFullServers()) == 0 {
 		return 0
 	}
-	takers := d.countTakers()
+	takers := d.countServersWithRoom()
 	if d.Chunks.Wanted > takers {
 		replicas = d.Chunks.Wanted
 	}

@@ -45,11 +45,12 @@ type diagnosis struct {
 	commandToLower func(n int) string // see replicas.Manager.CommandToLower
 }
 
-// judge returns the health and its reasons, the worst first.
-func (d *diagnosis) judge() (health string, reasons []status.Reason) {
-	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkRules(), d.checkSpace(), d.checkMasters(),
-		d.checkParted(), d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(),
-		d.checkFull(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(), d.checkBackups())
+// judgeHealth returns the health and its reasons, the worst first.
+func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
+	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
+		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
+		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
+		d.checkBackups())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -59,31 +60,31 @@ func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	return reasons[0].Health, reasons
 }
 
-// about makes a reason that concerns a server, or the whole cluster if server is "".
-func about(server lcfs.ServerID, health, what, remedy string) status.Reason {
+// newReason makes a reason that concerns a server, or the whole cluster if server is "".
+func newReason(server lcfs.ServerID, health, what, remedy string) status.Reason {
 	return status.Reason{Health: health, Server: server, What: what, Remedy: remedy}
 }
 
 func (d *diagnosis) checkChunks() (out []status.Reason) {
-	if d.heardFromNone() {
+	if d.awaitsFirstChunkserver() {
 		return nil
 	}
 	add := func(health, remedy, what string, args ...any) {
 		out = append(out, status.Reason{Health: health, What: fmt.Sprintf(what, args...), Remedy: remedy})
 	}
-	waits, words := &d.backlog.Waits, d.words()
+	waits, words := &d.backlog.Waits, d.chunkWording()
 	comparing := min(uint64(waits[replicas.Compare]), d.Chunks.ByReplicas[0])
 	if comparing > 0 {
 		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", plural(comparing, "chunk"))
 	}
 	fileless, lost := &d.backlog.Fileless, d.Chunks.ByReplicas[0]-comparing
 	lost -= min(lost, uint64(fileless.Held))
-	out = append(out, d.checkFileless(min(lost, uint64(fileless.Kept)))...)
+	out = append(out, d.checkLostSnapshotChunks(min(lost, uint64(fileless.Kept)))...)
 	if lost -= min(lost, uint64(fileless.Kept)); lost > 0 {
 		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
 			"%s %s", plural(lost, "chunk"), words.lost)
 	}
-	last, few := d.countShort()
+	last, few := d.countUnderReplicated()
 	if last > 0 {
 		add(status.AtRisk, words.wait, "%s %s", plural(last, "chunk"), words.last)
 	}
@@ -107,11 +108,11 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	return out
 }
 
-// countShort counts the chunks with fewer replicas than they want and could have: those with one
-// replica, and those with more.
-func (d *diagnosis) countShort() (last, few uint64) {
+// countUnderReplicated counts the chunks with fewer replicas than they want and could have: those
+// with one replica, and those with more.
+func (d *diagnosis) countUnderReplicated() (last, few uint64) {
 	for _, g := range d.Chunks.ByWanted() {
-		for live := 1; live < min(g.Wanted, d.alive()); live++ {
+		for live := 1; live < min(g.Wanted, d.countLiveChunkservers()); live++ {
 			if live == 1 {
 				last += g.ByReplicas[live]
 			} else {
@@ -122,20 +123,22 @@ func (d *diagnosis) countShort() (last, few uint64) {
 	return last, few
 }
 
-// checkRules reports chunks whose projects want more replicas than there are chunkservers.
-func (d *diagnosis) checkRules() []status.Reason {
-	groups, alive := d.Chunks.Groups, d.alive()
+// checkProjectReplicas reports chunks whose projects want more replicas than there are
+// chunkservers.
+func (d *diagnosis) checkProjectReplicas() []status.Reason {
+	groups, alive := d.Chunks.Groups, d.countLiveChunkservers()
 	if len(groups) == 0 || groups[len(groups)-1].Wanted <= max(alive, d.Chunks.Wanted) || alive == 0 {
 		return nil
 	}
-	return []status.Reason{about("", status.Degraded,
+	return []status.Reason{newReason("", status.Degraded,
 		fmt.Sprintf("a project wants %d copies of its chunks, with %s to have them", groups[len(groups)-1].Wanted,
 			plural(uint64(alive), "chunkserver")),
 		fmt.Sprintf("bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas %d'", alive))}
 }
 
-// alive counts the chunkservers that serve, or did when the last leader heard from them.
-func (d *diagnosis) alive() (n int) {
+// countLiveChunkservers counts the chunkservers that serve, or did when the last leader heard from
+// them.
+func (d *diagnosis) countLiveChunkservers() (n int) {
 	for _, c := range d.Chunkservers {
 		if c.State == status.Alive || c.State == status.Unknown {
 			n++
@@ -165,7 +168,7 @@ func (d *diagnosis) checkSpace() (out []status.Reason) {
 	}
 	for _, m := range d.Masters {
 		if m.Alive && m.Size > 0 && m.Free < max(min(m.Size/20, littleSpace), leastSpace) {
-			r := about(m.ID, status.Healthy,
+			r := newReason(m.ID, status.Healthy,
 				fmt.Sprintf("the disk of %s is nearly full: %d MiB are free", m.ID, m.Free>>20),
 				"make room on it: without any, names cannot be changed")
 			if m.Free < leastSpace {
@@ -194,19 +197,19 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	for _, m := range d.Masters {
 		switch {
 		case m.Leader && !m.Alive:
-			out = append(out, unreachable(&m, health, "the other masters"))
+			out = append(out, describeUnreachableMaster(&m, health, "the other masters"))
 		case m.Unreachable && m.Votes:
-			out = append(out, unreachable(&m, health, "the leader"))
+			out = append(out, describeUnreachableMaster(&m, health, "the leader"))
 		case m.Unreachable:
-			out = append(out, unreachable(&m, status.Degraded, "the leader"))
+			out = append(out, describeUnreachableMaster(&m, status.Degraded, "the leader"))
 		case !m.Alive:
 			out = append(out, d.describeDeadMaster(&m, health))
 		case m.AwaitsThird:
-			out = append(out, about(m.ID, status.Healthy,
+			out = append(out, newReason(m.ID, status.Healthy,
 				fmt.Sprintf("%s votes once a third master is there; until then nothing works without the first", m.ID),
 				"run 'lcfs cluster join' on a third machine"))
 		case !m.Votes:
-			out = append(out, about(m.ID, status.Degraded, fmt.Sprintf("%s does not vote yet", m.ID),
+			out = append(out, newReason(m.ID, status.Degraded, fmt.Sprintf("%s does not vote yet", m.ID),
 				"wait until it has kept up for some seconds"))
 		}
 	}
@@ -218,7 +221,7 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
 			Remedy: "back up what matters, or add machines: see 'Growing' in docs/OPERATIONS.md"})
 	case voters == 1:
-		out = append(out, about(d.Masters[0].ID, status.Healthy,
+		out = append(out, newReason(d.Masters[0].ID, status.Healthy,
 			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data all files are lost",
 				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup FILE'"))
 	}
@@ -227,7 +230,7 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 
 // describeTwoMasters makes the reason for two voting masters, which stop when either fails.
 func (d *diagnosis) describeTwoMasters() status.Reason {
-	r := about("", status.AtRisk, "there are two masters, and the cluster stops if either fails", "add a third")
+	r := newReason("", status.AtRisk, "there are two masters, and the cluster stops if either fails", "add a third")
 	if d.acceptsTwo {
 		r.Health = status.Healthy
 	} else if !d.noOptions {
@@ -236,31 +239,32 @@ func (d *diagnosis) describeTwoMasters() status.Reason {
 	return r
 }
 
-// unreachable makes the reason for a master that runs, but to which callers cannot connect.
-func unreachable(m *status.Master, health, callers string) status.Reason {
+// describeUnreachableMaster makes the reason for a master that runs, but to which callers cannot
+// connect.
+func describeUnreachableMaster(m *status.Master, health, callers string) status.Reason {
 	does := "runs"
 	if m.Leader {
 		does = "leads"
 	}
-	return about(m.ID, health, fmt.Sprintf("%s %s, but %s cannot connect to its port %s", m.ID, does, callers, m.Port()),
-		openPort(m))
+	return newReason(m.ID, health, fmt.Sprintf("%s %s, but %s cannot connect to its port %s", m.ID, does, callers, m.Port()),
+		adviseOpeningPort(m))
 }
 
-func openPort(m *status.Master) string {
+func adviseOpeningPort(m *status.Master) string {
 	return fmt.Sprintf("open TCP port %s in the firewall of %s, and check that %s is its address", m.Port(),
 		cmp.Or(m.Host, "its machine"), m.Addr)
 }
 
-// checkParted reports masters that have, or had, changes that the others lack.
-func (d *diagnosis) checkParted() (out []status.Reason) {
+// checkDivergedMasters reports masters that have, or had, changes that the others lack.
+func (d *diagnosis) checkDivergedMasters() (out []status.Reason) {
 	for _, m := range d.Masters {
 		if m.Unkept != "" {
-			out = append(out, about(m.ID, status.Degraded,
+			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s has changes that other masters lack, and does not follow them: %s", m.ID, m.Unkept),
 				"see 'Masters differ' in docs/TROUBLE.md"))
 		}
 		if m.Kept != "" && m.Until != nil {
-			out = append(out, about(m.ID, status.Degraded,
+			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s had changes up to %s that the other masters lack", m.ID, m.Until.Format(time.DateTime)),
 				fmt.Sprintf("look whether files are missing: %s on %s has them, see 'Masters differ' in docs/TROUBLE.md. "+
 					"Then remove it", m.Kept, m.ID)))
@@ -278,11 +282,11 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			out = append(out, d.describeDeadChunkserver(&c))
 			continue
 		case status.Suspect:
-			out = append(out, about(c.ID, status.Degraded, fmt.Sprintf("%s does not answer", c.ID),
+			out = append(out, newReason(c.ID, status.Degraded, fmt.Sprintf("%s does not answer", c.ID),
 				"wait, or start it again"))
 		}
 		for _, disk := range c.Sick {
-			r := about(c.ID, status.Degraded, fmt.Sprintf("disk %s of %s has failed: %s", disk.Dir, c.ID, disk.Why),
+			r := newReason(c.ID, status.Degraded, fmt.Sprintf("disk %s of %s has failed: %s", disk.Dir, c.ID, disk.Why),
 				fmt.Sprintf("stop %s, replace or repair the disk, and start it again", c.ID))
 			if r.Disk = disk.Dir; !disk.Failed {
 				r.What, r.Remedy = fmt.Sprintf("disk %s of %s gets nothing new: %s", disk.Dir, c.ID, disk.Why),
@@ -291,12 +295,12 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			out = append(out, r)
 		}
 		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
-			out = append(out, about(c.ID, status.Degraded,
+			out = append(out, newReason(c.ID, status.Degraded,
 				fmt.Sprintf("%s of %s failed", plural(uint64(c.FailedDisks), "disk"), c.ID),
 				"see the log of "+string(c.ID)))
 		}
 	}
-	switch alive := d.alive(); {
+	switch alive := d.countLiveChunkservers(); {
 	case alive == 0:
 		out = append(out, status.Reason{Health: status.Unavailable, What: "no chunkserver serves", Remedy: "start one"})
 	case alive < d.Chunks.Wanted && !d.private:
@@ -317,13 +321,15 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 	return out
 }
 
-// overdue reports whether a certificate should have been renewed long ago.
-func overdue(c status.Certificate) bool { return c.Leaf != nil && pki.Late(c.Leaf, time.Now()) }
+// isRenewalOverdue reports whether a certificate should have been renewed long ago.
+func isRenewalOverdue(c status.Certificate) bool {
+	return c.Leaf != nil && pki.Late(c.Leaf, time.Now())
+}
 
 func (d *diagnosis) checkCertificates() (out []status.Reason) {
 	for _, h := range d.Holders() {
-		if overdue(h.Certificate) {
-			out = append(out, about(h.Server, status.Degraded, fmt.Sprintf("the certificate of %s ends on %s", h.Name,
+		if isRenewalOverdue(h.Certificate) {
+			out = append(out, newReason(h.Server, status.Degraded, fmt.Sprintf("the certificate of %s ends on %s", h.Name,
 				h.Ends.Format(time.DateOnly)),
 				"see its log; if its lcfs is older than that of the masters, replace it and start it again"))
 		}

@@ -123,7 +123,7 @@ func TestHealth(t *testing.T) {
 		for live, chunks := range k.live {
 			f.Chunks.ByReplicas[live] = chunks
 		}
-		health, reasons := f.judge()
+		health, reasons := f.judgeHealth()
 		rest, ok := said(reasons), health == k.want && (len(reasons) == 0) == (k.reasons == "")
 		for part := range strings.SplitSeq(k.reasons, "|") {
 			_, after, found := strings.Cut(rest, part)
@@ -160,12 +160,12 @@ func TestCrowded(t *testing.T) {
 		f.Chunkservers = append(f.Chunkservers, status.Chunkserver{ID: id, State: "alive"})
 	}
 	f.Chunks.ByReplicas[2] = 4
-	health, reasons := f.judge()
+	health, reasons := f.judgeHealth()
 	if health != status.Degraded || len(reasons) != 2 || reasons[0].What != "copies wait, as no disk has room for them" {
 		t.Errorf("%s, %v", health, reasons)
 	}
 	f.Chunks.ByReplicas[2], f.Chunks.ByReplicas[3], f.backlog.Waits[replicas.Room], f.Snapshots.Yielded = 0, 4, 0, 2
-	if health, reasons := f.judge(); health != status.Healthy || len(reasons) != 2 ||
+	if health, reasons := f.judgeHealth(); health != status.Healthy || len(reasons) != 2 ||
 		reasons[0].What != "disks are nearly full: 2 snapshots had to go before the time" {
 		t.Errorf("once they are there: %s, %v", health, reasons)
 	}
@@ -226,7 +226,7 @@ func TestHealthOfRoom(t *testing.T) {
 			f.Chunkservers = append(f.Chunkservers, status.Chunkserver{ID: "c" + id, State: "alive"})
 		}
 		k.change(f)
-		health, reasons := f.judge()
+		health, reasons := f.judgeHealth()
 		first := append(reasons, status.Reason{})[0]
 		if health != k.want || first.What != k.what || (first.What == "") != (first.Remedy == "") {
 			t.Errorf("%s: %s, want %s because %s:\n%s", k.name, health, k.want, k.what, said(reasons))

@@ -44,27 +44,27 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 		if m := &s.Masters[i]; m.ID == leader && m.ID != self.ID && m.Unreachable {
 			// its heartbeats arrive; the level is the one that the leader itself gives this case
 			m.Leader, s.Health = true, status.AtRisk
-			s.Reasons = []status.Reason{unreachable(m, s.Health, string(self.ID))}
+			s.Reasons = []status.Reason{describeUnreachableMaster(m, s.Health, string(self.ID))}
 			return s
 		}
 	}
-	absent := absentMasters(s.Masters, self.ID)
+	absent := describeAbsentMasters(s.Masters, self.ID)
 	s.Health, s.Reasons = status.Unavailable, append([]status.Reason{whyNoLeader(self, s.Masters)}, absent...)
 	return s
 }
 
-// absentMasters has a reason for each voter to which no connection can be made.
-func absentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason) {
+// describeAbsentMasters has a reason for each voter to which no connection can be made.
+func describeAbsentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason) {
 	for _, m := range all {
 		switch {
 		case m.Alive || !m.Votes:
 		case m.ID == self:
-			out = append(out, unreachable(&m, status.Unavailable, "other masters"))
+			out = append(out, describeUnreachableMaster(&m, status.Unavailable, "other masters"))
 		case m.Unreachable:
-			out = append(out, unreachable(&m, status.Unavailable, string(self)))
+			out = append(out, describeUnreachableMaster(&m, status.Unavailable, string(self)))
 		default:
-			out = append(out, about(m.ID, status.Unavailable, fmt.Sprintf("%s does not answer at %s", m.ID, m.Addr),
-				"start it; if it runs, "+openPort(&m)))
+			out = append(out, newReason(m.ID, status.Unavailable, fmt.Sprintf("%s does not answer at %s", m.ID, m.Addr),
+				"start it; if it runs, "+adviseOpeningPort(&m)))
 		}
 	}
 	return out
@@ -72,18 +72,18 @@ func absentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason
 
 func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	if refusal := self.Refusal(); refusal != "" {
-		return about(self.ID, status.Unavailable,
+		return newReason(self.ID, status.Unavailable,
 			fmt.Sprintf("%s knows no leader, as another master refuses it (%s)", self.ID, refusal),
 			"run 'lcfs status' on another machine: the cluster may work. If this master was taken out, stop it, and "+
 				"see 'Replace one server' in docs/BROKEN.md")
 	}
 	if holder, yes := self.Node.LacksEntries(); yes {
-		return about("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
+		return newReason("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
 			"start the master that has the changes; if it is gone for good, see 'Masters differ' in docs/TROUBLE.md")
 	}
 	if self.Node.Standing() == consensus.Differs {
-		return about("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
+		return newReason("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
 			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/TROUBLE.md")
 	}
 	remedy := "wait some seconds for the election; if it brings no leader, see the logs of the masters"
@@ -94,5 +94,5 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && m.Unreachable }):
 		remedy = "open the ports of the masters: more than half of them have to reach one another"
 	}
-	return about("", status.Unavailable, "no master leads", remedy)
+	return newReason("", status.Unavailable, "no master leads", remedy)
 }

@@ -61,11 +61,11 @@ func (x *Metrics) Did(c *wire.Command, outcome lcfs.Kind, took time.Duration) {
 	x.commands.WithLabelValues(name, result).Observe(took.Seconds())
 }
 
-// described lists the metrics of a collector that gathers all values at each scrape.
-type described []*prometheus.Desc
+// metricDescs lists the metrics of a collector that gathers all values at each scrape.
+type metricDescs []*prometheus.Desc
 
 // Describe implements half of prometheus.Collector.
-func (d described) Describe(ch chan<- *prometheus.Desc) {
+func (d metricDescs) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range d {
 		ch <- desc
 	}
@@ -74,15 +74,15 @@ func (d described) Describe(ch chan<- *prometheus.Desc) {
 // emitter sends one value of a metric, with its labels.
 type emitter func(ch chan<- prometheus.Metric, value float64, labels ...string)
 
-func (d *described) gauge(name, help string, labels ...string) emitter {
+func (d *metricDescs) newGauge(name, help string, labels ...string) emitter {
 	return d.add(prometheus.GaugeValue, name, help, labels)
 }
 
-func (d *described) counter(name, help string, labels ...string) emitter {
+func (d *metricDescs) newCounter(name, help string, labels ...string) emitter {
 	return d.add(prometheus.CounterValue, name, help, labels)
 }
 
-func (d *described) add(kind prometheus.ValueType, name, help string, labels []string) emitter {
+func (d *metricDescs) add(kind prometheus.ValueType, name, help string, labels []string) emitter {
 	desc := prometheus.NewDesc(name, help, labels, nil)
 	*d = append(*d, desc)
 	return func(ch chan<- prometheus.Metric, value float64, labels ...string) {
@@ -95,7 +95,7 @@ func (d *described) add(kind prometheus.ValueType, name, help string, labels []s
 
 // stateMetrics are the metrics that every master reads from its own state.
 type stateMetrics struct {
-	described
+	metricDescs
 	self    *local.Master
 	leading func() *Reporter
 
@@ -104,15 +104,15 @@ type stateMetrics struct {
 
 func newStateMetrics(self *local.Master, leading func() *Reporter) *stateMetrics {
 	c := &stateMetrics{self: self, leading: leading}
-	c.leader = c.gauge("lcfs_master_leader", "1 on the master that leads.")
-	c.inodes = c.gauge("lcfs_master_inodes", "Files, directories and others.")
-	c.orphans = c.gauge("lcfs_master_orphans", "Inodes without a name.")
-	c.sessions = c.gauge("lcfs_master_sessions", "Mounts.")
-	c.live = c.gauge("lcfs_master_live_bytes", "Bytes of files in chunks.")
-	c.redo = c.gauge("lcfs_master_redo_bytes", "Committed bytes that chunkservers have not synced yet.")
-	c.snapshots = c.gauge("lcfs_master_snapshots", "Snapshots that can be read.")
-	c.snapBytes = c.gauge("lcfs_master_snapshot_bytes", "Bytes in chunks that only snapshots have.")
-	c.backup = c.gauge("lcfs_master_last_backup_timestamp_seconds",
+	c.leader = c.newGauge("lcfs_master_leader", "1 on the master that leads.")
+	c.inodes = c.newGauge("lcfs_master_inodes", "Files, directories and others.")
+	c.orphans = c.newGauge("lcfs_master_orphans", "Inodes without a name.")
+	c.sessions = c.newGauge("lcfs_master_sessions", "Mounts.")
+	c.live = c.newGauge("lcfs_master_live_bytes", "Bytes of files in chunks.")
+	c.redo = c.newGauge("lcfs_master_redo_bytes", "Committed bytes that chunkservers have not synced yet.")
+	c.snapshots = c.newGauge("lcfs_master_snapshots", "Snapshots that can be read.")
+	c.snapBytes = c.newGauge("lcfs_master_snapshot_bytes", "Bytes in chunks that only snapshots have.")
+	c.backup = c.newGauge("lcfs_master_last_backup_timestamp_seconds",
 		"When 'lcfs backup' last made one of this master; missing if it has not since it started.")
 	return c
 }

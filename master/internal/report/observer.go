@@ -58,7 +58,7 @@ func (o *Observer) View() *events.ClusterView {
 	authority := r.Term.Secrets().CA.Fingerprint()
 	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed,
 		MountEvents: r.Mounts.MountEvents(), Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
-		Authority: hex.EncodeToString(authority[:]), Room: sumRoom(s, r.Self.Private),
+		Authority: hex.EncodeToString(authority[:]), Room: sumDiskSpace(s, r.Self.Private),
 		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
 	r.Term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
@@ -87,15 +87,15 @@ func (o *Observer) listMounts() {
 	o.changes, o.listed = changes, time.Now()
 	o.mounts, o.overdue = o.r.listMounts(), nil
 	for _, m := range o.mounts {
-		if overdue(m.Certificate) {
+		if isRenewalOverdue(m.Certificate) {
 			o.overdue = append(o.overdue, m)
 		}
 	}
 }
 
-// sumRoom adds up the disks of the live chunkservers. A mount's own cluster has one chunkserver, so
-// no replica counts as missing there.
-func sumRoom(s *status.Cluster, private bool) (r events.Room) {
+// sumDiskSpace adds up the disks of the live chunkservers. A mount's own cluster has one
+// chunkserver, so no replica counts as missing there.
+func sumDiskSpace(s *status.Cluster, private bool) (r events.Room) {
 	for _, c := range s.Chunkservers {
 		if c.State != status.Left && c.State != status.Dead {
 			r.Used, r.Capacity = r.Used+c.Used, r.Capacity+c.Capacity

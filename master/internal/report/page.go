@@ -44,8 +44,8 @@ type pageSnapshot struct {
 	Bytes int64  `json:"bytes"`
 }
 
-// describeNow returns the Page.
-func (w *Web) describeNow(ctx context.Context) (any, error) {
+// buildPage returns the Page.
+func (w *Web) buildPage(ctx context.Context) (any, error) {
 	now := Page{Master: w.Self.ID, Events: []pageEvent{}, Snapshots: []pageSnapshot{}}
 	b, err := w.Status(ctx)
 	if err == nil {
@@ -81,9 +81,9 @@ func (w *Web) describeNow(ctx context.Context) (any, error) {
 	return now, nil
 }
 
-// describeDay returns five numbers for each minute of the last day: its time, the bytes read and
+// lastDaySeries returns five numbers for each minute of the last day: its time, the bytes read and
 // written, and the median and the 99th percentile of the operations' durations in nanoseconds.
-func (w *Web) describeDay() any {
+func (w *Web) lastDaySeries() any {
 	day := [][5]uint64{}
 	w.Self.State.View(func(v *state.View) {
 		for _, m := range events.Minutes(v, time.Now().Add(-24*time.Hour)) {

@@ -28,7 +28,7 @@ type projectMetrics struct{ bytes, files, metadata quotaMetrics }
 type quotaMetrics struct{ used, limit emitter }
 
 func (c *clusterMetrics) describeProjects() {
-	gauge := func(name, help string) emitter { return c.gauge(name, help, "project", "label") }
+	gauge := func(name, help string) emitter { return c.newGauge(name, help, "project", "label") }
 	c.projects = projectMetrics{
 		bytes: quotaMetrics{
 			gauge("lcfs_cluster_project_used_bytes", "Bytes in the files of a project and of its inner projects."),

@@ -13,9 +13,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// recallPorts keeps a closed port in the status until the leader has judged it again, which takes
-// some seconds after a change of leader or a restart of the server.
-func (r *Reporter) recallPorts(s *status.Cluster) {
+// carryOverClosedPorts keeps a closed port in the status until the leader has judged it again,
+// which takes some seconds after a change of leader or a restart of the server.
+func (r *Reporter) carryOverClosedPorts(s *status.Cluster) {
 	r.Term.View(func(v *state.View) {
 		for i := range s.Chunkservers {
 			c := &s.Chunkservers[i]
@@ -37,24 +37,24 @@ func (d *diagnosis) checkPorts() (out []status.Reason) {
 		}
 		host, port, _ := net.SplitHostPort(c.Addr)
 		if c.WasUnreached {
-			out = append(out, about(c.ID, status.Degraded,
+			out = append(out, newReason(c.ID, status.Degraded,
 				fmt.Sprintf("port %s of %s could not be reached at the last check", port, c.ID),
 				"wait some seconds for the next check"))
 		}
 		if u := c.Unreached; u != nil {
-			out = append(out, about(c.ID, status.Degraded, u.Describe(c.ID, c.Host, c.Addr),
+			out = append(out, newReason(c.ID, status.Degraded, u.Describe(c.ID, c.Host, c.Addr),
 				fmt.Sprintf("open TCP port %d in the firewall of %s and on the way there; "+
 					"if %s is the wrong address, start %s with --advertise", u.Port, cmp.Or(c.Host, host), host, c.ID)))
 		}
 		if _, port, err := net.SplitHostPort(c.ClosedGossip); err == nil {
-			out = append(out, about(c.ID, status.Healthy,
+			out = append(out, newReason(c.ID, status.Healthy,
 				fmt.Sprintf("the leader cannot connect to the gossip port %s of %s, and may notice its death later",
 					port, c.ID),
 				fmt.Sprintf("open port %s, TCP and UDP, in the firewall of %s", port, cmp.Or(c.Host, host))))
 		}
 	}
 	if closed > 0 && closed == serving {
-		out = append(out, about("", status.Unavailable,
+		out = append(out, newReason("", status.Unavailable,
 			"no chunkserver can be reached from other machines, so programs wait when they read or write",
 			"open the ports of the chunkservers"))
 	}
@@ -65,7 +65,7 @@ func (d *diagnosis) checkPorts() (out []status.Reason) {
 func (d *diagnosis) checkDuplicates() (out []status.Reason) {
 	add := func(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
 		if other != nil {
-			out = append(out, about(id, status.Degraded, other.Describe(id, host, addr),
+			out = append(out, newReason(id, status.Degraded, other.Describe(id, host, addr),
 				"stop the copy; to add its machine to the cluster, join with a new token and an empty directory"))
 		}
 	}
@@ -78,14 +78,14 @@ func (d *diagnosis) checkDuplicates() (out []status.Reason) {
 	return out
 }
 
-func (c *clusterMetrics) describeReach() {
-	c.unreached = c.gauge("lcfs_cluster_server_unreached_by",
+func (c *clusterMetrics) describeReachability() {
+	c.unreached = c.newGauge("lcfs_cluster_server_unreached_by",
 		"Servers and mounts that cannot connect to the data port of a running chunkserver.", "server", "port", "kind")
-	c.duplicate = c.gauge("lcfs_cluster_server_duplicate",
+	c.duplicate = c.newGauge("lcfs_cluster_server_duplicate",
 		"1 while a copy of a server's directory runs beside the server.", "server", "role")
 }
 
-func (c *clusterMetrics) collectReach(ch chan<- prometheus.Metric, s *status.Cluster) {
+func (c *clusterMetrics) collectReachability(ch chan<- prometheus.Metric, s *status.Cluster) {
 	duplicate := func(id lcfs.ServerID, role string, other *status.Duplicate) {
 		runs := 0.0
 		if other != nil {

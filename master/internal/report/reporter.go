@@ -103,7 +103,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		n, tally, rows, s.Snapshots = v.Counters(), v.ExpectedTally(firstNew), v.Servers(), sumSnapshots(v)
 	})
 	r.addServers(s, rows)
-	r.recallPorts(s)
+	r.carryOverClosedPorts(s)
 	s.Chunks = countChunks(&tally, r.Term.Cluster().Settings.Replicas)
 	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
 	s.Coding = r.Replicas.Coding()
@@ -126,8 +126,8 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	if s.Coding.Chunks > 0 {
 		d.oldMounts = r.Mounts.WithoutShards()
 	}
-	s.Health, s.Reasons = d.judge()
-	hideUnreported(s)
+	s.Health, s.Reasons = d.judgeHealth()
+	hideUnconfirmedCounts(s)
 	return s
 }
 

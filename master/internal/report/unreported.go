@@ -10,8 +10,8 @@ import (
 
 const namedServers = 3 // a reason names at most so many
 
-// checkUnreported reports the chunkservers that a new leader has not heard from yet.
-func (d *diagnosis) checkUnreported() []status.Reason {
+// checkUnreportedServers reports the chunkservers that a new leader has not heard from yet.
+func (d *diagnosis) checkUnreportedServers() []status.Reason {
 	var ids []lcfs.ServerID
 	for _, c := range d.Chunkservers {
 		if c.State == status.Unknown {
@@ -26,20 +26,20 @@ func (d *diagnosis) checkUnreported() []status.Reason {
 		who = plural(uint64(len(ids)), "chunkserver")
 	}
 	return []status.Reason{{Health: status.Degraded, What: "the leader is new, and has not heard from " + who + " yet",
-		Remedy: "wait some seconds; " + d.ifMoved()}}
+		Remedy: "wait some seconds; " + d.adviseIfMastersMoved()}}
 }
 
-// heardFromNone reports whether a new leader waits for chunkservers, and none has come yet. Such a
-// leader can say nothing about replicas.
-func (d *diagnosis) heardFromNone() bool {
+// awaitsFirstChunkserver reports whether a new leader waits for chunkservers, and none has come
+// yet. Such a leader can say nothing about replicas.
+func (d *diagnosis) awaitsFirstChunkserver() bool {
 	has := func(state string) bool {
 		return slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == state })
 	}
 	return has(status.Unknown) && !has(status.Alive)
 }
 
-// ifMoved returns the remedy for a chunkserver that runs and does not find the leader.
-func (d *diagnosis) ifMoved() string {
+// adviseIfMastersMoved returns the remedy for a chunkserver that runs and does not find the leader.
+func (d *diagnosis) adviseIfMastersMoved() string {
 	addr := "HOST:PORT"
 	for _, m := range d.Masters {
 		if m.Leader {
@@ -51,9 +51,9 @@ func (d *diagnosis) ifMoved() string {
 		"restart the chunkserver, and delete the line once it is alive", addr)
 }
 
-// hideUnreported takes back the counts of replicas while the leader has not heard from all
+// hideUnconfirmedCounts takes back the counts of replicas while the leader has not heard from all
 // chunkservers. The counts come from the log, which may be as old as a backup.
-func hideUnreported(s *status.Cluster) {
+func hideUnconfirmedCounts(s *status.Cluster) {
 	for _, c := range s.Chunkservers {
 		if c.State == status.Unknown {
 			s.Chunks.Forget()

@@ -42,16 +42,16 @@ func (w *Web) Listen() (err error) {
 	if ip := net.ParseIP(w.host); w.host == "" || ip != nil && ip.IsUnspecified() {
 		w.host, _, _ = net.SplitHostPort(w.Self.Addr)
 	}
-	if w.plain, w.HTTP, err = listen(w.HTTP); err != nil {
+	if w.plain, w.HTTP, err = listenOn(w.HTTP); err != nil {
 		return err
 	}
-	if w.secure, w.HTTPS, err = listen(w.HTTPS); err != nil {
+	if w.secure, w.HTTPS, err = listenOn(w.HTTPS); err != nil {
 		return cmp.Or(err, w.Close())
 	}
 	return nil
 }
 
-func listen(addr string) (l net.Listener, at string, err error) {
+func listenOn(addr string) (l net.Listener, at string, err error) {
 	if addr == "" {
 		return nil, "", nil
 	}
@@ -73,7 +73,7 @@ func (w *Web) Close() (err error) {
 
 // Run serves until ctx ends.
 func (w *Web) Run(ctx context.Context) {
-	page := dashboard.Handler(dashboard.Config{Now: w.describeNow, Day: w.describeDay, Key: w.pageKey})
+	page := dashboard.Handler(dashboard.Config{Now: w.buildPage, Day: w.lastDaySeries, Key: w.pageKey})
 	mux := http.NewServeMux()
 	mux.Handle("/", page)
 	mux.Handle("/metrics", promhttp.HandlerFor(w.Metrics.Registry, promhttp.HandlerOpts{}))

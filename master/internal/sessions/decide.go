@@ -11,15 +11,15 @@ import (
 
 // sessionTotals holds counts over all sessions, so that a decision need not visit every session.
 type sessionTotals struct {
-	are      [traits]int // number of sessions with each trait
-	awake    []*session  // have said hello and were heard within SilentLimit, as of the last Decide
-	due      deadlines   // all sessions
-	crowded  time.Time   // when two or more sessions were last awake
-	deserted time.Time   // when no session was last awake
-	locked   time.Time   // when a lock was last wanted that a session without a hello may hold
+	are      [traits]int  // number of sessions with each trait
+	awake    []*session   // have said hello and were heard within SilentLimit, as of the last Decide
+	due      deadlineHeap // all sessions
+	crowded  time.Time    // when two or more sessions were last awake
+	deserted time.Time    // when no session was last awake
+	locked   time.Time    // when a lock was last wanted that a session without a hello may hold
 	// when an earlier leader's session last said hello, soon after another one or the term's start
 	found   time.Time
-	waiting waiting
+	waiting waiterKinds
 }
 
 // Traits of a session.
@@ -31,15 +31,15 @@ const (
 	traits
 )
 
-// waiting says which kinds of waiters a silent session may be blocking.
-type waiting struct {
+// waiterKinds says which kinds of waiters a silent session may be blocking.
+type waiterKinds struct {
 	anybody, others bool // a session is awake · a session other than the volume lease's holder is awake
 	locks           bool // a request waits for locks that sessions without a hello may hold
 	notes           bool // all masters support sleep notes
 }
 
-// place is a session's entry in sessionTotals.
-type place struct {
+// totalsEntry is a session's entry in sessionTotals.
+type totalsEntry struct {
 	sid   lcfs.SessionID
 	is    [traits]bool
 	awake int       // index in sessionTotals.awake, or -1
@@ -48,24 +48,24 @@ type place struct {
 	at    int       // index in the heap of deadlines, or -1 while Decide examines the session
 }
 
-// deadlines is a heap of sessions, ordered by due time.
-type deadlines []*session
+// deadlineHeap is a heap of sessions, ordered by due time.
+type deadlineHeap []*session
 
-func (d deadlines) Len() int           { return len(d) }
-func (d deadlines) Less(i, j int) bool { return d[i].due.Before(d[j].due) }
-func (d deadlines) Swap(i, j int) {
+func (d deadlineHeap) Len() int           { return len(d) }
+func (d deadlineHeap) Less(i, j int) bool { return d[i].due.Before(d[j].due) }
+func (d deadlineHeap) Swap(i, j int) {
 	d[i], d[j] = d[j], d[i]
 	d[i].at, d[j].at = i, j
 }
 
 // Push implements heap.Interface.
-func (d *deadlines) Push(s any) {
+func (d *deadlineHeap) Push(s any) {
 	s.(*session).at = len(*d)
 	*d = append(*d, s.(*session))
 }
 
 // Pop implements heap.Interface.
-func (d *deadlines) Pop() any {
+func (d *deadlineHeap) Pop() any {
 	last := len(*d) - 1
 	s := (*d)[last]
 	(*d)[last], *d = nil, (*d)[:last]
@@ -73,22 +73,22 @@ func (d *deadlines) Pop() any {
 	return s
 }
 
-func (c *sessionTotals) enlist(sid lcfs.SessionID, s *session) {
-	s.place = place{sid: sid, awake: -1}
+func (c *sessionTotals) trackSession(sid lcfs.SessionID, s *session) {
+	s.totalsEntry = totalsEntry{sid: sid, awake: -1}
 	heap.Push(&c.due, s)
-	c.changed(s)
+	c.updateSession(s)
 }
 
-func (c *sessionTotals) strike(s *session) {
+func (c *sessionTotals) untrackSession(s *session) {
 	heap.Remove(&c.due, s.at)
-	c.rouse(s, false)
-	c.count(s, [traits]bool{})
+	c.setAwake(s, false)
+	c.setTraits(s, [traits]bool{})
 }
 
-// changed updates the totals after an event of one session. If the session is silent, the next
-// Decide examines it; an awake session needs no decision.
-func (c *sessionTotals) changed(s *session) {
-	c.count(s, [traits]bool{unheard: !s.hello, working: s.busy+len(s.leases) > 0, owing: len(s.recalled) > 0,
+// updateSession updates the totals after an event of one session. If the session is silent, the
+// next Decide examines it; an awake session needs no decision.
+func (c *sessionTotals) updateSession(s *session) {
+	c.setTraits(s, [traits]bool{unheard: !s.hello, working: s.busy+len(s.leases) > 0, owing: len(s.recalled) > 0,
 		ending: !s.ending.IsZero()})
 	if s.awake < 0 && s.at >= 0 && !s.due.IsZero() {
 		s.due = time.Time{}
@@ -96,7 +96,7 @@ func (c *sessionTotals) changed(s *session) {
 	}
 }
 
-func (c *sessionTotals) count(s *session, is [traits]bool) {
+func (c *sessionTotals) setTraits(s *session, is [traits]bool) {
 	if is == s.is {
 		return
 	}
@@ -111,8 +111,8 @@ func (c *sessionTotals) count(s *session, is [traits]bool) {
 	s.is = is
 }
 
-// rouse records whether a session is awake.
-func (c *sessionTotals) rouse(s *session, awake bool) {
+// setAwake records whether a session is awake.
+func (c *sessionTotals) setAwake(s *session, awake bool) {
 	switch {
 	case awake && s.awake < 0:
 		s.awake = len(c.awake)
@@ -128,7 +128,7 @@ func (c *sessionTotals) rouse(s *session, awake bool) {
 // Decide returns the actions that the leader must take. It examines the sessions that are due or
 // have changed. Call it after each event, and a few times a second.
 func (t *Table) Decide(now time.Time) []Action {
-	due := t.come(now, nil)
+	due := t.popDue(now, nil)
 	switch len(t.awake) {
 	case 0:
 		t.deserted = now
@@ -137,52 +137,52 @@ func (t *Table) Decide(now time.Time) []Action {
 	default:
 		t.crowded = now
 	}
-	if w := t.waits(now); w != t.waiting {
+	if w := t.currentWaiters(now); w != t.waiting {
 		t.waiting = w
 		for _, s := range t.sessions { // seldom
 			if s.is[unheard] || s.is[owing] {
-				t.changed(s)
+				t.updateSession(s)
 			}
 		}
-		due = t.come(now, due)
+		due = t.popDue(now, due)
 	}
-	actions := t.end(now, due)
+	actions := t.decideTimeouts(now, due)
 	for _, s := range due {
-		s.due = t.next(now, s)
+		s.due = t.nextTimeout(now, s)
 		heap.Push(&t.due, s)
 	}
-	return append(actions, t.unite(now)...)
+	return append(actions, t.grantVolumeLeaseIfAlone(now)...)
 }
 
-// come takes the sessions that are due from the heap and appends them to due.
-func (c *sessionTotals) come(now time.Time, due []*session) []*session {
+// popDue takes the sessions that are due from the heap and appends them to due.
+func (c *sessionTotals) popDue(now time.Time, due []*session) []*session {
 	for len(c.due) > 0 && !c.due[0].due.After(now) {
 		s := heap.Pop(&c.due).(*session)
-		c.rouse(s, s.hello && now.Sub(s.heard) < SilentLimit)
+		c.setAwake(s, s.hello && now.Sub(s.heard) < SilentLimit)
 		due = append(due, s)
 	}
 	return due
 }
 
-func (t *Table) waits(now time.Time) waiting {
-	return waiting{anybody: len(t.awake) > 0, notes: t.Notes,
+func (t *Table) currentWaiters(now time.Time) waiterKinds {
+	return waiterKinds{anybody: len(t.awake) > 0, notes: t.Notes,
 		others: len(t.awake) > 1 || len(t.awake) == 1 && t.awake[0].sid != t.alone,
-		locks:  recently(now, t.locked)}
+		locks:  isRecent(now, t.locked)}
 }
 
-func recently(now, at time.Time) bool { return !at.IsZero() && now.Sub(at) < SilentLimit }
+func isRecent(now, at time.Time) bool { return !at.IsZero() && now.Sub(at) < SilentLimit }
 
-func latest(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return b
 	}
 	return a
 }
 
-// missed returns how long a session counts as silent. Thousands of mounts take a while to find a
+// silentFor returns how long a session counts as silent. Thousands of mounts take a while to find a
 // new leader. As long as hellos keep arriving, however slowly, a session without one may still be
 // on its way.
-func (c *sessionTotals) missed(now time.Time, s *session) time.Duration {
+func (c *sessionTotals) silentFor(now time.Time, s *session) time.Duration {
 	silent := now.Sub(s.heard)
 	if !s.hello && silent < absentLimit {
 		silent = min(silent, now.Sub(c.found))
@@ -190,8 +190,8 @@ func (c *sessionTotals) missed(now time.Time, s *session) time.Duration {
 	return silent
 }
 
-// next returns the time of the next timeout of a session that was just examined.
-func (c *sessionTotals) next(now time.Time, s *session) time.Time {
+// nextTimeout returns the time of the next timeout of a session that was just examined.
+func (c *sessionTotals) nextTimeout(now time.Time, s *session) time.Time {
 	next := now.Add(absentLimit)
 	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), s.heard.Add(noteAfter), s.heard.Add(absentLimit),
 		c.found.Add(SilentLimit),
@@ -203,10 +203,10 @@ func (c *sessionTotals) next(now time.Time, s *session) time.Time {
 	return next
 }
 
-// end returns End and Sleep actions for the due sessions that need them.
-func (t *Table) end(now time.Time, due []*session) (actions []Action) {
+// decideTimeouts returns End and Sleep actions for the due sessions that need them.
+func (t *Table) decideTimeouts(now time.Time, due []*session) (actions []Action) {
 	for _, s := range due {
-		silent := t.missed(now, s)
+		silent := t.silentFor(now, s)
 		var why string
 		switch {
 		case silent < SilentLimit:
@@ -214,17 +214,18 @@ func (t *Table) end(now time.Time, due []*session) (actions []Action) {
 			why = "silent for an hour"
 		case !s.hello && t.waiting.others:
 			why = "did not find the new leader while others wait"
-		case recently(now, s.locked) || !s.hello && t.waiting.locks:
+		case isRecent(now, s.locked) || !s.hello && t.waiting.locks:
 			why = "silent while others wait for its locks"
-		case len(s.recalled) > len(s.unhurried) && t.waiting.anybody && !(t.Notes && s.forgets && t.reads(s.sid)):
+		case len(s.recalled) > len(s.unhurried) && t.waiting.anybody &&
+			!(t.Notes && s.forgets && t.owesOnlyReadLeases(s.sid)):
 			why = "silent, or late with its leases, while others wait for those"
-		case s.hello && !s.asleep && (silent >= noteAfter || len(s.recalled) > 0) && !recently(now, s.noted):
+		case s.hello && !s.asleep && (silent >= noteAfter || len(s.recalled) > 0) && !isRecent(now, s.noted):
 			s.noted = now
 			actions = append(actions, Action{Kind: Sleep, SID: s.sid})
 		}
-		if why != "" && !recently(now, s.ending) {
+		if why != "" && !isRecent(now, s.ending) {
 			s.ending = now
-			t.changed(s)
+			t.updateSession(s)
 			actions = append(actions, Action{Kind: End, SID: s.sid, Why: why})
 		}
 	}
@@ -232,9 +233,9 @@ func (t *Table) end(now time.Time, due []*session) (actions []Action) {
 	return actions
 }
 
-// unite grants the volume lease to the only awake session, in place of its directory leases. It
-// waits until no other session has a lease or a request under way.
-func (t *Table) unite(now time.Time) []Action {
+// grantVolumeLeaseIfAlone grants the volume lease to the only awake session, in place of its
+// directory leases. It waits until no other session has a lease or a request under way.
+func (t *Table) grantVolumeLeaseIfAlone(now time.Time) []Action {
 	if t.alone != (lcfs.SessionID{}) || len(t.awake) != 1 || !t.crowded.IsZero() && now.Sub(t.crowded) < aloneAfter ||
 		!t.Settled() {
 		return nil
@@ -243,13 +244,13 @@ func (t *Table) unite(now time.Time) []Action {
 	if to.is[working] {
 		others--
 	}
-	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 || !t.mayWriteAlone(to) {
+	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 || !t.mayGetWriteLease(to) {
 		return nil
 	}
 	for ino := range to.leases {
-		t.drop(ino, to.sid)
+		t.dropLease(ino, to.sid)
 	}
 	t.granted++
-	t.hold(to.sid, t.granted)
+	t.grantVolumeLease(to.sid, t.granted)
 	return []Action{{Kind: Grant, SID: to.sid, Dirs: []lcfs.Ino{lcfs.WholeVolume}, Write: true, Number: t.granted}}
 }

@@ -25,8 +25,9 @@ type dispute struct {
 	but    lcfs.SessionID
 }
 
-// over reports whether d is forgotten, so that the directory's next dispute starts at disputeMin.
-func (d dispute) over(now time.Time) bool { return now.Sub(d.until) > disputeMemory*d.length }
+// isForgotten reports whether d is forgotten, so that the directory's next dispute starts at
+// disputeMin.
+func (d dispute) isForgotten(now time.Time) bool { return now.Sub(d.until) > disputeMemory*d.length }
 
 type disputes struct {
 	of   map[lcfs.Ino]dispute // the last dispute of each directory
@@ -35,8 +36,8 @@ type disputes struct {
 
 // begin records that a session wants a directory on which other sessions have leases.
 func (all *disputes) begin(now time.Time, ino lcfs.Ino, sid lcfs.SessionID) {
-	all.forget(now)
-	d, ok := all.last(now, ino)
+	all.pruneOld(now)
+	d, ok := all.lastAbout(now, ino)
 	switch {
 	case ok && now.Before(d.until) && (d.but == sid || d.but == lcfs.SessionID{}):
 		return // the leases of several holders are recalled at once
@@ -49,16 +50,16 @@ func (all *disputes) begin(now time.Time, ino lcfs.Ino, sid lcfs.SessionID) {
 	all.of[ino] = d
 }
 
-// last returns the last dispute about a directory, unless it is forgotten.
-func (all *disputes) last(now time.Time, ino lcfs.Ino) (d dispute, ok bool) {
+// lastAbout returns the last dispute about a directory, unless it is forgotten.
+func (all *disputes) lastAbout(now time.Time, ino lcfs.Ino) (d dispute, ok bool) {
 	d, ok = all.of[ino]
-	return d, ok && !d.over(now)
+	return d, ok && !d.isForgotten(now)
 }
 
-// forget deletes old disputes whenever the map has doubled, so the cost per dispute is constant.
-func (all *disputes) forget(now time.Time) {
+// pruneOld deletes old disputes whenever the map has doubled, so the cost per dispute is constant.
+func (all *disputes) pruneOld(now time.Time) {
 	if len(all.of) >= all.many {
-		maps.DeleteFunc(all.of, func(_ lcfs.Ino, d dispute) bool { return d.over(now) })
+		maps.DeleteFunc(all.of, func(_ lcfs.Ino, d dispute) bool { return d.isForgotten(now) })
 		all.many = 2*len(all.of) + 64
 	}
 }

@@ -122,7 +122,8 @@
 // sessions. Decide (decide.go) examines only the sessions that changed while they were silent, and
 // the sessions that are due: each session has a time before which none of its timeouts expires.
 // Decisions use counts in place of visiting the other sessions. Decide visits all sessions only
-// when the kinds of waiters change (waiting), as when the first mount wakes among sleeping ones.
+// when the kinds of waiters change (waiterKinds), as when the first mount wakes among sleeping
+// ones.
 //
 // # Order of messages
 //

@@ -16,17 +16,17 @@ const (
 
 // directory holds the leases on a directory, and the requests under way that use it.
 type directory struct {
-	holders []holder // one writer, or any number of readers
-	uses    []use
+	holders []leaseHolder // one writer, or any number of readers
+	uses    []dirUse
 }
 
-type holder struct {
+type leaseHolder struct {
 	sid      lcfs.SessionID
 	write    bool
 	recalled bool
 }
 
-type use struct {
+type dirUse struct {
 	sid   lcfs.SessionID
 	write bool
 }
@@ -57,24 +57,24 @@ type Lease struct {
 // Access with EndAccess. The Access is nil if other sessions must first return leases or report
 // them; the caller may then try again after each change of the table.
 func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
-	return t.begin(now, use{sid, write}, dirs, false)
+	return t.tryAccess(now, dirUse{sid, write}, dirs, false)
 }
 
 // BeginPatientAccess is BeginAccess for a request that no program waits for. The write leases that
 // it recalls have no deadline, so it costs no holder its session.
 func (t *Table) BeginPatientAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
-	return t.begin(now, use{sid, write}, dirs, true)
+	return t.tryAccess(now, dirUse{sid, write}, dirs, true)
 }
 
-func (t *Table) begin(now time.Time, u use, dirs []lcfs.Ino, patient bool) (*Access, []Action) {
+func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool) (*Access, []Action) {
 	sid, write := u.sid, u.write
 	if t.alone != (lcfs.SessionID{}) {
 		dirs = []lcfs.Ino{lcfs.WholeVolume} // the volume lease covers all directories
 	}
-	if !t.Settled() && !t.covers(sid, write, dirs) {
+	if !t.Settled() && !t.hasLeasesOn(sid, write, dirs) {
 		return nil, nil
 	}
-	recalls, free := t.clear(now, sid, write, dirs, patient)
+	recalls, free := t.recallConflicting(now, sid, write, dirs, patient)
 	if !free {
 		return nil, recalls
 	}
@@ -85,13 +85,14 @@ func (t *Table) begin(now time.Time, u use, dirs []lcfs.Ino, patient bool) (*Acc
 			d = &directory{}
 			t.dirs[ino] = d
 		}
-		d.uses = append(d.uses, use{sid, write})
+		d.uses = append(d.uses, dirUse{sid, write})
 	}
 	return v, nil
 }
 
-// covers reports whether the session has leases on all these directories, to write if write is set.
-func (t *Table) covers(sid lcfs.SessionID, write bool, dirs []lcfs.Ino) bool {
+// hasLeasesOn reports whether the session has leases on all these directories, to write if write is
+// set.
+func (t *Table) hasLeasesOn(sid lcfs.SessionID, write bool, dirs []lcfs.Ino) bool {
 	s := t.sessions[sid]
 	return t.alone == sid || s != nil && !slices.ContainsFunc(dirs, func(ino lcfs.Ino) bool {
 		_, has := s.leases[ino]
@@ -99,9 +100,9 @@ func (t *Table) covers(sid lcfs.SessionID, write bool, dirs []lcfs.Ino) bool {
 	})
 }
 
-// clear recalls the leases of other sessions that conflict with a request. free says that there are
-// none.
-func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino,
+// recallConflicting recalls the leases of other sessions that conflict with a request. free says
+// that there are none.
+func (t *Table) recallConflicting(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino,
 	patient bool) (recalls []Action, free bool) {
 	free = true
 	for _, ino := range dirs {
@@ -117,31 +118,31 @@ func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs
 			free = false
 			if !h.recalled {
 				t.disputes.begin(now, ino, sid)
-				recalls = t.recall(recalls, now, ino, h, patient)
-				if t.sessions[h.sid].often(now) {
+				recalls = t.recallLease(recalls, now, ino, h, patient)
+				if t.sessions[h.sid].noteRecallInBurst(now) {
 					// this session is walking a tree that the holder has made
-					recalls = t.trim(recalls, now, h.sid, 0, patient)
+					recalls = t.recallLeases(recalls, now, h.sid, 0, patient)
 				}
-			} else if s := t.sessions[h.sid]; !patient && !s.hurries(ino) {
+			} else if s := t.sessions[h.sid]; !patient && !s.hasRecallDeadline(ino) {
 				// the deadline begins now; a second recall could cross the return
 				delete(s.unhurried, ino)
 				s.recalled[ino] = now
-				t.changed(s)
+				t.updateSession(s)
 			}
 		}
 	}
 	return recalls, free
 }
 
-// recall asks for the return of a lease.
-func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder, patient bool) []Action {
+// recallLease asks for the return of a lease.
+func (t *Table) recallLease(actions []Action, now time.Time, ino lcfs.Ino, h *leaseHolder, patient bool) []Action {
 	h.recalled = true
 	s := t.sessions[h.sid]
 	if _, before := s.recalled[ino]; !before {
 		if s.recalled[ino] = now; patient && h.write {
 			s.unhurried[ino] = struct{}{}
 		}
-		t.changed(s)
+		t.updateSession(s)
 	}
 	if ino == lcfs.WholeVolume { // the session has no other lease
 		return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}, Number: t.number})
@@ -161,7 +162,7 @@ func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder,
 func (t *Table) GrantNewDirs(sid lcfs.SessionID, dirs []lcfs.Ino) {
 	if t.alone == (lcfs.SessionID{}) && t.sessions[sid] != nil {
 		for _, ino := range dirs {
-			t.grant(ino, sid, true)
+			t.grantLease(ino, sid, true)
 		}
 	}
 }
@@ -174,7 +175,7 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
 	for _, ino := range v.dirs {
 		d := t.dirs[ino]
-		i := slices.Index(d.uses, use{v.sid, v.write})
+		i := slices.Index(d.uses, dirUse{v.sid, v.write})
 		d.uses = slices.Delete(d.uses, i, i+1)
 	}
 	s := t.sessions[v.sid]
@@ -182,25 +183,25 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	awake := s != nil && now.Sub(s.heard) < SilentLimit
 	gift := Action{Kind: Grant, SID: v.sid, Write: v.write}
 	for _, ino := range v.dirs {
-		if done && awake && s.gifts && !v.alone && t.alone == (lcfs.SessionID{}) && t.free(now, ino, v) &&
-			(!v.write || t.mayWriteAlone(s) && !open(ino, v.sid)) {
-			t.grant(ino, v.sid, v.write)
+		if done && awake && s.gifts && !v.alone && t.alone == (lcfs.SessionID{}) && t.canGrantLease(now, ino, v) &&
+			(!v.write || t.mayGetWriteLease(s) && !open(ino, v.sid)) {
+			t.grantLease(ino, v.sid, v.write)
 			gift.Dirs = append(gift.Dirs, ino)
 		}
-		t.tidy(ino)
+		t.forgetDirIfUnused(ino)
 	}
 	if len(gift.Dirs) > 0 {
 		actions = append(actions, gift)
 	}
 	if s != nil && len(s.leases)-len(s.recalled) > maxLeases {
-		actions = t.trim(actions, now, v.sid, maxLeases/2, false)
+		actions = t.recallLeases(actions, now, v.sid, maxLeases/2, false)
 	}
 	return actions
 }
 
-// free reports whether the session of an access may get a lease of the same mode on a directory,
-// and does not have it yet.
-func (t *Table) free(now time.Time, ino lcfs.Ino, v *Access) bool {
+// canGrantLease reports whether the session of an access may get a lease of the same mode on a
+// directory, and does not have it yet.
+func (t *Table) canGrantLease(now time.Time, ino lcfs.Ino, v *Access) bool {
 	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid {
 		return false
 	}
@@ -214,11 +215,11 @@ func (t *Table) free(now time.Time, ino lcfs.Ino, v *Access) bool {
 	if whole := t.dirs[lcfs.WholeVolume]; whole != nil { // requests that began under the volume lease
 		uses = slices.Concat(uses, whole.uses)
 	}
-	return !slices.ContainsFunc(uses, func(u use) bool { return u.sid != v.sid && (u.write || v.write) })
+	return !slices.ContainsFunc(uses, func(u dirUse) bool { return u.sid != v.sid && (u.write || v.write) })
 }
 
-// grant records a lease, which replaces the session's earlier lease on the directory.
-func (t *Table) grant(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
+// grantLease records a lease, which replaces the session's earlier lease on the directory.
+func (t *Table) grantLease(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
 	d := t.dirs[ino]
 	if d == nil {
 		d = &directory{}
@@ -226,16 +227,16 @@ func (t *Table) grant(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
 	}
 	s := t.sessions[sid]
 	if _, has := s.leases[ino]; has {
-		d.remove(sid)
+		d.removeHolder(sid)
 	}
-	d.holders = append(d.holders, holder{sid: sid, write: write})
+	d.holders = append(d.holders, leaseHolder{sid: sid, write: write})
 	s.leases[ino] = struct{}{}
-	t.changed(s)
+	t.updateSession(s)
 	t.retry = true // a waiting request must recall this lease, too
 }
 
-// drop removes a session's lease on a directory.
-func (t *Table) drop(ino lcfs.Ino, sid lcfs.SessionID) {
+// dropLease removes a session's lease on a directory.
+func (t *Table) dropLease(ino lcfs.Ino, sid lcfs.SessionID) {
 	t.retry = true
 	s := t.sessions[sid]
 	if s == nil {
@@ -245,30 +246,30 @@ func (t *Table) drop(ino lcfs.Ino, sid lcfs.SessionID) {
 		t.alone = lcfs.SessionID{}
 	}
 	if _, has := s.leases[ino]; has {
-		t.dirs[ino].remove(sid)
-		t.tidy(ino)
+		t.dirs[ino].removeHolder(sid)
+		t.forgetDirIfUnused(ino)
 	}
 	delete(s.leases, ino)
 	delete(s.recalled, ino)
 	delete(s.unhurried, ino)
-	t.changed(s)
+	t.updateSession(s)
 }
 
-// remove deletes a holder. There may be thousands, so check session.leases before calling it.
-func (d *directory) remove(sid lcfs.SessionID) {
-	d.holders = slices.DeleteFunc(d.holders, func(h holder) bool { return h.sid == sid })
+// removeHolder deletes a holder. There may be thousands, so check session.leases before calling it.
+func (d *directory) removeHolder(sid lcfs.SessionID) {
+	d.holders = slices.DeleteFunc(d.holders, func(h leaseHolder) bool { return h.sid == sid })
 }
 
-// tidy forgets a directory that has no leases and no requests.
-func (t *Table) tidy(ino lcfs.Ino) {
+// forgetDirIfUnused forgets a directory that has no leases and no requests.
+func (t *Table) forgetDirIfUnused(ino lcfs.Ino) {
 	if d := t.dirs[ino]; d != nil && len(d.holders)+len(d.uses) == 0 {
 		delete(t.dirs, ino)
 	}
 }
 
-// often counts a recall that another session caused, and reports whether it completes a run of
-// several in quick succession.
-func (s *session) often(now time.Time) bool {
+// noteRecallInBurst counts a recall that another session caused, and reports whether it completes a
+// run of several in quick succession.
+func (s *session) noteRecallInBurst(now time.Time) bool {
 	if now.Sub(s.wanted) > time.Second {
 		s.times = 0
 	}
@@ -279,20 +280,20 @@ func (s *session) often(now time.Time) bool {
 
 // RecallAll recalls all leases of a session that has just said hello.
 func (t *Table) RecallAll(now time.Time, sid lcfs.SessionID) []Action {
-	return t.trim(nil, now, sid, 0, false)
+	return t.recallLeases(nil, now, sid, 0, false)
 }
 
-// trim recalls a session's leases; but is the number of leases to spare.
-func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but int, patient bool) []Action {
+// recallLeases recalls a session's leases; but is the number of leases to spare.
+func (t *Table) recallLeases(actions []Action, now time.Time, sid lcfs.SessionID, but int, patient bool) []Action {
 	for ino := range t.sessions[sid].leases {
 		d := t.dirs[ino]
-		i := slices.IndexFunc(d.holders, func(h holder) bool { return h.sid == sid })
+		i := slices.IndexFunc(d.holders, func(h leaseHolder) bool { return h.sid == sid })
 		switch h := &d.holders[i]; {
 		case h.recalled:
 		case but > 0:
 			but--
 		default:
-			actions = t.recall(actions, now, ino, h, patient)
+			actions = t.recallLease(actions, now, ino, h, patient)
 		}
 	}
 	return actions
@@ -307,8 +308,8 @@ func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, d
 		}
 	}
 	for _, ino := range dirs {
-		t.drop(ino, sid)
-		if d, ok := t.disputes.last(now, ino); ok { // the waiting request gets its turn, however late the return
+		t.dropLease(ino, sid)
+		if d, ok := t.disputes.lastAbout(now, ino); ok { // the waiting request gets its turn, however late the return
 			d.until = now.Add(d.length)
 			t.disputes.of[ino] = d
 		}
@@ -323,7 +324,7 @@ func (t *Table) Claim(now time.Time, sid lcfs.SessionID, leases []Lease) bool {
 	s.gifts = true
 	for ino := range s.leases {
 		if ino != lcfs.WholeVolume { // Hello has handled the volume lease
-			t.drop(ino, sid)
+			t.dropLease(ino, sid)
 		}
 	}
 	for _, l := range leases {
@@ -331,11 +332,11 @@ func (t *Table) Claim(now time.Time, sid lcfs.SessionID, leases []Lease) bool {
 		if t.alone != (lcfs.SessionID{}) || d != nil && len(d.holders) > 0 && (l.Write || d.holders[0].write) {
 			return false
 		}
-		t.grant(l.Dir, sid, l.Write)
+		t.grantLease(l.Dir, sid, l.Write)
 		if l.Returning { // otherwise a write lease might be granted, which the return would end
 			t.dirs[l.Dir].holders[len(t.dirs[l.Dir].holders)-1].recalled = true
 			s.recalled[l.Dir] = now
-			t.changed(s)
+			t.updateSession(s)
 		}
 	}
 	return true

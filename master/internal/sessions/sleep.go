@@ -10,8 +10,8 @@ import (
 // gives up a stream after half of SilentLimit, so a mount with a bad link has been heard by then.
 const noteAfter = 3 * SilentLimit / 2
 
-// sleep is the state of a session's sleep note.
-type sleep struct {
+// sleepState is the state of a session's sleep note.
+type sleepState struct {
 	forgets bool // the mount drops its read leases when a welcome says so
 	// when a note was last requested; zero if none was since the session's hello
 	noted  time.Time
@@ -39,7 +39,7 @@ func (t *Table) BeginSleep(now time.Time, sid lcfs.SessionID) (had SleepNote, ok
 		return had, true
 	}
 	for ino := range s.leases {
-		if write := t.writes(ino, sid); write || !s.forgets {
+		if write := t.hasWriteLease(ino, sid); write || !s.forgets {
 			had.Leases = append(had.Leases, Lease{Dir: ino, Write: write})
 		}
 	}
@@ -54,13 +54,13 @@ func (t *Table) FinishSleep(made time.Time, sid lcfs.SessionID, logged bool) {
 	case s == nil || s.noted != made:
 	case !logged:
 		s.forgets = false // the session ends if it blocks another
-		t.changed(s)
+		t.updateSession(s)
 	default:
 		s.asleep = true
-		t.changed(s)
+		t.updateSession(s)
 		for ino := range s.leases {
-			if s.forgets && !t.writes(ino, sid) {
-				t.drop(ino, sid)
+			if s.forgets && !t.hasWriteLease(ino, sid) {
+				t.dropLease(ino, sid)
 			}
 		}
 	}
@@ -69,14 +69,14 @@ func (t *Table) FinishSleep(made time.Time, sid lcfs.SessionID, logged bool) {
 // AddSleeper adds, at the start of a term, a session that has a sleep note in the log. The note
 // replaces the session's hello; the mount is known to trust none of its leases.
 func (t *Table) AddSleeper(now time.Time, sid lcfs.SessionID, had SleepNote) {
-	s := t.add(sid, now.Add(-SilentLimit))
-	s.hello, s.sleep = true, sleep{forgets: had.Forgets, noted: now, logged: true, asleep: true}
-	t.changed(s)
+	s := t.addSession(sid, now.Add(-SilentLimit))
+	s.hello, s.sleepState = true, sleepState{forgets: had.Forgets, noted: now, logged: true, asleep: true}
+	t.updateSession(s)
 	if had.Lease != 0 {
-		t.hold(sid, had.Lease)
+		t.grantVolumeLease(sid, had.Lease)
 	}
 	for _, l := range had.Leases {
-		t.grant(l.Dir, sid, l.Write)
+		t.grantLease(l.Dir, sid, l.Write)
 	}
 }
 
@@ -86,7 +86,7 @@ func (t *Table) AddSleeper(now time.Time, sid lcfs.SessionID, had SleepNote) {
 func (t *Table) BeginWake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
 	s := t.sessions[sid]
 	slept, logged = s.asleep && s.forgets, s.logged
-	s.sleep = sleep{forgets: forgets, logged: logged}
+	s.sleepState = sleepState{forgets: forgets, logged: logged}
 	return slept, logged
 }
 
@@ -97,19 +97,20 @@ func (t *Table) FinishWake(sid lcfs.SessionID) {
 	}
 }
 
-// reads reports whether all leases that a session has to return in time are read leases.
-func (t *Table) reads(sid lcfs.SessionID) bool {
+// owesOnlyReadLeases reports whether all leases that a session has to return in time are read
+// leases.
+func (t *Table) owesOnlyReadLeases(sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
 	for ino := range s.recalled {
-		if s.hurries(ino) && t.writes(ino, sid) {
+		if s.hasRecallDeadline(ino) && t.hasWriteLease(ino, sid) {
 			return false
 		}
 	}
 	return true
 }
 
-// writes reports whether a session has a write lease on a directory.
-func (t *Table) writes(ino lcfs.Ino, sid lcfs.SessionID) bool {
+// hasWriteLease reports whether a session has a write lease on a directory.
+func (t *Table) hasWriteLease(ino lcfs.Ino, sid lcfs.SessionID) bool {
 	for _, h := range t.dirs[ino].holders {
 		if h.sid == sid {
 			return h.write

@@ -45,8 +45,8 @@ type session struct {
 	busy   int       // requests admitted and not done
 	locked time.Time // when a lock was last wanted that the session has, or may have
 	ending time.Time // time of the last End action; zero if there was none
-	sleep
-	place
+	sleepState
+	totalsEntry
 
 	gifts    bool // the mount accepts directory leases
 	borders  bool // the mount knows the borders of projects
@@ -58,19 +58,19 @@ type session struct {
 	times     int       // how often that happened in quick succession
 }
 
-// hurries reports whether the recall of a lease has a deadline.
-func (s *session) hurries(ino lcfs.Ino) bool {
+// hasRecallDeadline reports whether the recall of a lease has a deadline.
+func (s *session) hasRecallDeadline(ino lcfs.Ino) bool {
 	_, unhurried := s.unhurried[ino]
 	return !unhurried
 }
 
-// add adds a blank session, replacing any earlier record of it.
-func (t *Table) add(sid lcfs.SessionID, heard time.Time) *session {
-	t.forget(sid)
+// addSession adds a blank session, replacing any earlier record of it.
+func (t *Table) addSession(sid lcfs.SessionID, heard time.Time) *session {
+	t.forgetSession(sid)
 	s := &session{heard: heard, leases: map[lcfs.Ino]struct{}{}, recalled: map[lcfs.Ino]time.Time{},
 		unhurried: map[lcfs.Ino]struct{}{}}
 	t.sessions[sid] = s
-	t.enlist(sid, s)
+	t.trackSession(sid, s)
 	return s
 }
 
@@ -99,7 +99,7 @@ func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 		disputes: disputes{of: map[lcfs.Ino]dispute{}}}
 	t.found = now
 	for _, sid := range known {
-		t.add(sid, now)
+		t.addSession(sid, now)
 	}
 	return t
 }
@@ -109,7 +109,7 @@ func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept bool) {
 	s := t.sessions[sid]
 	if s == nil {
-		s = t.add(sid, now)
+		s = t.addSession(sid, now)
 	} else if !s.hello && now.Sub(t.found) < SilentLimit {
 		t.found = now
 	}
@@ -118,15 +118,15 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 		!s.hello && len(t.dirs) == 0 && t.granted&0xffffffff == 0)
 	s.hello, s.heard, t.retry = true, now, true
 	since, recalled := s.recalled[lcfs.WholeVolume]
-	recalled = recalled && s.hurries(lcfs.WholeVolume)
-	t.drop(lcfs.WholeVolume, sid) // the grant or the return may have been lost
+	recalled = recalled && s.hasRecallDeadline(lcfs.WholeVolume)
+	t.dropLease(lcfs.WholeVolume, sid) // the grant or the return may have been lost
 	if kept {
-		t.hold(sid, claim)
+		t.grantVolumeLease(sid, claim)
 	}
 	if kept && recalled { // the recall may have been lost and is repeated, but its deadline stays
 		s.recalled[lcfs.WholeVolume] = since
 	}
-	t.changed(s)
+	t.updateSession(s)
 	return kept
 }
 
@@ -134,13 +134,13 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 // Hello.
 func (t *Table) RecordBorders(sid lcfs.SessionID, knows bool) { t.sessions[sid].borders = knows }
 
-// mayWriteAlone reports whether a session may get a write lease.
-func (t *Table) mayWriteAlone(s *session) bool { return s.borders || !t.Projects }
+// mayGetWriteLease reports whether a session may get a write lease.
+func (t *Table) mayGetWriteLease(s *session) bool { return s.borders || !t.Projects }
 
-// hold gives the volume lease to a session.
-func (t *Table) hold(sid lcfs.SessionID, number uint64) {
+// grantVolumeLease gives the volume lease to a session.
+func (t *Table) grantVolumeLease(sid lcfs.SessionID, number uint64) {
 	t.alone, t.number = sid, number
-	t.grant(lcfs.WholeVolume, sid, true)
+	t.grantLease(lcfs.WholeVolume, sid, true)
 }
 
 // RecordKeepAlive records a keep-alive, and reports whether to answer it. A mount that keeps
@@ -159,7 +159,7 @@ func (t *Table) RecordKeepAlive(now time.Time, sid lcfs.SessionID, flushing bool
 	}
 	if now.Sub(s.heard) >= SilentLimit { // the session is admitted again
 		t.woken = true
-		defer t.changed(s)
+		defer t.updateSession(s)
 	}
 	s.heard = now
 	return true
@@ -176,12 +176,12 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 	if !s.ending.IsZero() && now.Sub(s.ending) < SilentLimit {
 		return true
 	}
-	unwanted := latest(t.deserted, s.only) // the deadline does not run while no other session is awake
+	unwanted := laterOf(t.deserted, s.only) // the deadline does not run while no other session is awake
 	for ino, since := range s.recalled {
-		if !s.hurries(ino) {
+		if !s.hasRecallDeadline(ino) {
 			continue
 		}
-		late := now.Sub(latest(since, unwanted))
+		late := now.Sub(laterOf(since, unwanted))
 		if late >= 5*recallLimit || late >= recallLimit && now.Sub(s.asked) >= SilentLimit {
 			return true
 		}
@@ -193,7 +193,7 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 func (t *Table) RecordLockWait(now time.Time, sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.locked = now
-		t.changed(s)
+		t.updateSession(s)
 	}
 }
 
@@ -205,16 +205,16 @@ func (t *Table) RecordEarlyLockWait(now time.Time) { t.locked = now }
 func (t *Table) ForgetSession(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		for ino := range s.leases {
-			t.drop(ino, sid)
+			t.dropLease(ino, sid)
 		}
 	}
-	t.forget(sid)
+	t.forgetSession(sid)
 	t.retry = true
 }
 
-func (t *Table) forget(sid lcfs.SessionID) {
+func (t *Table) forgetSession(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
-		t.strike(s)
+		t.untrackSession(s)
 		delete(t.sessions, sid)
 	}
 }
@@ -224,7 +224,7 @@ func (t *Table) forget(sid lcfs.SessionID) {
 // leases cover the request's changes.
 func (t *Table) Admit(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 	s := t.sessions[sid]
-	if s == nil || !s.hello || !t.Settled() && !t.covers(sid, true, dirs) {
+	if s == nil || !s.hello || !t.Settled() && !t.hasLeasesOn(sid, true, dirs) {
 		return false
 	}
 	if now.Sub(s.heard) >= SilentLimit {
@@ -234,7 +234,7 @@ func (t *Table) Admit(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 	}
 	s.busy++
 	s.asked = now
-	t.changed(s)
+	t.updateSession(s)
 	return true
 }
 
@@ -242,7 +242,7 @@ func (t *Table) Admit(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 func (t *Table) Done(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.busy--
-		t.changed(s)
+		t.updateSession(s)
 	}
 }
 

@@ -29,31 +29,31 @@ const (
 type viewer interface{ View(func(*state.View)) }
 
 // List returns the snapshots, without those that are being freed. It works on any master.
-func List(masters viewer) *wire.Snapshots { return list(masters, state.TemporaryPrefix) }
+func List(masters viewer) *wire.Snapshots { return listWithPrefix(masters, state.TemporaryPrefix) }
 
-// list is List with only those temporary snapshots whose names begin with prefix.
-func list(masters viewer, prefix string) *wire.Snapshots {
+// listWithPrefix is List with only those temporary snapshots whose names begin with prefix.
+func listWithPrefix(masters viewer, prefix string) *wire.Snapshots {
 	var all []state.Snapshot
 	r := &wire.Snapshots{}
 	masters.View(func(v *state.View) { all, r.Dir = v.Snapshots(), v.Schedule().Dir })
-	balance(all)
+	carryNegativeSizes(all)
 	for _, s := range all {
 		if s.Going {
 			continue
 		}
 		if r.Newest = s.Number; !s.IsTemporary() {
-			r.Snapshots = append(r.Snapshots, onWire(s))
+			r.Snapshots = append(r.Snapshots, snapshotToWire(s))
 		} else if strings.HasPrefix(s.Name, prefix) {
-			r.Temporary = append(r.Temporary, onWire(s))
+			r.Temporary = append(r.Temporary, snapshotToWire(s))
 		}
 	}
 	return r
 }
 
-// balance moves negative sizes to older snapshots; all is ordered oldest first. A size turns
-// negative when a file gets back bytes that only an old snapshot had, because the newest snapshot
-// is credited with them.
-func balance(all []state.Snapshot) {
+// carryNegativeSizes moves negative sizes to older snapshots; all is ordered oldest first. A size
+// turns negative when a file gets back bytes that only an old snapshot had, because the newest
+// snapshot is credited with them.
+func carryNegativeSizes(all []state.Snapshot) {
 	for i := len(all) - 1; i > 0; i-- {
 		credit := min(0, all[i].Bytes)
 		all[i].Bytes -= credit
@@ -61,7 +61,7 @@ func balance(all []state.Snapshot) {
 	}
 }
 
-func onWire(s state.Snapshot) *wire.Snapshot {
+func snapshotToWire(s state.Snapshot) *wire.Snapshot {
 	return &wire.Snapshot{Number: s.Number, Name: s.Name, Taken: s.Taken, Scheduled: s.Scheduled,
 		Bytes: max(0, s.Bytes)}
 }
@@ -72,20 +72,20 @@ func onWire(s state.Snapshot) *wire.Snapshot {
 // or misleading; Limit, there are too many snapshots; NotFound, there is no volume yet;
 // Unsupported, a master is of an older release.
 func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
-	if !m.isVolume() {
+	if !m.volumeExists() {
 		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet").
 			WithRemedy("the first mount makes it")
 	}
-	_, all := m.look()
-	if err := mayTake(all, name); err != nil {
+	_, all := m.readScheduleAndSnapshots()
+	if err := checkMayTake(all, name); err != nil {
 		return nil, nil, err
 	}
 	if err := m.checkVersion(); err != nil {
 		return nil, nil, err
 	}
 	without = m.Flush(ctx)
-	s, err := m.take(name, false, time.Now())
-	return onWire(s), without, err
+	s, err := m.takeSnapshot(name, false, time.Now())
+	return snapshotToWire(s), without, err
 }
 
 // Flush asks the mounts for their pending changes, and names those that did not confirm in time.
@@ -95,8 +95,8 @@ func (m *Manager) Flush(ctx context.Context) (without []string) {
 	return m.Mounts.Flush(ctx)
 }
 
-// mayTake returns an error if a manual snapshot of this name is not allowed.
-func mayTake(all []state.Snapshot, name string) error {
+// checkMayTake returns an error if a manual snapshot of this name is not allowed.
+func checkMayTake(all []state.Snapshot, name string) error {
 	const op = "take snapshot"
 	asked := 0
 	for _, s := range all {
@@ -138,9 +138,9 @@ func checkName(name string) error {
 	return lcfs.Errorf("name snapshot", lcfs.Invalid, "the name %q %s", state.CleanText(name), why)
 }
 
-// take proposes a snapshot. An unnamed snapshot is named after the time, plus a number if that name
-// is taken.
-func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
+// takeSnapshot proposes a snapshot. An unnamed snapshot is named after the time, plus a number if
+// that name is taken.
+func (m *Manager) takeSnapshot(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
 	if err := m.checkVersion(); err != nil {
 		return s, err
 	}
@@ -158,7 +158,7 @@ func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snap
 	if err != nil {
 		return s, err
 	}
-	s, err = m.find(wish.Name)
+	s, err = m.findSnapshot(wish.Name)
 	if err == nil {
 		m.log.Info("snapshot taken", "name", s.Name, "by_itself", scheduled)
 	}
@@ -175,8 +175,8 @@ func (m *Manager) checkVersion() error {
 		"a master is of an older release, or has not answered since this leader was elected")
 }
 
-func (m *Manager) find(name string) (state.Snapshot, error) {
-	_, all := m.look()
+func (m *Manager) findSnapshot(name string) (state.Snapshot, error) {
+	_, all := m.readScheduleAndSnapshots()
 	for _, s := range all {
 		if s.Name == name && !s.Going {
 			return s, nil
@@ -187,16 +187,16 @@ func (m *Manager) find(name string) (state.Snapshot, error) {
 
 // Delete drops a snapshot of any kind. Kind NotFound.
 func (m *Manager) Delete(name string) error {
-	s, err := m.find(name)
+	s, err := m.findSnapshot(name)
 	if err != nil {
 		return err
 	}
-	return m.drop(s)
+	return m.dropSnapshot(s)
 }
 
 // Schedule returns the schedule in the form that SetSchedule takes.
 func (m *Manager) Schedule() map[string]string {
-	s, _ := m.look()
+	s, _ := m.readScheduleAndSnapshots()
 	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily),
 		"weekly": fmt.Sprint(s.Weekly), "dir": s.Dir}
 }
@@ -205,7 +205,7 @@ func (m *Manager) Schedule() map[string]string {
 // keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
 func (m *Manager) SetSchedule(values map[string]string) error {
 	const op = "change schedule"
-	s, _ := m.look()
+	s, _ := m.readScheduleAndSnapshots()
 	counts := map[string]*uint32{"hourly": &s.Hourly, "daily": &s.Daily, "weekly": &s.Weekly}
 	for key, value := range values {
 		if n := counts[key]; n != nil {

@@ -12,11 +12,11 @@ func TestLimits(t *testing.T) {
 	for range maxAsked - 1 {
 		all = append(all, state.Snapshot{Name: "x"})
 	}
-	if err := mayTake(all, "y"); err != nil {
+	if err := checkMayTake(all, "y"); err != nil {
 		t.Error(err)
 	}
 	all = append(all, state.Snapshot{Name: "x"})
-	if err := mayTake(all, "y"); err == nil {
+	if err := checkMayTake(all, "y"); err == nil {
 		t.Error("people can take one too many")
 	}
 	for range maxScheduled {
@@ -30,7 +30,7 @@ func TestLimits(t *testing.T) {
 // TestBalance has what all cost together stay the same, and none cost less than nothing.
 func TestBalance(t *testing.T) {
 	all := []state.Snapshot{{Bytes: 10}, {Bytes: 3}, {Bytes: 0}, {Bytes: -8}, {Bytes: 2}}
-	balance(all)
+	carryNegativeSizes(all)
 	for i, want := range []int64{5, 0, 0, 0, 2} {
 		if got := all[i].Bytes; got != want {
 			t.Errorf("the cost of snapshot %d is %d, want %d", i, got, want)

@@ -60,7 +60,7 @@ func New(c Config) *Manager {
 // Start follows the schedule and frees dropped snapshots until the term ends.
 func (m *Manager) Start() {
 	m.first = m.Term.Began.Add(firstAfter)
-	if m.isVolume() {
+	if m.volumeExists() {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
 	m.Term.Go(func() {
@@ -74,18 +74,18 @@ func (m *Manager) Start() {
 			wait = lookEvery
 			if now := time.Now(); now.Sub(looked) >= lookEvery {
 				looked = now
-				m.attend(now)
+				m.makeRoomAndFollowSchedule(now)
 			}
-			if took := m.free(); took > 0 {
+			if took := m.freeOneStep(); took > 0 {
 				wait = 3 * took // leave time for other commands
 			}
 		}
 	})
 }
 
-// attend makes room and follows the schedule. It makes room even while the schedule pauses:
-// programs may be waiting for space.
-func (m *Manager) attend(now time.Time) {
+// makeRoomAndFollowSchedule makes room and follows the schedule. It makes room even while the
+// schedule pauses: programs may be waiting for space.
+func (m *Manager) makeRoomAndFollowSchedule(now time.Time) {
 	if err := m.dropAbandoned(now); err != nil && !m.Term.Over() {
 		m.log.Warn("an abandoned temporary snapshot stays", "err", err)
 	}
@@ -95,15 +95,15 @@ func (m *Manager) attend(now time.Time) {
 	if now.Before(m.later) {
 		return
 	}
-	if err := m.round(now); err != nil && !m.Term.Over() {
+	if err := m.followSchedule(now); err != nil && !m.Term.Over() {
 		m.log.Warn("the schedule of snapshots is not kept", "err", err)
 		m.later = now.Add(againAfter)
 	}
 }
 
-// round takes and drops snapshots as the schedule requires at the given time.
-func (m *Manager) round(now time.Time) error {
-	schedule, all := m.look()
+// followSchedule takes and drops snapshots as the schedule requires at the given time.
+func (m *Manager) followSchedule(now time.Time) error {
+	schedule, all := m.readScheduleAndSnapshots()
 	var scheduled []state.Snapshot
 	for _, s := range all {
 		if s.Scheduled && !s.Going {
@@ -113,34 +113,35 @@ func (m *Manager) round(now time.Time) error {
 	if n := len(scheduled); n > 0 && m.taken.IsZero() {
 		m.taken = time.Unix(0, scheduled[n-1].Taken)
 	}
-	if due(schedule, m.taken.In(now.Location()), m.first, now) && m.isVolume() {
-		s, err := m.take("", true, now)
+	if isSnapshotDue(schedule, m.taken.In(now.Location()), m.first, now) && m.volumeExists() {
+		s, err := m.takeSnapshot("", true, now)
 		if err != nil {
 			return err
 		}
 		m.taken, scheduled = now.Round(0), append(scheduled, s) // the clock may be set back
 	}
-	for _, s := range surplus(schedule, scheduled, now.Location()) {
-		if err := m.drop(s); err != nil {
+	for _, s := range expiredSnapshots(schedule, scheduled, now.Location()) {
+		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// look returns the schedule and all snapshots, oldest first, including those that are being freed.
-func (m *Manager) look() (schedule state.Schedule, all []state.Snapshot) {
+// readScheduleAndSnapshots returns the schedule and all snapshots, oldest first, including those
+// that are being freed.
+func (m *Manager) readScheduleAndSnapshots() (schedule state.Schedule, all []state.Snapshot) {
 	m.Term.View(func(v *state.View) { schedule, all = v.Schedule(), v.Snapshots() })
 	return schedule, all
 }
 
-// isVolume reports whether the volume exists.
-func (m *Manager) isVolume() (is bool) {
+// volumeExists reports whether the volume exists.
+func (m *Manager) volumeExists() (is bool) {
 	m.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
 	return is
 }
 
-func (m *Manager) drop(s state.Snapshot) error {
+func (m *Manager) dropSnapshot(s state.Snapshot) error {
 	if _, err := m.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
 		return err
 	}
@@ -152,10 +153,10 @@ func (m *Manager) drop(s state.Snapshot) error {
 	return nil
 }
 
-// free runs one step of freeing the oldest dropped snapshot, and returns how long that took. It
-// returns 0 if there is none, or the step failed.
-func (m *Manager) free() time.Duration {
-	_, all := m.look()
+// freeOneStep runs one step of freeing the oldest dropped snapshot, and returns how long that took.
+// It returns 0 if there is none, or the step failed.
+func (m *Manager) freeOneStep() time.Duration {
+	_, all := m.readScheduleAndSnapshots()
 	for _, s := range all {
 		if !s.Going {
 			continue

@@ -33,10 +33,10 @@ var units = []struct {
 	}},
 }
 
-// due reports whether the schedule wants a snapshot now: one at the start of each of its shortest
-// periods. last is the time of the last scheduled snapshot. If last is zero, no snapshot is due
-// before first.
-func due(s state.Schedule, last, first, now time.Time) bool {
+// isSnapshotDue reports whether the schedule wants a snapshot now: one at the start of each of its
+// shortest periods. last is the time of the last scheduled snapshot. If last is zero, no snapshot
+// is due before first.
+func isSnapshotDue(s state.Schedule, last, first, now time.Time) bool {
 	for _, u := range units {
 		if u.count(s) == 0 {
 			continue
@@ -52,10 +52,10 @@ func due(s state.Schedule, last, first, now time.Time) bool {
 	return false
 }
 
-// surplus returns the snapshots that the schedule no longer keeps. The schedule keeps the last
-// snapshot of each of the most recent periods that have any. A schedule that is off drops nothing.
-// list holds the scheduled snapshots, oldest first.
-func surplus(s state.Schedule, list []state.Snapshot, in *time.Location) (old []state.Snapshot) {
+// expiredSnapshots returns the snapshots that the schedule no longer keeps. The schedule keeps the
+// last snapshot of each of the most recent periods that have any. A schedule that is off drops
+// nothing. list holds the scheduled snapshots, oldest first.
+func expiredSnapshots(s state.Schedule, list []state.Snapshot, in *time.Location) (old []state.Snapshot) {
 	if s.Hourly+s.Daily+s.Weekly == 0 {
 		return nil
 	}

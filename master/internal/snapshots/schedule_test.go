@@ -40,11 +40,11 @@ func (k *keeping) look(now time.Time) (took bool) {
 	if n := len(k.list); n > 0 && k.taken.IsZero() {
 		k.taken = time.Unix(0, k.list[n-1].Taken)
 	}
-	if took = due(k.Schedule, k.taken.In(now.Location()), k.first, now); took {
+	if took = isSnapshotDue(k.Schedule, k.taken.In(now.Location()), k.first, now); took {
 		k.taken = now
 		k.list = append(k.list, state.Snapshot{Number: uint64(now.Unix()), Taken: now.UnixNano()})
 	}
-	old := surplus(k.Schedule, k.list, now.Location())
+	old := expiredSnapshots(k.Schedule, k.list, now.Location())
 	k.list = slices.DeleteFunc(k.list, func(s state.Snapshot) bool { return slices.Contains(old, s) })
 	return took
 }
@@ -114,12 +114,12 @@ func TestDue(t *testing.T) {
 		{"off", state.Schedule{}, berlin, "2025-12-20 14:00", "2026-12-20 14:59", false},
 	} {
 		now := at(t, c.in, c.now)
-		if got := due(c.s, at(t, c.in, c.last), now, now); got != c.want {
+		if got := isSnapshotDue(c.s, at(t, c.in, c.last), now, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
 	now := time.Now()
-	if due(hourly, time.Time{}, now.Add(time.Minute), now) || !due(hourly, time.Time{}, now, now) {
+	if isSnapshotDue(hourly, time.Time{}, now.Add(time.Minute), now) || !isSnapshotDue(hourly, time.Time{}, now, now) {
 		t.Error("the first of all does not come when it may")
 	}
 }

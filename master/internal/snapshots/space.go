@@ -50,8 +50,8 @@ func (m *Manager) Yielded() Yielded {
 // Yield is called when an allocation fails for lack of space. It arranges for the oldest scheduled
 // snapshots to be dropped early, and reports whether space may become free soon.
 func (m *Manager) Yield() bool {
-	_, all := m.look()
-	if !m.gain(all) && m.sinceFreed() > tellEvery {
+	_, all := m.readScheduleAndSnapshots()
+	if !m.wouldDroppingFreeEnough(all) && m.sinceFreed() > tellEvery {
 		return false
 	}
 	m.refused.Store(true)
@@ -64,10 +64,10 @@ func (m *Manager) sinceFreed() time.Duration {
 	return time.Since(m.began) - time.Duration(m.freed.Load())
 }
 
-// gain reports whether enough space becomes free when the scheduled, the temporary and the already
-// dropped snapshots go. Bytes are charged to the newest snapshot that holds them, so bytes charged
-// to a manual snapshot stay.
-func (m *Manager) gain(all []state.Snapshot) bool {
+// wouldDroppingFreeEnough reports whether enough space becomes free when the scheduled, the
+// temporary and the already dropped snapshots go. Bytes are charged to the newest snapshot that
+// holds them, so bytes charged to a manual snapshot stay.
+func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 	bytes, some := m.Room.Pinned(), false
 	for _, s := range all {
 		if !s.IsManual() || s.Going {
@@ -89,9 +89,9 @@ func (m *Manager) makeRoom(now time.Time) error {
 	if m.short.IsZero() {
 		m.short = now
 	}
-	_, all := m.look()
+	_, all := m.readScheduleAndSnapshots()
 	if waited := now.Sub(m.short); !(full && waited >= fullFor) &&
-		(!m.gain(all) || m.sinceFreed() < tellEvery || m.Room.Erasing() && waited < eraseFor) {
+		(!m.wouldDroppingFreeEnough(all) || m.sinceFreed() < tellEvery || m.Room.Erasing() && waited < eraseFor) {
 		return nil
 	}
 	var oldest *state.Snapshot
@@ -111,5 +111,5 @@ func (m *Manager) makeRoom(now time.Time) error {
 	if oldest.Scheduled {
 		m.yielded.Store(&Yielded{m.Yielded().Count + 1, now})
 	}
-	return m.drop(*oldest)
+	return m.dropSnapshot(*oldest)
 }

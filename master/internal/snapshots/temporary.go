@@ -37,7 +37,7 @@ func ownerOf(s state.Snapshot) (sid lcfs.SessionID) {
 
 // ListFor is List for a mount, which learns only of its own session's temporary snapshots.
 func ListFor(masters viewer, sid lcfs.SessionID) *wire.Snapshots {
-	return list(masters, sessionPrefix(sid))
+	return listWithPrefix(masters, sessionPrefix(sid))
 }
 
 // TakeTemporary takes a snapshot that belongs to a session, and drops the session's earlier one
@@ -53,7 +53,7 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	if err := ctx.Err(); err != nil {
 		return "", lcfs.E(op, lcfs.Unavailable, err)
 	}
-	_, all := m.look()
+	_, all := m.readScheduleAndSnapshots()
 	total, others := 0, 0
 	for _, s := range all {
 		if !s.IsTemporary() {
@@ -71,14 +71,14 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	case total >= maxTemporary:
 		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already", total).
 			WithRemedy("try again when one is freed")
-	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.gain(all):
+	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.wouldDroppingFreeEnough(all):
 		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
 		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full").WithRemedy("try again when there is room")
 	}
 	if _, err := m.dropTagged(sid, tag); err != nil {
 		return "", err
 	}
-	s, err := m.take(fmt.Sprintf("%s%08x", tagPrefix(sid, tag), rand.Uint32()), false, time.Now())
+	s, err := m.takeSnapshot(fmt.Sprintf("%s%08x", tagPrefix(sid, tag), rand.Uint32()), false, time.Now())
 	return s.Name, err
 }
 
@@ -100,10 +100,10 @@ func (m *Manager) DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 }
 
 func (m *Manager) dropTagged(sid lcfs.SessionID, tag uint64) (found bool, err error) {
-	_, all := m.look()
+	_, all := m.readScheduleAndSnapshots()
 	for _, s := range all {
 		if !s.Going && strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
-			return true, m.drop(s)
+			return true, m.dropSnapshot(s)
 		}
 	}
 	return false, nil
@@ -124,7 +124,7 @@ func (m *Manager) dropAbandoned(now time.Time) error {
 		}
 	})
 	for _, s := range over {
-		if err := m.drop(s); err != nil {
+		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}
 	}
