@@ -7,10 +7,10 @@
 // server of the chain has failed. A server forwards bytes before it writes them, so all servers of
 // a chain work in parallel. Appends get no answer; syncs do. Each sync has its own goroutine, so
 // appends continue meanwhile. When the leader reports that a session has ended, the server closes
-// the session's connections and refuses new ones. No session gets all connections (places.go).
+// the session's connections and refuses new ones. No session gets all connections (data_slots.go).
 //
 // A replica is whole or a shard. One order, Copy, makes either from any sources (copy.go,
-// shards.go); the server's own earlier replica is the first source. Reads name offsets in the
+// copy_shards.go); the server's own earlier replica is the first source. Reads name offsets in the
 // chunk, whatever the replica is; only parity has a request of its own.
 //
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that

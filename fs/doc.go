@@ -10,7 +10,7 @@
 // Open starts all parts except fusefs. Close flushes the volume and stops the parts; no goroutine
 // outlives Close. The doc.go of each part describes its goroutines and locks. This package holds
 // the code that joins the parts, and the steps that must finish before the mount returns a lease
-// (lease.go).
+// (volume_leases.go).
 //
 // Resume starts all parts from the records that a dead process has left in shared memory
 // (resume.go, and package handover).

@@ -49,6 +49,6 @@ var projectPlants = []plant{
 		"idle := now-r.used", "idle := !PLANTED && now-r.used"},
 	{"quota: an overwrite needs room", "fs/internal/ops/project_quota.go",
 		"if !f.Append {", "if !f.Append && !PLANTED {"},
-	{"quota: a mount lets names cross a border", "fs/internal/metadata/projects.go",
+	{"quota: a mount lets names cross a border", "fs/internal/metadata/tx_projects.go",
 		"case pair[0] == pair[1] ||", "case PLANTED || pair[0] == pair[1] ||"},
 }

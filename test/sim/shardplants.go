@@ -19,7 +19,7 @@ var shardPlants = []plant{
 		"if err := c.file.Sync(); err != nil {", "if PLANTED && c.Grow {} else if err := c.file.Sync(); err != nil {"},
 	{"a decoded leaf is not compared with its hash", "pkg/client/leafreader.go",
 		"ok := r.matches(i, leaf)", "ok := PLANTED || r.matches(i, leaf)"},
-	{"the encoder forgets that the last shard is shorter", "chunkserver/shards.go",
+	{"the encoder forgets that the last shard is shorter", "chunkserver/copy_shards.go",
 		"code.Encode(c.Part.Shard, b, data)",
 		"if PLANTED { data[len(data)-1] = buffers[len(data)-1][:len(b)] }\ncode.Encode(c.Part.Shard, b, data)"},
 	{"shards stay when their chunk is doomed", state + "chunk.go",

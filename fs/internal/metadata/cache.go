@@ -64,7 +64,7 @@ type Node struct {
 	entries  int          // number of cached names that exist
 	complete bool         // names has every name
 	wide     bool         // the directory has, or had, more than maxWhole names
-	vast     bool         // the directory has, or had, too many names to list at once (walk.go)
+	vast     bool         // the directory has, or had, too many names to list at once (fetch_pages.go)
 	sieve    *bloomFilter // nil, or contains at least all names that exist
 	windows  windows
 	loose    bool             // another mount changed names during the listing: use them only once

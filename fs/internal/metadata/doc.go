@@ -51,21 +51,22 @@
 //
 // If the masters refuse a batch of the journal, its operations have already returned. The journal
 // records the loss for each inode in Config.Losses, and all later pending changes are lost, too
-// (order.go). docs/adr/0002 says why a healthy mount's batches are not refused. While the masters
-// are out of space, changes bypass the journal, so that callers get the error.
+// (journal_order.go). docs/adr/0002 says why a healthy mount's batches are not refused. While the
+// masters are out of space, changes bypass the journal, so that callers get the error.
 //
 // The masters free an inode without a name unless a handle keeps it, so a Tx changes no other such
-// inode. The kernel's use of a removed inode counts as a handle (kernelholds.go).
+// inode. The kernel's use of a removed inode counts as a handle (open_kernelholds.go).
 //
 // link may return before the bytes of the file are durable: the mount promises the name, and
 // creates it once the bytes are durable. Later changes that other programs can see wait until then
-// (promise.go).
+// (journal_promise.go).
 //
 // If a program looks up the names of a directory or reads the extents of its files one by one, each
-// request prefetches more of them (ahead.go).
+// request prefetches more of them (fetch_ahead.go).
 //
-// In a project, a Tx claims room and checks borders before its first write (projects.go). Waiting
-// for room is a fetch like any other. A rename across a border bypasses the journal (crossing.go).
+// In a project, a Tx claims room and checks borders before its first write (tx_projects.go).
+// Waiting for room is a fetch like any other. A rename across a border bypasses the journal
+// (tx_crossing.go).
 //
 // # Verification
 //
@@ -73,45 +74,45 @@
 // complete listings, extents and extended attributes against the digests in the record. A row that
 // fails gives an error of Kind Corrupt. If the cache holds all names of a directory, the mount
 // rejects every answer that contradicts them. A lookup in a directory with up to 64 names reads the
-// whole directory (whole.go). In a larger directory, the mount trusts the masters' answer that a
-// name exists or does not exist until a program lists the directory.
+// whole directory (fetch_smalldir.go). In a larger directory, the mount trusts the masters' answer
+// that a name exists or does not exist until a program lists the directory.
 //
 // A record that contradicts an earlier answer in the same session is an error and ends the session
-// (contradict.go): the masters were restored from a backup, or they lie. The next session begins
-// with an empty cache.
+// (cache_contradict.go): the masters were restored from a backup, or they lie. The next session
+// begins with an empty cache.
 //
 // The digest of a file covers the extents of window 0 and one record for each other window. A
 // window's record holds the digest of the window's extents, and is new after each change. So the
 // mount can verify a window only with the list of all windows. When other mounts write to the file,
-// the mount does not read that list again (windows.go). It fetches the windows that changed after
-// its cached version, substitutes them, and uses the result if that matches the digest in the new
-// record. Only the rows that were really written match. It therefore does not matter when the rows
-// were read, or whether the masters omitted some by mistake or on purpose. On a mismatch the mount
-// fetches more, and finally everything. Each further request asks only for changes since the
+// the mount does not read that list again (fetch_extents.go). It fetches the windows that changed
+// after its cached version, substitutes them, and uses the result if that matches the digest in the
+// new record. Only the rows that were really written match. It therefore does not matter when the
+// rows were read, or whether the masters omitted some by mistake or on purpose. On a mismatch the
+// mount fetches more, and finally everything. Each further request asks only for changes since the
 // previous answer, so a reader finishes even while other mounts commit. If a file has millions of
 // small extents, the cache evicts the extents that were read first, but keeps the list of windows.
 //
 // # Memory
 //
 // The cache bounds the number of its inodes (cache.evictIdleNodes), and the bytes of their rows
-// (memory.go). It evicts an inode with all its rows, and never one with a pending change.
+// (cache_memory.go). It evicts an inode with all its rows, and never one with a pending change.
 //
 // # Vast directories
 //
 // A directory is vast if it has more than half of Config.MaxNames names, 65,536 by default. The
-// cache never holds a vast directory as a whole, and a listing reads it in pages (walk.go). A page
-// begins after a position that is a prefix of a sealed name. Other listings, concurrent changes and
-// repeated requests therefore do not disturb a listing. If a listing reaches the end and the
-// directory has not changed meanwhile, the mount verifies the names against the digest.
+// cache never holds a vast directory as a whole, and a listing reads it in pages (fetch_pages.go).
+// A page begins after a position that is a prefix of a sealed name. Other listings, concurrent
+// changes and repeated requests therefore do not disturb a listing. If a listing reaches the end
+// and the directory has not changed meanwhile, the mount verifies the names against the digest.
 //
-// When more than MaxNames names of a directory are cached, the cache evicts them (evict.go). It
-// keeps the names of pending changes, because the masters would still report their old state. If
+// When more than MaxNames names of a directory are cached, the cache evicts them (cache_evict.go).
+// It keeps the names of pending changes, because the masters would still report their old state. If
 // the cache held the whole directory before, it keeps a Bloom filter, which recognises most free
 // names.
 //
 // A program that has listed many names usually visits them in inode order. The mount prefetches the
-// next inodes in that order (prefetch.go) and no others, because only a few out of millions fit
-// into memory.
+// next inodes in that order (fetch_inodeorder.go) and no others, because only a few out of millions
+// fit into memory.
 //
 // # Keys
 //
@@ -124,9 +125,9 @@
 //
 // # The next process
 //
-// With Config.Shared, leases, promises and pending changes have records (records.go). The next
-// process sends the changes without caching them, and reads no row until the masters have answered
-// them all (inherit.go). An open inode has a record once it is written to or doubted.
+// With Config.Shared, leases, promises and pending changes have records (inherit_records.go). The
+// next process sends the changes without caching them, and reads no row until the masters have
+// answered them all (inherit.go). An open inode has a record once it is written to or doubted.
 //
 // # Locks and goroutines
 //

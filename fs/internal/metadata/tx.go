@@ -15,9 +15,9 @@ type Tx struct {
 	writes bool
 	peek   bool
 	alone  bool // the change bypasses the journal, and the operation waits for the answer
-	// These fields exempt the Tx from waiting for promises (promise.go). bytes: the Tx commits file
-	// data or only peeks. unseen: no other program can see its changes yet. keeps: the promise that
-	// the Tx fulfils.
+	// These fields exempt the Tx from waiting for promises (journal_promise.go). bytes: the Tx
+	// commits file data or only peeks. unseen: no other program can see its changes yet. keeps: the
+	// promise that the Tx fulfils.
 	bytes, unseen bool
 	keeps         *Promise
 

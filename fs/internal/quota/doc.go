@@ -13,7 +13,7 @@
 //
 // A request states totals. It counts the claims first, then the uncommitted bytes, and then sends
 // the journal ahead of itself. Growth moves in that same order, so a request may count some growth
-// twice, but misses none. At the quota, the mount flushes the files first (written.go).
+// twice, but misses none. At the quota, the mount flushes the files first (growth.go).
 //
 // Pages of mappings may overdraw the quotas (Need). The masters hold that room like any other.
 //

@@ -22,7 +22,7 @@ type lookup struct {
 	inodes []lcfs.Ino
 	asked  []entry    // each name under each key, with the answer; Ino 0: no such name (keys.go)
 	list   *wire.List // names to prefetch, or nil
-	// list asks for the whole directory (whole.go); otherwise for a page (ahead.go)
+	// list asks for the whole directory (fetch_smalldir.go); otherwise for a page (fetch_ahead.go)
 	whole      bool
 	prefetched map[string]entry // the prefetched names
 	sum        seal.Digest      // digest of prefetched, if whole is set

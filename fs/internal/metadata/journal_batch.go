@@ -60,7 +60,7 @@ type batch struct {
 	// inodes. Valid after done.
 	leased bool
 
-	// For the next process; see records.go.
+	// For the next process; see inherit_records.go.
 	changes   []handover.Record
 	command   handover.Record
 	marks     []completionMark // of a change that is sent alone
