@@ -17,6 +17,7 @@ import (
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // rawMount is a member's session that follows no rule of a mount. It accepts no leases.
@@ -28,14 +29,7 @@ type rawMount struct {
 
 func runLcfs(t *testing.T, c *cluster.Cluster, args ...string) []byte {
 	t.Helper()
-	var said strings.Builder
-	cmd := c.Command(args...)
-	cmd.Stderr = &said
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("lcfs %v: %v\n%s", args, err, said.String())
-	}
-	return out
+	return harness.Output(t, c.Command(args...))
 }
 
 func addKey(t *testing.T, c *cluster.Cluster, id *keys.Identity, flags ...string) {

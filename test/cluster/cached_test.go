@@ -37,9 +37,7 @@ func TestCached(t *testing.T) {
 		}
 	}
 	look()
-	if out, err := c.Command("sync", c.Mounts[0]).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	c.MustRun(t, "sync", c.Mounts[0])
 	Wait(t, "three seconds in which no server is asked", func() error { // a new mount gets its lease first
 		before := c.asked(t)
 		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {

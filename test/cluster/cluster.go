@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"lcfs/pkg/disk"
+	"lcfs/test/harness"
 )
 
 // Config describes a cluster. If Masters or Chunkservers is 0, the default of scripts/cluster-up
@@ -36,15 +36,12 @@ type Cluster struct {
 	workers map[int]string // the names of the mounts by their workers' ids, at the last Arm
 	shared  bool           // several tests use the cluster; see Main
 
-	root     string // of the source tree
-	guard    *exec.Cmd
-	lifeline *os.File // the guard cleans up when this closes
-	said     *os.File // what the guard says
+	root  string // of the source tree
+	guard *harness.Guard
 }
 
-// guardScript waits for its stdin to end. $0 is the source tree, $1 the cluster's directory.
-const guardScript = `cat >/dev/null
-status=0
+// guardScript stops and removes a cluster. $0 is the source tree, $1 the cluster's directory.
+const guardScript = `status=0
 if [ -d "$1/run" ]; then "$0/scripts/cluster-down" --dir "$1" || status=1; fi
 for group in "$1"/run/*.group; do [ ! -L "$group" ] || rmdir "$(readlink "$group")" || status=1; done
 rm -rf --one-file-system "$1"
@@ -180,7 +177,7 @@ func prepareCluster() (*Cluster, error) {
 	c := &Cluster{Dir: dir, root: root}
 	err = os.Chmod(dir, 0o711) // so that tests can act as other users in the mounts
 	if err == nil {
-		err = c.startGuard()
+		c.guard, err = harness.StartGuard(guardScript, root, dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
@@ -202,32 +199,15 @@ func sourceTree() (string, error) {
 	return "", err
 }
 
-func (c *Cluster) startGuard() error {
-	r, w, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	if c.said, err = os.CreateTemp("", "lcfs-test-*.log"); err != nil {
-		return errors.Join(err, w.Close())
-	}
-	c.lifeline = w
-	c.guard = exec.Command("bash", "-c", guardScript, c.root, c.Dir)
-	c.guard.Stdin, c.guard.Stdout, c.guard.Stderr = r, c.said, c.said
-	c.guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	return c.guard.Start()
-}
-
 // Close unmounts, stops every process and removes the data. It fails if it had to kill a process,
 // or if a mount has undone a change or begun a new session without ExpectUndo.
 func (c *Cluster) Close() error {
 	findUndo := WatchLogs(filepath.Join(c.Dir, "log", "*.log"))
-	err := errors.Join(c.lifeline.Close(), c.guard.Wait())
+	err := c.guard.CleanUp()
 	if err != nil {
-		said, _ := os.ReadFile(c.said.Name())
-		err = fmt.Errorf("stop the cluster: %w\n%s", err, said)
+		err = fmt.Errorf("stop the cluster: %w", err)
 	}
-	return errors.Join(err, findUndo(), c.said.Close(), os.Remove(c.said.Name()))
+	return errors.Join(err, findUndo())
 }
 
 func (c *Cluster) runClusterUp(args ...string) error {

@@ -230,6 +230,17 @@ func (c *Cluster) Command(args ...string) *exec.Cmd {
 	return cmd
 }
 
+// MustRun runs bin/lcfs against the cluster, and returns its standard output and standard error
+// together. If the command fails, so does the test.
+func (c *Cluster) MustRun(t testing.TB, args ...string) string {
+	t.Helper()
+	out, err := c.Command(args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("lcfs %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
 // FreeAddress returns a loopback address that stays free until a server starts there, and while the
 // server restarts. Each call uses another IP address, because another listener could take a port
 // that the kernel chose.
@@ -274,6 +285,22 @@ func (c *Cluster) Status() (Status, error) {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)
 	}
 	return s, err
+}
+
+// AwaitLeader waits until a master leads, and returns its name.
+func (c *Cluster) AwaitLeader(t testing.TB) (name string) {
+	t.Helper()
+	Wait(t, "a leader", func() error {
+		s, err := c.Status()
+		for _, m := range s.Masters {
+			if m.Leader {
+				name = m.ID
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New("nobody leads"))
+	})
+	return name
 }
 
 // Wait polls until done returns nil, and fails the test with its last error after some minutes.

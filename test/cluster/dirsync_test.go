@@ -85,9 +85,7 @@ func TestDirSync(t *testing.T) {
 	must(t, err)
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Apart: true,
 		Programs: map[string]string{"mount-1": wrapper}})
-	if said, err := c.Command("mount", "--replace", c.Mounts[0]).CombinedOutput(); err != nil {
-		t.Fatalf("replace the worker: %v\n%s", err, said)
-	}
+	c.MustRun(t, "mount", "--replace", c.Mounts[0])
 	for name := range dirSyncCases {
 		dir := filepath.Join(c.Mounts[0], name)
 		must(t, os.MkdirAll(dir+"/sub", 0o755))

@@ -11,13 +11,15 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"lcfs/test/harness"
 )
 
 // TestFaults kills and stops chunkservers while a file is written, and while it is read: the
 // programs see a pause at most, and every byte is right. The moments are counted in bytes, so they
 // do not depend on how fast the machine is.
 func TestFaults(t *testing.T) {
-	seed := number(t, "LCFS_TEST_SEED", 1)
+	seed := harness.Seed(t)
 	t.Logf("again with: scripts/test --seed %d -run=TestFaults ./test/cluster", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	c := New(t, Config{Masters: 1, Chunkservers: 3, Replicas: 2, Mounts: 1})
@@ -49,19 +51,6 @@ func TestFaults(t *testing.T) {
 				}
 			})
 	}
-}
-
-// number reads a number from the environment.
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n
 }
 
 const size = 128 << 20

@@ -10,12 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/harness"
 )
 
 // TestGrowing has one mount append to a file while programs of another one read it, in all ways in
@@ -23,25 +24,15 @@ import (
 // that nobody has written. LCFS_TEST_ROUNDS says for how many files, LCFS_TEST_SEED how they grow.
 func TestGrowing(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
-	first := setting(t, "LCFS_TEST_SEED", 1)
+	first := harness.Seed(t)
 	var reads, bytes int64
-	for seed := first; seed < first+setting(t, "LCFS_TEST_ROUNDS", 2) && !t.Failed(); seed++ {
+	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 2) && !t.Failed(); seed++ {
 		name := fmt.Sprint("log", seed)
 		g := &growing{path: filepath.Join(c.Mounts[0], name)}
-		g.run(t, filepath.Join(c.Mounts[1], name), uint64(seed))
+		g.run(t, filepath.Join(c.Mounts[1], name), seed)
 		reads, bytes = reads+g.reads.Load(), bytes+g.closed.Load()
 	}
 	t.Logf("files grew to %d bytes, and were read %d times meanwhile", bytes, reads)
-}
-
-func setting(t *testing.T, name string, otherwise int) int {
-	t.Helper()
-	if s := os.Getenv(name); s != "" {
-		n, err := strconv.Atoi(s)
-		must(t, err)
-		return n
-	}
-	return otherwise
 }
 
 // growing is a file to which another mount appends.

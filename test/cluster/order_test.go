@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/harness"
 )
 
 // script works on a few names in a directory and remembers what the directory was like after
@@ -163,7 +165,7 @@ func (s *script) check() error {
 // Afterwards the directory must be as it was at some moment since the last fsync, and no file may
 // be half written.
 func TestOrder(t *testing.T) {
-	seed, rounds := number(t, "LCFS_TEST_SEED", 1), number(t, "LCFS_TEST_MOMENTS", 2)
+	seed, rounds := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 2)
 	t.Logf("again with: scripts/test --seed %d -run=TestOrder ./test/cluster", seed)
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
 	rnd := rand.New(rand.NewPCG(seed, 0))

@@ -22,9 +22,7 @@ func TestSyncedMapping(t *testing.T) {
 	// write back when that is closed
 	must(t, f.Close())
 	copy(mem, "stored")
-	if out, err := c.Command("sync", c.Mounts[0]).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	c.MustRun(t, "sync", c.Mounts[0])
 	c.Kill(t, "mount-1")
 	must(t, unix.Munmap(mem))
 	c.Up(t)

@@ -86,9 +86,7 @@ func TestMasterGoesBack(t *testing.T) {
 // rotateKey changes the volume's key, and waits until the old one is retired.
 func rotateKey(t *testing.T, c *Cluster) {
 	t.Helper()
-	if out, err := c.Command("key", "rotate", "--mount", c.Mounts[0]).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	c.MustRun(t, "key", "rotate", "--mount", c.Mounts[0])
 	Wait(t, "the old key to be retired", func() error {
 		out, err := c.Command("status", "--json").Output()
 		if err == nil && strings.Contains(string(out), `"key_renewal": {`) {

@@ -21,7 +21,7 @@ func TestFourServers(t *testing.T) {
 	stop := r.keepReading()
 
 	r.lcfs(0, "set", "coding=on")
-	r.awaitStatus("young chunks", func(s *status.Cluster) bool { return uncodedBytes(s, status.UncodedYoung) >= r.data })
+	r.AwaitStatus("young chunks", func(s *status.Cluster) bool { return uncodedBytes(s, status.UncodedYoung) >= r.data })
 	r.Must(r.lacksForm(form{whole: 2}))
 
 	r.lcfs(0, "set", "coding-after=0s")
@@ -46,7 +46,7 @@ func TestFourServers(t *testing.T) {
 
 	r.lcfs(0, "set", "coding=off") // each of the three servers has a shard of each chunk
 	r.awaitForm(form{whole: 2})
-	r.awaitStatus("no shards", func(s *status.Cluster) bool { return s.Coding.Chunks == 0 && s.Coding.Left == 0 })
+	r.AwaitStatus("no shards", func(s *status.Cluster) bool { return s.Coding.Chunks == 0 && s.Coding.Left == 0 })
 	r.Sound()
 	r.ReadAll()
 }
@@ -79,7 +79,7 @@ func (r *rig) checkReports() {
 	for _, p := range r.replicas() {
 		onDisks += uint64(p.size)
 	}
-	c := r.awaitStatus("all chunks as coded", func(s *status.Cluster) bool {
+	c := r.AwaitStatus("all chunks as coded", func(s *status.Cluster) bool {
 		return s.Health == status.Healthy && s.Coding.Chunks == uint64(chunks) && s.Coding.Left == 0
 	}).Coding
 	if c.Code != "2+1" || c.Hindrance != "" || c.Stored != onDisks || c.Freed != 2*c.Bytes-onDisks ||
@@ -153,7 +153,7 @@ func (r *rig) killServer(server string) {
 
 func (r *rig) awaitHealth() {
 	r.Helper()
-	r.awaitStatus("health", func(s *status.Cluster) bool { return s.Health == status.Healthy })
+	r.AwaitStatus("health", func(s *status.Cluster) bool { return s.Health == status.Healthy })
 }
 
 // drain takes a chunkserver out for good.
@@ -173,7 +173,7 @@ func TestTwoLosses(t *testing.T) {
 	r := newRig(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 3})
 	r.keepReading()
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
-	c := r.awaitStatus("that no code fits", func(s *status.Cluster) bool {
+	c := r.AwaitStatus("that no code fits", func(s *status.Cluster) bool {
 		return uncodedBytes(s, status.UncodedCluster) >= r.data
 	}).Coding
 	if c.Hindrance == "" || c.Remedy == "" {
@@ -205,7 +205,7 @@ func TestSmallChunks(t *testing.T) {
 		r.Remount(0)
 	}
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
-	r.awaitStatus("one chunk", func(s *status.Cluster) bool { return s.Chunks.Total == 1 })
+	r.AwaitStatus("one chunk", func(s *status.Cluster) bool { return s.Chunks.Total == 1 })
 	r.Remount(0) // the chunk would close by itself after two minutes
 	r.Remount(1)
 	r.awaitForm(form{shards: 3})

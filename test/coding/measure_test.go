@@ -17,6 +17,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/heal"
 )
 
@@ -30,7 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // TestMeasure measures the room that shards take, and the speed of conversion and of reads, with
 // replicas=2. It prints the figures, and wants a machine that does nothing else.
 func TestMeasure(t *testing.T) {
-	size := int64(heal.Number(t, "LCFS_TEST_GIB", 0)) * gib
+	size := int64(harness.EnvNumber(t, "LCFS_TEST_GIB", 0)) * gib
 	if size == 0 {
 		t.Skip("LCFS_TEST_GIB is not set")
 	}
@@ -82,7 +83,7 @@ func (m *meter) measure(size int64, most float64) {
 	m.say("as replicas, the servers hold %.3f times the data", float64(m.stored())/float64(m.data))
 
 	m.timeConversion()
-	c := m.awaitStatus("the end of the conversion", func(s *status.Cluster) bool {
+	c := m.AwaitStatus("the end of the conversion", func(s *status.Cluster) bool {
 		return s.Coding.Left == 0 && s.Coding.Chunks == uint64(len(m.forms()))
 	}).Coding
 	ratio := float64(m.stored()) / float64(m.data)
@@ -226,7 +227,7 @@ func (m *meter) timeReads(whole, coded []file) {
 
 // awaitRest waits until the cluster is healthy, copies nothing and has no surplus replica.
 func (m *meter) awaitRest() {
-	m.awaitStatus("rest", func(s *status.Cluster) bool { return s.Health == status.Healthy && s.Repair.Running == 0 })
+	m.AwaitStatus("rest", func(s *status.Cluster) bool { return s.Health == status.Healthy && s.Repair.Running == 0 })
 	cluster.Wait(m, "surplus replicas to go", func() error {
 		for chunk, f := range m.forms() {
 			if f != (form{whole: 2}) && f != m.coded {

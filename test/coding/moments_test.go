@@ -10,6 +10,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/heal"
 )
 
@@ -33,7 +34,7 @@ func TestMoments(t *testing.T) {
 	r.keepReading()
 	r.lcfs(0, "set", "coding-after=0s")
 	chunks := len(r.forms())
-	for range int(heal.Number(t, "LCFS_TEST_MOMENTS", 1)) {
+	for range int(harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 1)) {
 		for turn, i := range r.Rand.Perm(len(blows)) {
 			if blows[i].leader {
 				r.Votes(2)
@@ -143,7 +144,7 @@ func failDisk(r *rig, server string) (undo func()) {
 
 func (r *rig) awaitServer(server, what string, good func(status.Chunkserver) bool) {
 	r.Helper()
-	r.awaitStatus(what, func(all *status.Cluster) bool {
+	r.AwaitStatus(what, func(all *status.Cluster) bool {
 		return slices.ContainsFunc(all.Chunkservers, func(s status.Chunkserver) bool {
 			return string(s.ID) == server && good(s)
 		})

@@ -1,7 +1,6 @@
 package coding
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,7 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/status"
 	"lcfs/test/cluster"
 	"lcfs/test/heal"
 )
@@ -85,20 +83,6 @@ func (r *rig) wantWords(out string, words ...string) {
 			r.Errorf("no %q in\n%s", word, out)
 		}
 	}
-}
-
-// awaitStatus waits for a status that is good, and returns it.
-func (r *rig) awaitStatus(what string, good func(*status.Cluster) bool) (s status.Cluster) {
-	r.Helper()
-	cluster.Wait(r, "the status to show "+what, func() error {
-		out, _ := r.Command("status", "--json").Output() // the exit status is the health
-		s = status.Cluster{}
-		if err := json.Unmarshal(out, &s); err != nil || !good(&s) {
-			return errors.Join(err, fmt.Errorf("it is %s", out))
-		}
-		return nil
-	})
-	return s
 }
 
 // replica is the file of a whole replica or of a shard.

@@ -76,7 +76,7 @@ func (r *rig) restart(name, program string) {
 // chunk may get a shard then, and the second mount reads all files.
 func (r *rig) awaitHindrance(old ...string) {
 	r.Helper()
-	c := r.awaitStatus(fmt.Sprint("that conversion waits for ", old), func(s *status.Cluster) bool {
+	c := r.AwaitStatus(fmt.Sprint("that conversion waits for ", old), func(s *status.Cluster) bool {
 		return int64(s.Coding.Left) >= r.data &&
 			!slices.ContainsFunc(old, func(name string) bool { return !strings.Contains(s.Coding.Hindrance, name) })
 	}).Coding

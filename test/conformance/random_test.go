@@ -9,22 +9,18 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/harness"
 )
 
 // seededRand returns the run's random source: LCFS_TEST_SEED, else always the same.
 func seededRand(t *testing.T) *rand.Rand {
 	t.Helper()
-	seed := uint64(1)
-	if s := os.Getenv("LCFS_TEST_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		must(t, err)
-	}
+	seed := harness.Seed(t)
 	t.Logf("again with: scripts/test --seed %d ./test/conformance", seed)
 	return rand.New(rand.NewPCG(seed, 0))
 }

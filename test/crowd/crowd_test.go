@@ -2,19 +2,17 @@ package crowd
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 func TestMain(m *testing.M) {
@@ -39,20 +37,7 @@ func makeTempDir(t *testing.T, parent string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	guard := exec.Command("sh", "-c", `cat; rm -rf "$0"`, dir)
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	lifeline, err := guard.StdinPipe()
-	if err == nil {
-		err = guard.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := errors.Join(lifeline.Close(), guard.Wait()); err != nil {
-			t.Error(err)
-		}
-	})
+	harness.RunAtEnd(t, `rm -rf "$0"`, dir)
 	return dir
 }
 
@@ -77,8 +62,8 @@ func isSoak() bool { return os.Getenv("LCFS_TEST_ROUNDS") != "" }
 
 // forSeeds runs a round for each seed, until one fails.
 func forSeeds(t *testing.T, round func(seed uint64)) {
-	first := number(t, "LCFS_TEST_SEED", 1)
-	for seed := first; seed < first+number(t, "LCFS_TEST_ROUNDS", 1) && !t.Failed(); seed++ {
+	first := harness.Seed(t)
+	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 1) && !t.Failed(); seed++ {
 		env := ""
 		if isSoak() { // the rounds are longer then
 			env = "LCFS_TEST_ROUNDS=1 "
@@ -179,16 +164,4 @@ func stopProcesses(all []*process) {
 	for _, p := range all {
 		_ = p.stop.Close()
 	}
-}
-
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n
 }

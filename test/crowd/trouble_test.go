@@ -39,7 +39,7 @@ func injectFault(t *testing.T, c *cluster.Cluster, rnd *rand.Rand) {
 	victim, kill := fmt.Sprint("chunkserver-", 1+rnd.IntN(3)), rnd.IntN(2) == 0
 	switch rnd.IntN(3) {
 	case 0:
-		victim = leader(t, c)
+		victim = c.AwaitLeader(t)
 	case 1:
 		victim, kill = fmt.Sprint("mount-", 1+rnd.IntN(2)), false
 	}
@@ -53,20 +53,6 @@ func injectFault(t *testing.T, c *cluster.Cluster, rnd *rand.Rand) {
 	cluster.Stop(t, c.Worker(t, victim))
 	time.Sleep(pause)
 	c.Signal(t, victim, syscall.SIGCONT)
-}
-
-func leader(t *testing.T, c *cluster.Cluster) (name string) {
-	cluster.Wait(t, "a leader", func() error {
-		s, err := c.Status()
-		for _, m := range s.Masters {
-			if m.Leader {
-				name = m.ID
-				return nil
-			}
-		}
-		return errors.Join(err, errors.New("nobody leads"))
-	})
-	return name
 }
 
 // startVisitor brings back what was killed and another mount, in which one more program works for a

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -60,16 +59,6 @@ func (r *twinRig) must(err error) {
 	}
 }
 
-// lcfs runs a command that has to succeed, and returns its output.
-func (r *twinRig) lcfs(args ...string) string {
-	r.t.Helper()
-	out, err := r.Command(args...).CombinedOutput()
-	if err != nil {
-		r.t.Fatalf("lcfs %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return string(out)
-}
-
 // startTwins starts three twins, whose changes share batches. The first stays in one mount, and the
 // last works in a project.
 func (r *twinRig) startTwins(seed uint64, takeovers bool) (all []*process) {
@@ -87,7 +76,7 @@ func (r *twinRig) startTwins(seed uint64, takeovers bool) (all []*process) {
 		case 0:
 			config.Mounts = r.Mounts[:1]
 		case 2:
-			r.lcfs("project", "create", dir, "--quota", "1G", "--files", "10000")
+			r.MustRun(r.t, "project", "create", dir, "--quota", "1G", "--files", "10000")
 		}
 		for _, dir := range []string{dir, config.Local} {
 			r.must(errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o777)))
@@ -114,7 +103,7 @@ func (r *twinRig) takeOver(random *rand.Rand) {
 	name := fmt.Sprint("mount-", i+1)
 	r.t.Logf("%s takeover in %s, killed: %v", time.Now().Format("15:04:05.000000"), name, kill)
 	if !kill {
-		r.lcfs("mount", "--replace", r.Mounts[i])
+		r.MustRun(r.t, "mount", "--replace", r.Mounts[i])
 		return
 	}
 	cluster.KillProcess(r.Worker(r.t, name))(r.t)
@@ -127,7 +116,7 @@ func (r *twinRig) compareStored() {
 		return
 	}
 	for _, mount := range r.Mounts {
-		r.lcfs("sync", mount)
+		r.MustRun(r.t, "sync", mount)
 	}
 	r.Mount(r.t, "")
 	fresh := r.Mounts[len(r.Mounts)-1]

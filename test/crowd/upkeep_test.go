@@ -21,11 +21,11 @@ func TestUpkeep(t *testing.T) {
 		t.Skip("takes minutes; scripts/soak upkeep runs it")
 	}
 	u := &upkeep{twinRig: newTwinRig(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2, Mounts: 2})}
-	u.lcfs("set", "coding=on", "coding-after=0s")
+	u.MustRun(u.t, "set", "coding=on", "coding-after=0s")
 	forSeeds(t, func(seed uint64) {
 		u.random = rand.New(rand.NewPCG(seed, 0))
 		project := filepath.Join(u.Mounts[seed%2], fmt.Sprint("chores-", seed))
-		u.lcfs("project", "create", project, "--quota", "10G")
+		u.MustRun(u.t, "project", "create", project, "--quota", "10G")
 		u.replaceArchive()
 		runBeside(t, u.startTwins(seed, true), func(over <-chan struct{}) {
 			done := make(chan struct{})
@@ -72,15 +72,15 @@ func (u *upkeep) doAll() {
 
 func (u *upkeep) anyMount() string { return u.Mounts[u.random.IntN(len(u.Mounts))] }
 
-func (u *upkeep) rotateKey() { u.lcfs("key", "rotate", "--mount", u.anyMount()) }
+func (u *upkeep) rotateKey() { u.MustRun(u.t, "key", "rotate", "--mount", u.anyMount()) }
 
 // renewSnapshot takes a snapshot, and deletes all but the last two.
 func (u *upkeep) renewSnapshot() {
 	u.taken++
 	u.snapshots = append(u.snapshots, snapshot{fmt.Sprint("upkeep-", u.taken), u.archive})
-	u.lcfs("snapshot", "create", u.snapshots[len(u.snapshots)-1].name)
+	u.MustRun(u.t, "snapshot", "create", u.snapshots[len(u.snapshots)-1].name)
 	if len(u.snapshots) > 2 {
-		u.lcfs("snapshot", "delete", u.snapshots[0].name)
+		u.MustRun(u.t, "snapshot", "delete", u.snapshots[0].name)
 		u.snapshots = u.snapshots[1:]
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 const mib = 1 << 20
@@ -50,12 +50,7 @@ func newRig(t *testing.T) *rig {
 	r.local, err = os.MkdirTemp("", "lcfs-csi-")
 	r.must(err)
 	r.name = filepath.Base(r.local)
-	guard := exec.Command("sh", "-c", `cat >/dev/null; umount --lazy "$0"; rmdir "$0"`, r.local)
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	lifeline, err := guard.StdinPipe()
-	r.must(err)
-	r.must(guard.Start())
-	t.Cleanup(func() { r.must(errors.Join(lifeline.Close(), guard.Wait())) })
+	harness.RunAtEnd(t, `umount --lazy "$0"; rmdir "$0"`, r.local)
 	r.must(unix.Mount("tmpfs", r.local, "tmpfs", 0, "mode=755"))
 	return r
 }
@@ -83,13 +78,7 @@ func (r *rig) newTarget() string {
 // run runs a command that has to succeed, and returns its output.
 func (r *rig) run(cmd *exec.Cmd) string {
 	r.Helper()
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	out, err := cmd.Output()
-	if err != nil {
-		r.Fatalf("%s: %v\n%s%s", strings.Join(cmd.Args, " "), err, out, &said)
-	}
-	return strings.TrimSpace(string(out))
+	return harness.Text(r, cmd)
 }
 
 func (r *rig) lcfs(args ...string) string {

@@ -17,6 +17,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // machines is a cluster on machines with the numbers 1, 2 and 3. Machine N has the name machine-N,
@@ -82,9 +83,8 @@ func newCluster(t *testing.T) *machines {
 	return c
 }
 
-// guardScript waits for its stdin to end, and then removes the directory $0 with its mounts.
-const guardScript = `cat
-for _ in {1..600}; do
+// guardScript removes the directory $0 with its mounts.
+const guardScript = `for _ in {1..600}; do
   awk -v dir="$0/" 'index($2, dir) == 1 { print $2 }' /proc/mounts | xargs -r umount -l -c
   rm -rf --one-file-system "$0" && exit
   sleep 0.1
@@ -96,16 +96,7 @@ func guardedDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "lcfs-firewall-")
 	must(t, err)
-	guard := exec.Command("bash", "-c", guardScript, dir)
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	lifeline, err := guard.StdinPipe()
-	must(t, err)
-	must(t, guard.Start())
-	t.Cleanup(func() {
-		if err := errors.Join(lifeline.Close(), guard.Wait()); err != nil {
-			t.Errorf("remove %s: %v", dir, err)
-		}
-	})
+	harness.RunAtEnd(t, guardScript, dir)
 	return dir
 }
 

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // loadProgram is the variable with the path of the load. Only the process of a single test has it.
@@ -68,17 +69,9 @@ func rerunInChild(t *testing.T) bool {
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = t.Output(), t.Output(), time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Run(); err != nil {
-		t.Errorf("%v; again: scripts/test --seed %d -run=%s ./test/handover", err, seed(), t.Name())
+		t.Errorf("%v; again: scripts/test --seed %d -run=%s ./test/handover", err, harness.Seed(t), t.Name())
 	}
 	return true
-}
-
-func seed() uint64 {
-	n, err := strconv.ParseUint(os.Getenv("LCFS_TEST_SEED"), 10, 64)
-	if err != nil {
-		return 1
-	}
-	return n
 }
 
 // soakDuration returns how long a test kills workers, or 0 for a quick run.
@@ -104,7 +97,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T, c *cluster.Cluster) *rig {
-	return &rig{Cluster: c, Rand: rand.New(rand.NewPCG(seed(), 0)), t: t, binary: c.Command().Path}
+	return &rig{Cluster: c, Rand: rand.New(rand.NewPCG(harness.Seed(t), 0)), t: t, binary: c.Command().Path}
 }
 
 // newCluster starts a master, a chunkserver and mounts, all with fault points.
@@ -243,7 +236,8 @@ func (r *rig) startLoad(point, name string, flags ...string) *load {
 	r.t.Helper()
 	l := &load{rig: r, name: name, lines: make(chan string, 1)}
 	must(r.t, errors.Join(os.Mkdir(l.state(), 0o777), os.Chmod(l.state(), 0o777)))
-	l.cmd = r.command(slices.Concat([]string{os.Getenv(loadProgram), "run", "-ask", "-seed", fmt.Sprint(seed())}, flags,
+	seed := fmt.Sprint(harness.Seed(r.t))
+	l.cmd = r.command(slices.Concat([]string{os.Getenv(loadProgram), "run", "-ask", "-seed", seed}, flags,
 		[]string{l.state(), filepath.Join(point, name)})...)
 	l.cmd.Stderr = os.Stderr
 	l.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

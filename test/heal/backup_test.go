@@ -20,9 +20,9 @@ import (
 func TestBackupRestores(t *testing.T) {
 	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 1})
 	mnt, backup := w.Mounts[0], filepath.Join(w.Dir, "lcfs.backup")
-	w.lcfs("set", "erase-after=0s", "balance=off")
+	w.MustRun(w, "set", "erase-after=0s", "balance=off")
 	w.Must(w.Write("past", 100_000, 0, nil))
-	w.lcfs("snapshot", "create", "last month")
+	w.MustRun(w, "snapshot", "create", "last month")
 	drained := w.findReplica("past")
 	w.removeFiles("past")
 	w.Remount(0)
@@ -38,28 +38,28 @@ func TestBackupRestores(t *testing.T) {
 	}
 	w.Remount(0)
 	w.Sound()
-	w.lcfs("backup", backup)
+	w.MustRun(w, "backup", backup)
 
-	w.lcfs("snapshot", "create", "morning") // nothing is garbage until this one goes
+	w.MustRun(w, "snapshot", "create", "morning") // nothing is garbage until this one goes
 	w.removeFiles(append(temporary, "deleted")...)
 	f, err := os.OpenFile(filepath.Join(mnt, "overwritten"), os.O_WRONLY, 0)
 	w.Must(err)
 	_, err = f.Write(make([]byte, 100_000))
 	w.Must(errors.Join(err, f.Sync(), f.Close()))
 	delete(w.Sums, "overwritten")
-	w.lcfs("snapshot", "create", "night")
-	w.lcfs("snapshot", "delete", "last month", "morning")
-	w.await("compaction beside a snapshot", func(s *status.Cluster) bool {
+	w.MustRun(w, "snapshot", "create", "night")
+	w.MustRun(w, "snapshot", "delete", "last month", "morning")
+	w.AwaitStatus("compaction beside a snapshot", func(s *status.Cluster) bool {
 		return s.Snapshots.Bytes == 200_000 && s.Snapshots.Garbage >= 1_800_000
 	})
-	w.lcfs("snapshot", "delete", "night")
+	w.MustRun(w, "snapshot", "delete", "night")
 	// The new chunks have the zeros and the moved files.
-	w.await("one held chunk", func(s *status.Cluster) bool { return s.Backups.HeldChunks == 1 && s.Chunks.Total == 3 })
+	w.AwaitStatus("one held chunk", func(s *status.Cluster) bool { return s.Backups.HeldChunks == 1 && s.Chunks.Total == 3 })
 	w.failBackups()
-	if text := w.lcfs("status"); !strings.Contains(text, "'lcfs backup' ") || !strings.Contains(text, "old chunks stay") {
+	if text := w.MustRun(w, "status"); !strings.Contains(text, "'lcfs backup' ") || !strings.Contains(text, "old chunks stay") {
 		t.Errorf("the status does not show the backup:\n%s", text)
 	}
-	w.lcfs("drain", drained)
+	w.MustRun(w, "drain", drained)
 	w.Kill(t, drained)
 	w.Must(os.Remove(filepath.Join(w.Dir, "run", drained+".joined")))
 
@@ -69,9 +69,9 @@ func TestBackupRestores(t *testing.T) {
 	w.drainAfterRestore(drained)
 	w.ReadAll()
 
-	w.lcfs("set", "backup-every=1s")
-	w.await("an automatic backup", func(s *status.Cluster) bool { return s.Backups.Automatic != nil })
-	w.lcfs("set", "backup-every=1d")
+	w.MustRun(w, "set", "backup-every=1s")
+	w.AwaitStatus("an automatic backup", func(s *status.Cluster) bool { return s.Backups.Automatic != nil })
+	w.MustRun(w, "set", "backup-every=1d")
 	automatic, _ := filepath.Glob(filepath.Join(w.Dir, "data", "master-1", "backups", "*.backup"))
 	w.Must(os.Rename(automatic[0], backup))
 	w.restore(backup)
@@ -100,16 +100,16 @@ func (w *CheckedCluster) failBackups() {
 // drainAfterRestore drains a dead server, which had the chunk of a snapshot that is gone since.
 func (w *CheckedCluster) drainAfterRestore(server string) {
 	const remedy = "lcfs snapshot delete 'last month'"
-	w.await("the status to name the snapshot", func(s *status.Cluster) bool {
+	w.AwaitStatus("the name of the snapshot", func(s *status.Cluster) bool {
 		return s.Health == status.Degraded &&
 			slices.ContainsFunc(s.Reasons, func(r status.Reason) bool { return strings.Contains(r.Remedy, remedy) })
 	})
 	if out, err := w.Command("drain", server).CombinedOutput(); err == nil || !strings.Contains(string(out), remedy) {
 		w.Errorf("drain of a dead server with the only copy of a snapshot's chunk: %v, %s", err, out)
 	}
-	w.lcfs("snapshot", "delete", "last month")
-	w.lcfs("drain", server)
-	w.await("health", func(s *status.Cluster) bool { return s.Health == status.Healthy })
+	w.MustRun(w, "snapshot", "delete", "last month")
+	w.MustRun(w, "drain", server)
+	w.AwaitStatus("health", func(s *status.Cluster) bool { return s.Health == status.Healthy })
 }
 
 // restore loses the only master, and restores it.
@@ -119,29 +119,8 @@ func (w *CheckedCluster) restore(backup string) {
 	w.Kill(w, "master-1")
 	dir := filepath.Join(w.Dir, "data", "master-1")
 	w.Must(os.RemoveAll(dir))
-	w.lcfs("restore", backup, "--data-dir", dir)
+	w.MustRun(w, "restore", backup, "--data-dir", dir)
 	w.Up(w)
-}
-
-func (w *CheckedCluster) lcfs(args ...string) string {
-	w.Helper()
-	out, err := w.Command(args...).CombinedOutput()
-	if err != nil {
-		w.Fatalf("lcfs %q: %v\n%s", args, err, out)
-	}
-	return string(out)
-}
-
-func (w *CheckedCluster) await(what string, done func(*status.Cluster) bool) {
-	w.Helper()
-	cluster.Wait(w, what, func() error {
-		var s status.Cluster
-		out, _ := w.Command("status", "--json").Output() // the exit status tells the health
-		if json.Unmarshal(out, &s) != nil || !done(&s) {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
 }
 
 func (w *CheckedCluster) removeFiles(names ...string) {
@@ -149,7 +128,7 @@ func (w *CheckedCluster) removeFiles(names ...string) {
 		w.Must(os.Remove(filepath.Join(w.Mounts[0], name)))
 		delete(w.Sums, name)
 	}
-	w.lcfs("sync", w.Mounts[0])
+	w.MustRun(w, "sync", w.Mounts[0])
 }
 
 // findReplica returns a server that has the first chunk of a file.
@@ -157,6 +136,6 @@ func (w *CheckedCluster) findReplica(name string) string {
 	var info struct {
 		Chunks []struct{ Replicas []struct{ Server string } }
 	}
-	w.Must(json.Unmarshal([]byte(w.lcfs("info", "--json", filepath.Join(w.Mounts[0], name))), &info))
+	w.Must(json.Unmarshal([]byte(w.MustRun(w, "info", "--json", filepath.Join(w.Mounts[0], name))), &info))
 	return info.Chunks[0].Replicas[0].Server
 }

@@ -2,19 +2,21 @@ package heal
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // CheckedCluster is a cluster with two mounts, and the files that have to be in it.
@@ -28,7 +30,7 @@ type CheckedCluster struct {
 // NewCheckedCluster starts a cluster with two mounts, which ends with the test. LCFS_TEST_SEED
 // seeds Rand.
 func NewCheckedCluster(t *testing.T, config cluster.Config) *CheckedCluster {
-	seed := Number(t, "LCFS_TEST_SEED", 1)
+	seed := harness.Seed(t)
 	dir, _ := os.Getwd() // only for the hint
 	t.Logf("again with: scripts/test --seed %d -run=%s ./test/%s", seed, t.Name(), filepath.Base(dir))
 	config.Mounts = 2
@@ -49,19 +51,6 @@ func SmallDisk(t *testing.T, dir, size string) {
 			t.Error(err)
 		}
 	})
-}
-
-// Number reads a variable of the environment.
-func Number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n
 }
 
 // Server returns the name of a chunkserver; the first has the number 0.
@@ -171,19 +160,23 @@ func (w *CheckedCluster) End(name string) {
 }
 
 // Leader waits until a master leads, and returns its name.
-func (w *CheckedCluster) Leader() (name string) {
+func (w *CheckedCluster) Leader() string {
 	w.Helper()
-	cluster.Wait(w, "a leader", func() error {
-		s, err := w.Status()
-		for _, m := range s.Masters {
-			if m.Leader {
-				name = m.ID
-				return nil
-			}
+	return w.AwaitLeader(w)
+}
+
+// AwaitStatus waits until good accepts the cluster's status, and returns that status.
+func (w *CheckedCluster) AwaitStatus(what string, good func(*status.Cluster) bool) (s status.Cluster) {
+	w.Helper()
+	cluster.Wait(w, "the status to show "+what, func() error {
+		out, _ := w.Command("status", "--json").Output() // the exit status is the health
+		s = status.Cluster{}
+		if err := json.Unmarshal(out, &s); err != nil || !good(&s) {
+			return errors.Join(err, fmt.Errorf("it is %s", out))
 		}
-		return errors.Join(err, errors.New("nobody leads"))
+		return nil
 	})
-	return name
+	return s
 }
 
 // Votes waits until masters have been made voters so many times in all.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // copyOf is one replica on a disk.
@@ -28,7 +29,7 @@ func TestDamage(t *testing.T) {
 		}
 	}
 	w.Sound()
-	for i := range int(Number(t, "LCFS_TEST_MOMENTS", 2)) {
+	for i := range int(harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 2)) {
 		stopped := i%2 == 1
 		for s := range servers {
 			if stopped {

@@ -56,9 +56,7 @@ func TestOneFullServer(t *testing.T) {
 	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
 	w.ExpectUndo(t, "mount-1") // of the file that does not fit
 	project := filepath.Join(w.Mounts[0], "safe")
-	if out, err := w.Command("project", "create", project, "--replicas", "3").CombinedOutput(); err != nil {
-		t.Fatalf("project create: %v\n%s", err, out)
-	}
+	w.MustRun(t, "project", "create", project, "--replicas", "3")
 	const size = 8 << 20
 	remove := func(i int) {
 		w.Must(os.Remove(filepath.Join(project, fmt.Sprint(i))))

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lcfs/test/harness"
 )
 
 // TestLosses kills one chunkserver, or as many at once as may be lost, in the middle of a write on
@@ -14,12 +16,12 @@ import (
 // its replicas on the servers that are left.
 func TestLosses(t *testing.T) {
 	w := newDefaultCluster(t)
-	size := int64(Number(t, "LCFS_TEST_SIZE", 32)) << 20
+	size := int64(harness.EnvNumber(t, "LCFS_TEST_SIZE", 32)) << 20
 	if err := w.Write("0", size, 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.pause()
-	for i := range int(Number(t, "LCFS_TEST_MOMENTS", 2)) {
+	for i := range int(harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 2)) {
 		victims := w.Rand.Perm(servers)[:1+i%(replicas-1)]
 		moment := w.Rand.Int64N(size)
 		t.Logf("%v killed after %d bytes", victims, moment)

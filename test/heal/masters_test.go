@@ -44,9 +44,7 @@ func TestDamagedLog(t *testing.T) {
 	}
 	w.Must(w.Write("without it", 1000, 0, nil))
 
-	if out, err := w.Command("drain", "master-2").CombinedOutput(); err != nil {
-		t.Fatalf("drain: %v\n%s", err, out)
-	}
+	w.MustRun(t, "drain", "master-2")
 	run := filepath.Join(w.Dir, "run")
 	w.Must(errors.Join(os.RemoveAll(dir), os.Rename(filepath.Join(run, "master-2.joined"),
 		filepath.Join(run, "master-2.left"))))

@@ -86,9 +86,7 @@ func TestRemoveClient(t *testing.T) {
 	}
 	must(read())
 
-	if out, err := c.Command("server", "remove", identity.ID).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	c.MustRun(t, "server", "remove", identity.ID)
 	refused := func() error {
 		if err := read(); lcfs.KindOf(err) != lcfs.Unauthenticated {
 			return fmt.Errorf("reading gives %v", err)

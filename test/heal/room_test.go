@@ -53,7 +53,7 @@ func TestRoomAfterDeletion(t *testing.T) {
 		}
 		names = append(names, name)
 	}
-	w.lcfs("backup", filepath.Join(w.Dir, "lcfs.backup"))
+	w.MustRun(w, "backup", filepath.Join(w.Dir, "lcfs.backup"))
 	rand.New(rand.NewPCG(1, 2)).Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	deleted := names[:len(names)/2]
 	for _, name := range deleted {
@@ -65,5 +65,5 @@ func TestRoomAfterDeletion(t *testing.T) {
 		}
 	}
 	w.ReadAll()
-	w.await("the end of the backup's hold", func(s *status.Cluster) bool { return !s.Backups.Manual.Held })
+	w.AwaitStatus("the end of the backup's hold", func(s *status.Cluster) bool { return !s.Backups.Manual.Held })
 }

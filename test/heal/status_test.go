@@ -57,9 +57,7 @@ func TestStatus(t *testing.T) {
 	w.says("DEGRADED", 3, "chunkserver-1 is dead", "'lcfs drain chunkserver-1'")
 	w.Whole()
 	w.says("DEGRADED", 3, "chunkserver-1 is dead")
-	if out, err := w.Command("drain", "chunkserver-1").CombinedOutput(); err != nil {
-		t.Fatalf("drain: %v\n%s", err, out)
-	}
+	w.MustRun(t, "drain", "chunkserver-1")
 	w.Must(os.Remove(filepath.Join(w.Dir, "run", "chunkserver-1.joined")))
 	w.says("HEALTHY", 0)
 
@@ -96,9 +94,7 @@ func TestAdviceForDeadMachine(t *testing.T) {
 	}
 	w.Must(w.Write("file", 1000, 0, nil))
 	w.says("HEALTHY", 0)
-	if out, err := w.Command("set", "min-replicas=3").CombinedOutput(); err != nil {
-		t.Fatalf("set: %v\n%s", err, out)
-	}
+	w.MustRun(t, "set", "min-replicas=3")
 	w.Kill(t, "master-3")
 	w.Kill(t, "chunkserver-3")
 	w.says("AT RISK", 3, "master-3 is dead", "chunkserver-3 is dead", "'lcfs server remove chunkserver-3'")

@@ -62,32 +62,18 @@ func newBlow(t *testing.T, c *cluster.Cluster, rnd *rand.Rand, turn int) *blow {
 			b.back(t, c)
 		}
 	case 3:
-		master, up := leader(t, c), c.UpLater(t)
+		master, up := c.AwaitLeader(t), c.UpLater(t)
 		b.what, b.victim, b.lasts = master+", which leads, is killed", -1, 3*time.Second
 		b.strike = func() {
 			c.Kill(t, master)
 			up()
 		}
 	default:
-		master := leader(t, c)
+		master := c.AwaitLeader(t)
 		b.what, b.victim, b.lasts = master+", which leads, is stopped", -1, min(b.lasts, 5*time.Second)
 		b.strike = func() { stop(master) }
 	}
 	return b
-}
-
-func leader(t *testing.T, c *cluster.Cluster) (name string) {
-	cluster.Wait(t, "a leader", func() error {
-		s, err := c.Status()
-		for _, m := range s.Masters {
-			if m.Leader {
-				name = m.ID
-				return nil
-			}
-		}
-		return errors.Join(err, errors.New("nobody leads"))
-	})
-	return name
 }
 
 // back waits until the victim can change something again. Its session may still be ending.

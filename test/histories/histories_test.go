@@ -5,12 +5,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // atOnce is how many histories happen at the same time, in the same mounts, which are struck
@@ -20,7 +20,7 @@ const atOnce = 10
 // TestHistories lets programs in several mounts work on few names at once, again and again, while a
 // mount or the leader is killed, stopped or cut off.
 func TestHistories(t *testing.T) {
-	seed, many := number(t, "LCFS_TEST_SEED", 1), number(t, "LCFS_TEST_HISTORIES", 50)
+	seed, many := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_HISTORIES", 50)
 	t.Logf("again with: scripts/test --seed %d ./test/histories", seed)
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 1, Replicas: 1, Mounts: 3, Apart: true})
 	began := time.Now()
@@ -52,19 +52,6 @@ func TestHistories(t *testing.T) {
 		}
 		t.Error("nobody noticed a mount that believes what it remembers")
 	})
-}
-
-// number reads a variable of the environment.
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n
 }
 
 // runHistory makes a directory for a history, and lets programs work in it.

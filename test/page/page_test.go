@@ -11,6 +11,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 var picture = flag.Bool("picture", false, "write a screenshot of the page to docs/dashboard.png")
@@ -18,11 +19,7 @@ var picture = flag.Bool("picture", false, "write a screenshot of the page to doc
 // runLcfs runs lcfs for the cluster and returns its output.
 func runLcfs(t *testing.T, c *cluster.Cluster, args ...string) string {
 	t.Helper()
-	out, err := c.Command(args...).Output()
-	if err != nil {
-		t.Fatalf("lcfs %s: %v", strings.Join(args, " "), err)
-	}
-	return strings.TrimSpace(string(out))
+	return harness.Text(t, c.Command(args...))
 }
 
 // shows waits until an element of the page contains the words. It does not reload the page.

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // home is a directory in which a person works: data, keys, mount points.
@@ -24,10 +25,9 @@ type home struct {
 	expectsUndo bool
 }
 
-// guardScript waits for its stdin to end, then unmounts what is below $1, ends the processes whose
-// LCFS_STATE_DIR lies there and removes it. It fails if a process does not end by itself.
-const guardScript = `cat >/dev/null
-mine() { grep -lsa "LCFS_STATE_DIR=$1/" /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$; }
+// guardScript unmounts what is below $1, ends the processes whose LCFS_STATE_DIR lies there and
+// removes it. It fails if a process does not end by itself.
+const guardScript = `mine() { grep -lsa "LCFS_STATE_DIR=$1/" /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$; }
 for try in 1 2 3; do
   for point in $(awk -v d="$1/" 'index($2, d) == 1 { print $2 }' /proc/mounts | sort -r); do umount -l "$point"; done
 done
@@ -48,24 +48,15 @@ func newHome(t *testing.T) *home {
 	}
 	dir, err := os.MkdirTemp("", "lcfs-person-")
 	must(t, err)
-	r, w, err := os.Pipe()
-	must(t, err)
-	var said bytes.Buffer
-	guard := exec.Command("bash", "-c", guardScript, "guard", dir)
-	guard.Stdin, guard.Stdout, guard.Stderr = r, &said, &said
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	must(t, guard.Start())
-	must(t, r.Close())
+	harness.RunAtEnd(t, guardScript, "guard", dir)
 	h := &home{dir: dir, env: []string{"LCFS_DATA_DIR=" + dir + "/data", "LCFS_STATE_DIR=" + dir + "/keys"}}
+	// This runs before the guard, which ends all mounts at once, also those that need the cluster
+	// of another.
 	t.Cleanup(func() {
-		// The guard ends all mounts at once, also those that need the cluster of another.
 		undone := cluster.WatchLogs("/var/log/lcfs/mount"+strings.ReplaceAll(dir, "/", "-")+"-*",
 			dir+"/.local/state/lcfs/mount-*.log")()
 		if undone != nil && !h.expectsUndo {
 			t.Error(undone)
-		}
-		if err := errors.Join(w.Close(), guard.Wait()); err != nil {
-			t.Errorf("clean up: %v\n%s", err, said.String())
 		}
 	})
 	return h
@@ -80,12 +71,7 @@ func (h *home) command(args ...string) *exec.Cmd {
 	if h.as != nil {
 		cmd = exec.Command(h.as[0], slices.Concat(h.as[1:], []string{h.dir + "/lcfs"}, args)...)
 	}
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "LCFS_") {
-			cmd.Env = append(cmd.Env, v)
-		}
-	}
-	cmd.Env = append(cmd.Env, h.env...)
+	cmd.Env = append(harness.EnvWithoutSettings(), h.env...)
 	return cmd
 }
 
@@ -103,14 +89,7 @@ func (h *home) path(s string) string {
 // run runs lcfs ARGS… and gives what it prints to stdout. It has to succeed.
 func (h *home) run(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := h.command(args...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("lcfs %s: %v\n%s%s", strings.Join(args, " "), err, out, stderr.String())
-	}
-	return strings.TrimSpace(string(out))
+	return harness.Text(t, h.command(args...))
 }
 
 // refused runs lcfs ARGS…, which has to fail with this status, and gives what it prints to stderr.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
 )
 
@@ -59,7 +60,7 @@ func (r *rig) sound(c *cluster.Cluster) {
 // TestCluster cuts the power of three masters and three chunkservers, and of a mount, all at once.
 func TestCluster(t *testing.T) {
 	c, r := newCluster(t)
-	for range number(t, "LCFS_TEST_MOMENTS", 1) {
+	for range harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 1) {
 		moment := r.randomChangeCount(1, 10000)
 		r.outage(c, r.disk.FailAfter(moment), fmt.Sprint("change ", moment))
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
 )
 
@@ -42,7 +43,7 @@ func TestJournals(t *testing.T) {
 				Set: []string{"snapshot-bytes=1000000"}})
 			c.ExpectUndo(t, "mount-1") // the servers get errors from their disk before the mount is killed
 			r := newRig(t, disk, c.Mounts[0])
-			for range number(t, "LCFS_TEST_MOMENTS", 1) {
+			for range harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 1) {
 				moment := r.randomChangeCount(1, 10000)
 				r.runUntilCut(disk.FailAfter(moment), func() {
 					c.KillAll(t)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
 	"lcfs/test/load"
 )
@@ -33,12 +34,7 @@ type lcfs struct {
 
 func lcfsCommand(disk *lossfs.Disk, args ...string) *exec.Cmd {
 	cmd := exec.Command("../../bin/lcfs", args...)
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "LCFS_") {
-			cmd.Env = append(cmd.Env, v)
-		}
-	}
-	cmd.Env = append(cmd.Env, "LCFS_CONFIG=/dev/null", "LCFS_DATA_DIR="+filepath.Join(disk.Dir, "data"),
+	cmd.Env = append(harness.EnvWithoutSettings(), "LCFS_CONFIG=/dev/null", "LCFS_DATA_DIR="+filepath.Join(disk.Dir, "data"),
 		"LCFS_STATE_DIR="+filepath.Join(disk.Dir, "keys"))
 	return cmd
 }
@@ -206,7 +202,7 @@ func TestMount(t *testing.T) {
 	}
 	disk := lossfs.Mount(t)
 	r := newRig(t, disk, disk.Guest)
-	for range number(t, "LCFS_TEST_MOMENTS", 3) {
+	for range harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 3) {
 		moment := r.randomChangeCount(1, 5000)
 		over := disk.FailAfter(moment)
 		r.life(startMount(t, disk), over, fmt.Sprint("change ", moment))

@@ -109,9 +109,7 @@ func TestAllPoints(t *testing.T) {
 // and all that nobody passes else.
 func TestProcesses(t *testing.T) {
 	c, r := newCluster(t)
-	if out, err := c.Command("set", "erase-after=0s").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	c.MustRun(t, "set", "erase-after=0s")
 	for i, p := range r.shuffled(points) {
 		if i < pointsToTry() || !c.Passed(p.name) {
 			r.strike(c, p)
@@ -212,7 +210,7 @@ func killLeader(r *rig, c *cluster.Cluster, _ func() error) {
 		return err
 	})
 	if !died {
-		c.Kill(r, leader(r, c))
+		c.Kill(r, c.AwaitLeader(r))
 	}
 }
 
@@ -239,7 +237,7 @@ func killChunkserver(r *rig, c *cluster.Cluster, _ func() error) {
 func loseState(r *rig, c *cluster.Cluster, up func() error) {
 	var name string
 	cluster.Wait(r, "a leader with a snapshot", func() error {
-		name = leader(r, c)
+		name = c.AwaitLeader(r)
 		found, err := filepath.Glob(filepath.Join(c.Dir, "data", name, "log", "snapshots", "*", "meta.json"))
 		if len(found) == 0 {
 			return errors.Join(errors.New("there is none"), err)
@@ -253,19 +251,4 @@ func loseState(r *rig, c *cluster.Cluster, up func() error) {
 	if up() == nil {
 		r.Fatal("a master without its state has not made it anew")
 	}
-}
-
-func leader(r *rig, c *cluster.Cluster) (name string) {
-	r.Helper()
-	cluster.Wait(r, "a leader", func() error {
-		s, err := c.Status()
-		for _, m := range s.Masters {
-			if m.Leader {
-				name = m.ID
-				return nil
-			}
-		}
-		return errors.Join(errors.New("there is none"), err)
-	})
-	return name
 }

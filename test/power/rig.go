@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
+	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
 	"lcfs/test/load"
 )
@@ -23,25 +22,12 @@ type rig struct {
 }
 
 func newRig(t *testing.T, disk *lossfs.Disk, mount string) *rig {
-	r := &rig{T: t, disk: disk, mount: mount, rnd: rand.New(rand.NewPCG(number(t, "LCFS_TEST_SEED", 1), 0))}
+	r := &rig{T: t, disk: disk, mount: mount, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	for i := range 3 {
 		r.programs = append(r.programs, load.New(load.Dir(mount), fmt.Sprint("program", i), r.rnd.Uint64(), 48<<10,
 			5<<20))
 	}
 	return r
-}
-
-// number reads a variable of the environment.
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return n
 }
 
 // randomChangeCount is a number of changes of the disk, small ones as likely as large ones.

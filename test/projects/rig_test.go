@@ -16,6 +16,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/heal"
 )
 
@@ -40,7 +41,7 @@ type rig struct {
 func newRig(t *testing.T) *rig { return newRigIn(t, shared) }
 
 func newRigIn(t *testing.T, c *cluster.Cluster) *rig {
-	random := rand.New(rand.NewPCG(heal.Number(t, "LCFS_TEST_SEED", 1), 0))
+	random := rand.New(rand.NewPCG(harness.Seed(t), 0))
 	dir, err := os.MkdirTemp(c.Mounts[0], filepath.Base(t.Name()))
 	r := &rig{&heal.CheckedCluster{T: t, Cluster: c, Rand: random}, filepath.Base(dir)}
 	r.Must(err)
@@ -53,13 +54,7 @@ func (r *rig) path(mount int, name string) string { return filepath.Join(r.Mount
 // run runs a command that has to succeed, and returns its output.
 func (r *rig) run(cmd *exec.Cmd) []byte {
 	r.Helper()
-	var said bytes.Buffer
-	cmd.Stderr = &said
-	out, err := cmd.Output()
-	if err != nil {
-		r.Fatalf("%s: %v\n%s%s", strings.Join(cmd.Args, " "), err, out, &said)
-	}
-	return out
+	return harness.Output(r, cmd)
 }
 
 // shell runs a script in the test's directory in a mount.

@@ -13,6 +13,7 @@ import (
 	"lcfs/test/histories"
 
 	"golang.org/x/sys/unix"
+	"lcfs/test/harness"
 )
 
 // perCluster is how many histories there are before the next cluster.
@@ -22,7 +23,7 @@ const perCluster = 50
 // every order in which their calls can have happened. LCFS_TEST_HISTORIES is how many times. They
 // are numbered from the seed on; each cluster follows from the number of its first one.
 func TestHistories(t *testing.T) {
-	first, count := number(t, "LCFS_TEST_SEED", 1), number(t, "LCFS_TEST_HISTORIES", 100)
+	first, count := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_HISTORIES", 100)
 	if testing.Short() {
 		count = min(count, perCluster)
 	}

@@ -13,6 +13,7 @@ import (
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // merging is a cluster whose files lie in small chunks.
@@ -69,7 +70,7 @@ func TestMerge(t *testing.T) {
 	disk := newDisk(t)
 	inVirtualTime(t, func(t *testing.T) {
 		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
-		tiny := int(number(t, "LCFS_TEST_CHUNKS", 20))
+		tiny := int(harness.EnvNumber(t, "LCFS_TEST_CHUNKS", 20))
 		s.writeChunk("a", 1100, codingLeast*6/10/1100)
 		for range tiny {
 			s.writeChunk("b", 1, codingLeast*6/10/tiny)

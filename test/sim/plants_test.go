@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lcfs/test/harness"
 )
 
 var packageLine = regexp.MustCompile(`(?m)^package \w+$`)
@@ -64,7 +66,7 @@ const tries = 500
 // With -short it only sees whether the sources still have room for them.
 func TestPlants(t *testing.T) {
 	overlay := buildPlantOverlay(t)
-	count := int(number(t, "LCFS_TEST_PLANTS", 2))
+	count := int(harness.EnvNumber(t, "LCFS_TEST_PLANTS", 2))
 	if testing.Short() {
 		count = 0
 	}
@@ -76,7 +78,7 @@ func TestPlants(t *testing.T) {
 		"-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	first := int(number(t, "LCFS_TEST_SEED", 1)) - 1
+	first := int(harness.Seed(t)) - 1
 	all := slices.Concat(plants, rules, shardPlants, projectPlants)
 	for i := range min(count, len(all)) {
 		which := (first*count + i) % len(all)

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"lcfs/test/harness"
 )
 
 // TestSimProjects lets mounts work near the quotas of projects, first without faults. It runs a
 // fifth of LCFS_TEST_SEEDS.
 func TestSimProjects(t *testing.T) {
-	first, count := number(t, "LCFS_TEST_SEED", 1), (number(t, "LCFS_TEST_SEEDS", 1)+4)/5
+	first, count := harness.Seed(t), (harness.EnvNumber(t, "LCFS_TEST_SEEDS", 1)+4)/5
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { simulateProjects(t, seed) })
 	}

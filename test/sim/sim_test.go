@@ -7,11 +7,11 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
 )
 
@@ -20,16 +20,6 @@ func TestMain(m *testing.M) {
 	lossfs.Main()
 	debug.SetGCPercent(400)
 	os.Exit(m.Run())
-}
-
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(s, 10, 64)
-	must(t, err)
-	return n
 }
 
 func newDisk(t *testing.T) *lossfs.Disk {
@@ -53,7 +43,7 @@ func inVirtualTime(t *testing.T, f func(t *testing.T)) {
 
 // TestSim lets LCFS_TEST_SEEDS clusters, one after another, live through a few rounds of faults.
 func TestSim(t *testing.T) {
-	first, count := number(t, "LCFS_TEST_SEED", 1), number(t, "LCFS_TEST_SEEDS", 3)
+	first, count := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_SEEDS", 3)
 	if testing.Short() {
 		count = 1
 	}
@@ -92,7 +82,7 @@ func simulateSeed(t *testing.T, seed uint64) {
 // TestSimCoded is TestSim for clusters with erasure coding. They take longer, so it runs a third of
 // LCFS_TEST_SEEDS.
 func TestSimCoded(t *testing.T) {
-	first, count := number(t, "LCFS_TEST_SEED", 1), (number(t, "LCFS_TEST_SEEDS", 6)+2)/3
+	first, count := harness.Seed(t), (harness.EnvNumber(t, "LCFS_TEST_SEEDS", 6)+2)/3
 	if testing.Short() {
 		count = 1
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/heal"
 )
 
@@ -81,7 +82,7 @@ func newRig(t *testing.T) *rig {
 	// A slow disk would make servers fall silent. The room is mostly for what open chunks reserve.
 	data := t.TempDir()
 	heal.SmallDisk(t, data, "16g")
-	r := &rig{seed: heal.Number(t, "LCFS_TEST_SEED", 1), began: time.Now(), calls: startCalls(t)}
+	r := &rig{seed: harness.Seed(t), began: time.Now(), calls: startCalls(t)}
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
 		Replicas: leastReplicas,

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/harness"
 )
 
 // assembleScript turns the namespaces that it runs in into the parts of the machine $2 that outlast
@@ -101,10 +103,8 @@ func (m *Machine) boot(t testing.TB) {
 	t.Cleanup(func() { m.failOnUndo(t) })
 }
 
-// guardScript waits for its stdin to end, and removes the control group $0 as soon as the processes
-// there have ended.
-const guardScript = `cat
-for _ in {1..1800}; do
+// guardScript removes the control group $0 as soon as the processes there have ended.
+const guardScript = `for _ in {1..1800}; do
   find "$0" -depth -type d -delete
   [ -d "$0" ] || exit 0
   sleep 0.1
@@ -125,19 +125,7 @@ func newCgroup(t testing.TB, name string) *os.File {
 		}
 		path, err := os.MkdirTemp(f[1], "lcfs-"+name+"-")
 		must(t, err)
-		guard := exec.Command("bash", "-c", guardScript, path)
-		guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		var said bytes.Buffer
-		guard.Stdout = &said
-		lifeline, err := guard.StdinPipe()
-		must(t, err)
-		must(t, guard.Start())
-		t.Cleanup(func() {
-			lifeline.Close()
-			if err := guard.Wait(); err != nil {
-				t.Errorf("end %s: %v: %s", name, err, said.String())
-			}
-		})
+		harness.RunAtEnd(t, guardScript, path)
 		must(t, os.Chmod(path, 0o755))
 		group, err := os.Open(path)
 		must(t, err)
