@@ -25,40 +25,33 @@ func TestLocks(t *testing.T) {
 	t.Run("sqlite", func(t *testing.T) { shareDatabase(t, c) })
 	t.Run("restart of the master", func(t *testing.T) {
 		a, b := openInBothMounts(t, c, "kept")
-		ok(t, flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
+		must(t, flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
 		c.Kill(t, "master-1")
 		c.Up(t)
 		expectEAGAIN(t, "flock that survived the master", flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
-		ok(t, flockFile(a, unix.LOCK_UN))
-		ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
+		must(t, flockFile(a, unix.LOCK_UN))
+		must(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	})
 	t.Run("kill -9 of who wants a lock while the master is away", func(t *testing.T) {
 		a, b := openInBothMounts(t, c, "wanted")
 		c.Kill(t, "master-1")
 		wants := exec.Command("flock", "-n", "3")
 		wants.ExtraFiles = []*os.File{a}
-		ok(t, wants.Start())
+		must(t, wants.Start())
 		time.Sleep(time.Second) // until it waits; if it does not yet, nothing is held either
-		ok(t, wants.Process.Kill())
+		must(t, wants.Process.Kill())
 		_ = wants.Wait()
-		ok(t, a.Close())
+		must(t, a.Close())
 		c.Up(t)
-		ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
+		must(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	})
 	t.Run("kill -9 of the holder's mount", func(t *testing.T) {
 		a, b := openInBothMounts(t, c, "orphaned")
-		ok(t, flockFile(a, unix.LOCK_EX))
+		must(t, flockFile(a, unix.LOCK_EX))
 		c.Kill(t, "mount-1")
-		ok(t, flockFile(b, unix.LOCK_EX)) // waits until the session has ended
+		must(t, flockFile(b, unix.LOCK_EX)) // waits until the session has ended
 		_ = a.Close()                     // its filesystem is gone
 	})
-}
-
-func ok(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func expectEAGAIN(t *testing.T, what string, err error) {
@@ -71,11 +64,11 @@ func expectEAGAIN(t *testing.T, what string, err error) {
 // openInBothMounts creates a file, and opens it in both mounts.
 func openInBothMounts(t *testing.T, c *Cluster, name string) (a, b *os.File) {
 	t.Helper()
-	ok(t, os.WriteFile(filepath.Join(c.Mounts[0], name), nil, 0o644))
+	must(t, os.WriteFile(filepath.Join(c.Mounts[0], name), nil, 0o644))
 	var files [2]*os.File
 	for i := range files {
 		f, err := os.OpenFile(filepath.Join(c.Mounts[i], name), os.O_RDWR, 0)
-		ok(t, err)
+		must(t, err)
 		t.Cleanup(func() { _ = f.Close() })
 		files[i] = f
 	}
@@ -105,22 +98,22 @@ func byteRanges(t *testing.T, c *Cluster) {
 	if err := unix.FcntlFlock(a.Fd(), unix.F_GETLK, &free); err != nil || free.Type != unix.F_UNLCK {
 		t.Errorf("F_GETLK where nobody has a lock: %+v, %v", free, err)
 	}
-	ok(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 10, 10))
+	must(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 10, 10))
 	expectEAGAIN(t, "a lock over another mount's", lockRange(b, unix.F_SETLK, unix.F_RDLCK, 0, 0))
-	ok(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 20, 10))
+	must(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 20, 10))
 	l := unix.Flock_t{Type: unix.F_RDLCK}
-	ok(t, unix.FcntlFlock(b.Fd(), unix.F_GETLK, &l))
+	must(t, unix.FcntlFlock(b.Fd(), unix.F_GETLK, &l))
 	if l.Type != unix.F_WRLCK || l.Start != 10 || l.Len != 10 {
 		t.Errorf("F_GETLK tells of %+v", l)
 	}
 	done := make(chan error)
 	go func() { done <- lockRange(b, unix.F_SETLKW, unix.F_WRLCK, 0, 20) }()
 	other, err := os.Open(a.Name()) // closing any descriptor of a file gives a program's locks back
-	ok(t, err)
+	must(t, err)
 	_, err = a.WriteAt([]byte("under the lock"), 0)
-	ok(t, err)
-	ok(t, other.Close())
-	ok(t, <-done)
+	must(t, err)
+	must(t, other.Close())
+	must(t, <-done)
 	got := make([]byte, 14)
 	if _, err := b.ReadAt(got, 0); err != nil || string(got) != "under the lock" {
 		t.Errorf("the next one who has the lock reads %q, %v", got, err)
@@ -129,24 +122,24 @@ func byteRanges(t *testing.T, c *Cluster) {
 
 func wholeFiles(t *testing.T, c *Cluster) {
 	a, b := openInBothMounts(t, c, "whole")
-	ok(t, flockFile(a, unix.LOCK_SH))
-	ok(t, flockFile(b, unix.LOCK_SH|unix.LOCK_NB))
+	must(t, flockFile(a, unix.LOCK_SH))
+	must(t, flockFile(b, unix.LOCK_SH|unix.LOCK_NB))
 	expectEAGAIN(t, "an exclusive flock beside a shared one", flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
-	ok(t, flockFile(a, unix.LOCK_UN))
-	ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
+	must(t, flockFile(a, unix.LOCK_UN))
+	must(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	waiter := exec.Command("flock", a.Name(), "true")
-	ok(t, waiter.Start())
+	must(t, waiter.Start())
 	if err := exec.Command("timeout", "-s", "INT", "0.3", "flock", a.Name(), "true").Run(); err == nil {
 		t.Error("a second program got a lock that is held")
 	}
-	ok(t, b.Close())
-	ok(t, waiter.Wait())
+	must(t, b.Close())
+	must(t, waiter.Wait())
 }
 
 func checkDeadlockDetection(t *testing.T, c *Cluster) {
 	a, b := openInBothMounts(t, c, "embrace")
-	ok(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 0, 1))
-	ok(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 1, 1))
+	must(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 0, 1))
+	must(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 1, 1))
 	results := make(chan error, 2)
 	wait := func(f *os.File, off int64) {
 		err := lockRange(f, unix.F_SETLKW, unix.F_WRLCK, off, 1)

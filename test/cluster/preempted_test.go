@@ -19,9 +19,9 @@ func TestPreempted(t *testing.T) {
 	files := map[string]int{}
 	for name := range waits {
 		fd, err := unix.Open(filepath.Join(c.Mounts[0], name), unix.O_CREAT|unix.O_WRONLY, 0o600)
-		ok(t, err)
+		must(t, err)
 		_, err = unix.Write(fd, []byte(name))
-		ok(t, err)
+		must(t, err)
 		files[name] = fd
 	}
 	c.Signal(t, "master-1", syscall.SIGSTOP)
@@ -40,11 +40,11 @@ func TestPreempted(t *testing.T) {
 	}
 	for left := len(waits); left > 0; {
 		for _, thread := range all {
-			ok(t, unix.Tgkill(os.Getpid(), thread, unix.SIGURG))
+			must(t, unix.Tgkill(os.Getpid(), thread, unix.SIGURG))
 		}
 		select {
 		case err := <-results:
-			ok(t, err)
+			must(t, err)
 			left--
 		case <-time.After(100 * time.Millisecond):
 		}
