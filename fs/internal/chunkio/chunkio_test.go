@@ -55,7 +55,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-func job(ino lcfs.Ino, off int64, n int, done chan error) *chunkio.Job {
+func newJob(ino lcfs.Ino, off int64, n int, done chan error) *chunkio.Job {
 	runs := []chunkio.Run{{Off: off, Parts: [][]byte{make([]byte, n)}}}
 	return &chunkio.Job{Ino: ino, Runs: runs, Own: n >= 1<<20, Done: func(err error) { done <- err }}
 }
@@ -68,7 +68,7 @@ func TestLeft(t *testing.T) {
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 	defer w.Close()
 	done := make(chan error, 1)
-	w.Write(job(1, 0, 1000, done))
+	w.Write(newJob(1, 0, 1000, done))
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestLeft(t *testing.T) {
 	}
 	const size, room = 4 << 20, lcfs.MaxChunkSize
 	for ino := lcfs.Ino(2); ino < 2+room/size-1; ino++ {
-		w.Write(job(ino, 0, size, done))
+		w.Write(newJob(ino, 0, size, done))
 		if err := <-done; err != nil {
 			t.Fatalf("file %d: %v", ino, err)
 		}
@@ -95,7 +95,7 @@ func TestLeftKeepsReplicas(t *testing.T) {
 		w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 		defer w.Close()
 		done := make(chan error, 1)
-		w.Write(job(1, 0, 1000, done))
+		w.Write(newJob(1, 0, 1000, done))
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func TestLeftKeepsReplicas(t *testing.T) {
 			}
 			return nil
 		}
-		j := job(2, 0, 1000, done)
+		j := newJob(2, 0, 1000, done)
 		j.Replicas = 3
 		w.Write(j)
 		if err := <-done; lcfs.KindOf(err) != lcfs.NoSpace {
@@ -141,7 +141,7 @@ func TestFullServerGetsNoBlame(t *testing.T) {
 			Keys: c.Keys})
 		defer w.Close()
 		done := make(chan error, 1)
-		w.Write(job(1, 0, 1000, done))
+		w.Write(newJob(1, 0, 1000, done))
 		if err := <-done; lcfs.KindOf(err) != lcfs.NoSpace || master.servers.Load() > 0 {
 			t.Errorf("%v, and the server was blamed %d times", err, master.servers.Load())
 		}
@@ -156,7 +156,7 @@ func TestChunks(t *testing.T) {
 	defer w.Close()
 	done := make(chan error, 1)
 	write := func(ino lcfs.Ino, off int64, n int) lcfs.ChunkID {
-		w.Write(job(ino, off, n, done))
+		w.Write(newJob(ino, off, n, done))
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
@@ -187,9 +187,9 @@ func TestClose(t *testing.T) {
 	c.Fail = func(chunktest.Op, lcfs.ChunkID) error { return lcfs.Unavailable }
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 	done := make(chan error, 2)
-	w.Write(job(1, 0, 10, done))
+	w.Write(newJob(1, 0, 10, done))
 	w.Close()
-	w.Write(job(2, 0, 10, done))
+	w.Write(newJob(2, 0, 10, done))
 	for range 2 {
 		if err := <-done; err == nil {
 			t.Error("written to nowhere")
@@ -209,7 +209,7 @@ func TestFenced(t *testing.T) {
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 	defer w.Close()
 	done := make(chan error, 1)
-	w.Write(job(1, 0, 10, done))
+	w.Write(newJob(1, 0, 10, done))
 	if err := <-done; !errors.Is(err, lcfs.Fenced) {
 		t.Error(err)
 	}
@@ -223,7 +223,7 @@ func TestReplicas(t *testing.T) {
 	defer w.Close()
 	done, small := make(chan error, 1), map[lcfs.ChunkID]bool{}
 	for ino := lcfs.Ino(1); ino <= 30; ino++ {
-		j := job(ino, 0, []int{100, 1 << 20}[ino%2], done)
+		j := newJob(ino, 0, []int{100, 1 << 20}[ino%2], done)
 		j.Replicas = uint8(ino % 3)
 		w.Write(j)
 		if err := <-done; err != nil {
@@ -272,7 +272,7 @@ func TestCutOff(t *testing.T) {
 		}
 		return &lcfs.Error{Op: "write", Kind: lcfs.Unavailable, Server: lcfs.ServerID(fmt.Sprint("server-", cut))}
 	}
-	w.Write(job(1, 0, 2<<20, done))
+	w.Write(newJob(1, 0, 2<<20, done))
 	if err := <-done; err != nil || !heard {
 		t.Fatal(err, heard)
 	}
@@ -294,7 +294,7 @@ func TestOldChunks(t *testing.T) {
 			t.Helper()
 			for end := time.Now().Add(after); time.Now().Before(end); time.Sleep(time.Minute) {
 				if writes {
-					w.Write(job(1, 0, 10, done))
+					w.Write(newJob(1, 0, 10, done))
 					if err := <-done; err != nil {
 						t.Fatal(err)
 					}
@@ -320,7 +320,7 @@ func TestSyncRedo(t *testing.T) {
 		defer w.Close()
 		done := make(chan error, 1)
 		for i := range 3 {
-			j := job(1, int64(i)*10, 10, done)
+			j := newJob(1, int64(i)*10, 10, done)
 			j.Wait = true
 			w.Write(j)
 			if err := <-done; err != nil {
@@ -373,7 +373,7 @@ func TestAttend(t *testing.T) {
 			self bool
 		}{{10, false}, {10, true}, {lcfs.MaxRedoCommand, false}, {5000, true}} {
 			// the first opens the chunk
-			j := job(1, int64(i)*lcfs.MaxRedoCommand, try.size, done)
+			j := newJob(1, int64(i)*lcfs.MaxRedoCommand, try.size, done)
 			j.Wait, j.Attend = true, true
 			before := c.attended.Load()
 			w.Write(j)
@@ -404,7 +404,7 @@ func TestAgain(t *testing.T) {
 		w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 		defer w.Close()
 		done := make(chan error, 1)
-		j := job(1, 0, 2<<20, done)
+		j := newJob(1, 0, 2<<20, done)
 		j.Later = true
 		w.Write(j)
 		synctest.Wait()

@@ -67,8 +67,8 @@ func (t *tree) paths() map[string]lcfs.Ino {
 	return out
 }
 
-// any picks a directory, or something else, with where it stands; 0: there is none.
-func (t *tree) any(rnd *rand.Rand, dir bool) (parent lcfs.Ino, name string, ino lcfs.Ino) {
+// pickEntry picks a directory, or something else, with where it stands; 0: there is none.
+func (t *tree) pickEntry(rnd *rand.Rand, dir bool) (parent lcfs.Ino, name string, ino lcfs.Ino) {
 	paths := t.paths()
 	var fit []string
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
@@ -87,14 +87,14 @@ func (t *tree) any(rnd *rand.Rand, dir bool) (parent lcfs.Ino, name string, ino 
 	return parent, path[at+1:], paths[path]
 }
 
-// change does something at random, and notes which inodes that changes.
-func (t *tree) change(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now int64) {
-	_, _, into := t.any(rnd, true)
+// changeRandomly does something at random, and notes which inodes that changes.
+func (t *tree) changeRandomly(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now int64) {
+	_, _, into := t.pickEntry(rnd, true)
 	if into == 0 || rnd.IntN(3) == 0 {
 		into = lcfs.RootIno
 	}
 	name := fmt.Sprint("n", rnd.IntN(8))
-	parent, old, ino := t.any(rnd, rnd.IntN(4) == 0)
+	parent, old, ino := t.pickEntry(rnd, rnd.IntN(4) == 0)
 	n := t.inodes[ino]
 	switch what := rnd.IntN(5); {
 	case what < 2 && t.names[into][name] == 0:
@@ -112,7 +112,7 @@ func (t *tree) change(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now int64) 
 		delete(t.names[parent], old)
 		delete(t.names, ino)
 		n = meta.Inode{}
-	case what == 4 && t.names[into][name] == 0 && !t.within(into, ino):
+	case what == 4 && t.names[into][name] == 0 && !t.isWithin(into, ino):
 		delete(t.names[parent], old)
 		t.names[into][name] = ino
 		if n.IsDir() {
@@ -127,8 +127,8 @@ func (t *tree) change(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now int64) 
 	changed[parent], changed[into], changed[ino] = struct{}{}, struct{}{}, struct{}{}
 }
 
-// within reports whether a directory lies in another, or is it.
-func (t *tree) within(dir, in lcfs.Ino) bool {
+// isWithin reports whether a directory lies in another, or is it.
+func (t *tree) isWithin(dir, in lcfs.Ino) bool {
 	for ; dir > lcfs.RootIno; dir = t.inodes[dir].Parent {
 		if dir == in {
 			return true
@@ -148,12 +148,12 @@ func TestCompare(t *testing.T) {
 			map[lcfs.Ino]map[string]lcfs.Ino{lcfs.RootIno: {}}}
 		now := int64(0)
 		for ; now < 60; now++ {
-			before.change(rnd, map[lcfs.Ino]struct{}{}, now)
+			before.changeRandomly(rnd, map[lcfs.Ino]struct{}{}, now)
 		}
 		after, changed := before.clone(), map[lcfs.Ino]struct{}{}
 		for range rnd.IntN(12) {
 			now++
-			after.change(rnd, changed, now)
+			after.changeRandomly(rnd, changed, now)
 		}
 		noBytes := func(context.Context, ops.Attr) (bool, error) { return true, nil }
 		got, err := Compare(t.Context(), before, after, noBytes, changed, root)
@@ -170,15 +170,15 @@ func TestCompare(t *testing.T) {
 		if len(c.out) != len(got) {
 			t.Errorf("seed %d: %d changes, %d if all is looked at:\n%v\n%v", seed, len(got), len(c.out), got, c.out)
 		}
-		explains(t, seed, before, after, got)
+		checkChangesExplain(t, seed, before, after, got)
 		if t.Failed() {
 			return
 		}
 	}
 }
 
-// explains checks that changes name all that differs.
-func explains(t *testing.T, seed uint64, before, after *tree, changes []Change) {
+// checkChangesExplain checks that changes name all that differs.
+func checkChangesExplain(t *testing.T, seed uint64, before, after *tree, changes []Change) {
 	t.Helper()
 	said := map[string]bool{}
 	for _, c := range changes {
@@ -191,12 +191,12 @@ func explains(t *testing.T, seed uint64, before, after *tree, changes []Change) 
 		if was[path] == ino && a.IsFile() && a.Mtime != b.Mtime && !said[path] {
 			t.Errorf("seed %d: %s was changed: %v", seed, path, changes)
 		}
-		if _, there := was[path]; !there && !covered(path, changes, func(c Change) string { return c.Path }) {
+		if _, there := was[path]; !there && !isCovered(path, changes, func(c Change) string { return c.Path }) {
 			t.Errorf("seed %d: %s is new: %v", seed, path, changes)
 		}
 	}
 	for path := range was {
-		if _, there := want[path]; !there && !covered(path, changes, func(c Change) string {
+		if _, there := want[path]; !there && !isCovered(path, changes, func(c Change) string {
 			if c.What == Moved {
 				return c.From
 			}
@@ -210,8 +210,8 @@ func explains(t *testing.T, seed uint64, before, after *tree, changes []Change) 
 	}
 }
 
-// covered reports whether a path, or a directory above it, is that of a change.
-func covered(path string, changes []Change, of func(Change) string) bool {
+// isCovered reports whether a path, or a directory above it, is that of a change.
+func isCovered(path string, changes []Change, of func(Change) string) bool {
 	return slices.ContainsFunc(changes, func(c Change) bool {
 		return path == of(c) || c.Dir && strings.HasPrefix(path, of(c)+"/")
 	})

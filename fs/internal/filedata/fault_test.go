@@ -45,13 +45,13 @@ func (f *faults) inject(c *chunktest.Cluster) {
 // TestFaults lets steps fail at random: nobody notices.
 func TestFaults(t *testing.T) {
 	for seed := range uint64(4) {
-		d, c := start(t, 16<<20)
+		d, c := startData(t, 16<<20)
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		f := &faults{fails: func(chunktest.Op) bool { return rnd.IntN(25) == 0 }}
 		f.inject(c)
 		m := newModel(t, d, c, 2, seed)
 		for range 200 {
-			m.step(2 << 20)
+			m.doRandomStep(2 << 20)
 		}
 		m.check()
 	}
@@ -62,7 +62,7 @@ func TestEachStep(t *testing.T) {
 	for _, op := range []chunktest.Op{chunktest.OpOpen, chunktest.OpDial, chunktest.OpAppend, chunktest.OpSync,
 		chunktest.OpCommit, chunktest.OpDone, chunktest.OpClose, chunktest.OpRead} {
 		for hit := range 3 {
-			d, c := start(t, 16<<20)
+			d, c := startData(t, 16<<20)
 			n := 0
 			f := &faults{fails: func(o chunktest.Op) bool {
 				if o == op {
@@ -94,7 +94,7 @@ func TestEachStep(t *testing.T) {
 // TestFull reports a full cluster until somebody has heard of it, drops what has no room, and goes
 // on when there is room again.
 func TestFull(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	var mu sync.Mutex
 	full := true
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -130,7 +130,7 @@ func TestFull(t *testing.T) {
 // TestRoomAfterForget writes when there has been no room for long, but a file was deleted just now:
 // the data waits for the room that comes with that.
 func TestRoomAfterForget(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	var refused atomic.Int32
 	refused.Store(1 << 20)
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -155,7 +155,7 @@ func TestRoomAfterForget(t *testing.T) {
 // reports it, together or one after the other.
 func TestBothFsyncsHear(t *testing.T) {
 	for _, together := range []bool{true, false} {
-		d, c := start(t, 0)
+		d, c := startData(t, 0)
 		c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
 			if op == chunktest.OpOpen {
 				return lcfs.NoSpace
@@ -201,7 +201,7 @@ func (r refusing) Commit(ctx context.Context, updates []chunkio.FileUpdate, chun
 // TestRefused has one file whose commits are refused among others: the others do not suffer.
 func TestRefused(t *testing.T) {
 	c := chunktest.New(t.Errorf)
-	cfg := config(c, 0)
+	cfg := newConfig(c, 0)
 	cfg.Meta = refusing{c}
 	d := New(cfg)
 	defer d.Close()
@@ -228,7 +228,7 @@ func TestRefused(t *testing.T) {
 func TestRedoIsRead(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Lag = true
-	d := New(config(c, 0)) // without Run nothing is synced later
+	d := New(newConfig(c, 0)) // without Run nothing is synced later
 	defer d.Close()
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 300<<10)
@@ -246,7 +246,7 @@ func TestRedoIsRead(t *testing.T) {
 // TestNewSession reads while the servers refuse the session, as it has ended, and this mount has
 // yet to hear of that and get tickets of the next one.
 func TestNewSession(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 100<<10)
 	m.flush()
@@ -262,7 +262,7 @@ func TestNewSession(t *testing.T) {
 
 // TestInterrupted gives up waiting, not the data.
 func TestInterrupted(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	hold := make(chan struct{})
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error { <-hold; return nil }
 	m := newModel(t, d, c, 2, 1)
@@ -281,7 +281,7 @@ func TestInterrupted(t *testing.T) {
 }
 
 func TestAppendAndForget(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 100)
 	var want []byte
@@ -312,7 +312,7 @@ func TestAppendAndForget(t *testing.T) {
 // TestKeepOnce writes over bytes that are under way, and loses the new ones. When the old ones are
 // lost too, they do not take the place of those.
 func TestKeepOnce(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
 	c.Fail = func(chunktest.Op, lcfs.ChunkID) error {
@@ -358,7 +358,7 @@ func TestKeepOnce(t *testing.T) {
 // TestKeepUntold writes without room on the servers. When Config.Keep is called, Config.Losses must
 // already show the loss as unreported.
 func TestKeepUntold(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
 		if op == chunktest.OpOpen {
 			return lcfs.NoSpace
@@ -383,7 +383,7 @@ func TestKeepUntold(t *testing.T) {
 // TestRedoAlone reads what was just synced while no server has the chunk any more: the masters
 // still have its last bytes.
 func TestRedoAlone(t *testing.T) {
-	d, c := start(t, 16<<20)
+	d, c := startData(t, 16<<20)
 	c.Lag = true
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 3000)
@@ -394,7 +394,7 @@ func TestRedoAlone(t *testing.T) {
 		}
 		return &lcfs.Error{Op: "read", Kind: lcfs.IO, Chunk: id}
 	}
-	other := New(config(c, 16<<20)) // has nothing in memory
+	other := New(newConfig(c, 16<<20)) // has nothing in memory
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); other.Run(ctx) }()

@@ -17,9 +17,9 @@ import (
 
 var fid = lcfs.FID{7}
 
-func start(t testing.TB, memory int64) (*Data, *chunktest.Cluster) {
+func startData(t testing.TB, memory int64) (*Data, *chunktest.Cluster) {
 	c := chunktest.New(func(format string, args ...any) { t.Helper(); t.Errorf(format, args...) })
-	d := New(config(c, memory))
+	d := New(newConfig(c, memory))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); d.Run(ctx) }()
@@ -27,7 +27,7 @@ func start(t testing.TB, memory int64) (*Data, *chunktest.Cluster) {
 	return d, c
 }
 
-func config(c *chunktest.Cluster, memory int64) Config {
+func newConfig(c *chunktest.Cluster, memory int64) Config {
 	return Config{
 		Meta: c, MemoryLimit: memory,
 		Chunks: chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Keys: c.Keys,
@@ -54,13 +54,13 @@ func (m *model) write(off, n int) {
 		m.content = append(m.content, make([]byte, grow)...)
 	}
 	p := m.content[off : off+n]
-	fill(m.rnd, p)
+	fillRandomly(m.rnd, p)
 	if err := m.d.Write(context.Background(), m.ino, fid, int64(off), p, 1); err != nil {
 		m.t.Fatalf("inode %d: %v", m.ino, err)
 	}
 }
 
-func fill(rnd *rand.Rand, p []byte) {
+func fillRandomly(rnd *rand.Rand, p []byte) {
 	x := rnd.Uint64()
 	for i := range p {
 		x = x*6364136223846793005 + 1442695040888963407
@@ -103,8 +103,8 @@ func (m *model) flush() {
 	}
 }
 
-// step does something at random within the first size bytes.
-func (m *model) step(size int) {
+// doRandomStep does something at random within the first size bytes.
+func (m *model) doRandomStep(size int) {
 	off := m.rnd.IntN(size)
 	n := m.rnd.IntN(min(1<<m.rnd.IntN(21), size-off)) + 1
 	switch k := m.rnd.IntN(100); {
@@ -129,7 +129,7 @@ func (m *model) check() {
 	if size, _, dirty := m.d.PendingAttrs(m.ino); dirty {
 		m.t.Fatalf("inode %d is dirty after a flush, up to %d", m.ino, size)
 	}
-	fresh := New(config(m.c, 0))
+	fresh := New(newConfig(m.c, 0))
 	defer fresh.Close()
 	other := *m
 	other.d = fresh
@@ -138,11 +138,11 @@ func (m *model) check() {
 
 func TestModel(t *testing.T) {
 	for seed := range uint64(4) {
-		d, c := start(t, int64(seed%2)*16<<20)
+		d, c := startData(t, int64(seed%2)*16<<20)
 		c.Near = seed >= 2
 		m := newModel(t, d, c, 2, seed)
 		for range 300 {
-			m.step(4 << 20)
+			m.doRandomStep(4 << 20)
 		}
 		m.check()
 	}
@@ -151,13 +151,13 @@ func TestModel(t *testing.T) {
 // TestParallel has files written and read by a goroutine each, and one of them read by
 // others, in little memory.
 func TestParallel(t *testing.T) {
-	d, c := start(t, 16<<20)
+	d, c := startData(t, 16<<20)
 	var wg sync.WaitGroup
 	for i := range lcfs.Ino(4) {
 		wg.Go(func() {
 			m := newModel(t, d, c, 10+i, 1)
 			for range 150 {
-				m.step(3 << 20)
+				m.doRandomStep(3 << 20)
 			}
 			m.check()
 		})
@@ -184,11 +184,11 @@ func TestParallel(t *testing.T) {
 // TestStream writes a large file as cp does, over the border of a window: few extents, no redo,
 // bounded memory.
 func TestStream(t *testing.T) {
-	d, c := start(t, 32<<20)
+	d, c := startData(t, 32<<20)
 	const from, size = lcfs.WindowSize - 12<<20, 24 << 20
 	p := make([]byte, 1<<20)
 	for off := int64(from); off < from+size; off += 1 << 20 {
-		fill(rand.New(rand.NewPCG(uint64(off), 0)), p)
+		fillRandomly(rand.New(rand.NewPCG(uint64(off), 0)), p)
 		if err := d.Write(t.Context(), 2, fid, off, p, 1); err != nil {
 			t.Fatal(err)
 		}
@@ -204,7 +204,7 @@ func TestStream(t *testing.T) {
 	}
 	got := make([]byte, 1<<20)
 	for off := int64(from); off < from+size; off += 1 << 20 {
-		fill(rand.New(rand.NewPCG(uint64(off), 0)), p)
+		fillRandomly(rand.New(rand.NewPCG(uint64(off), 0)), p)
 		for i := 0; i < len(got); i += 128 << 10 {
 			if _, err := d.Read(t.Context(), 2, fid, off+int64(i), got[i:i+128<<10], from+size); err != nil {
 				t.Fatal(err)
@@ -224,7 +224,7 @@ func TestStream(t *testing.T) {
 
 // TestReadOnce has a block kept only until the kernel has got all of it.
 func TestReadOnce(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	c.Near = true
 	m := newModel(t, d, c, 1, 1)
 	m.write(0, 4*lcfs.BlockSize)
@@ -242,7 +242,7 @@ func TestReadOnce(t *testing.T) {
 
 // TestSmallFiles flushes many at once: few chunks, few commits.
 func TestSmallFiles(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	var files []*model
 	for i := range lcfs.Ino(2000) {
 		m := newModel(t, d, c, 100+i, 1)
@@ -262,7 +262,7 @@ func TestSmallFiles(t *testing.T) {
 
 // TestSmallSync commits small data with redo, and the replicas catch up later.
 func TestSmallSync(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	for i := range 600 {
 		m.write(i*4096, 4096)
@@ -278,7 +278,7 @@ func TestSmallSync(t *testing.T) {
 // TestSmallWritesJoin holds that what is written one behind the other lies in few pieces, however
 // small each write is: what looks at a file goes through all of them.
 func TestSmallWritesJoin(t *testing.T) {
-	d, c := start(t, 64<<20)
+	d, c := startData(t, 64<<20)
 	m := newModel(t, d, c, 1, 1)
 	const writes = 10_000
 	for i := range writes {
@@ -299,7 +299,7 @@ func TestSmallWritesJoin(t *testing.T) {
 func benchmark(b *testing.B, size int64, f func(d *Data, i int64) error) {
 	c := chunktest.New(b.Errorf)
 	c.Trust = true
-	d := New(config(c, 0))
+	d := New(newConfig(c, 0))
 	defer d.Close()
 	p := make([]byte, 1<<20)
 	for off := int64(0); off < 64<<20; off += 1 << 20 {
@@ -351,7 +351,7 @@ func BenchmarkSmallSync(b *testing.B) {
 // TestCutMeanwhile reads with a size that is no longer true: another mount has cut the file, or
 // made it longer.
 func TestCutMeanwhile(t *testing.T) {
-	d, c := start(t, 0)
+	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 100_000)
 	m.flush()

@@ -25,9 +25,9 @@ type mortal struct {
 	kept   []*Lost
 }
 
-func live(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *mortal {
+func startMortal(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *mortal {
 	p := &mortal{Cluster: c, memory: memory}
-	cfg := config(c, 0)
+	cfg := newConfig(c, 0)
 	cfg.Meta, cfg.Shared = p, memory.Memory
 	cfg.Keep = func(l *Lost) { p.kept = append(p.kept, l) }
 	p.d = New(cfg)
@@ -50,8 +50,8 @@ func (p *mortal) Commit(ctx context.Context, updates []FileUpdate, chunks []meta
 	return lcfs.E("commit", lcfs.Interrupted, ctx.Err())
 }
 
-// die ends the process, whose gate is locked, and returns the next one.
-func (p *mortal) die(t *testing.T, ino lcfs.Ino) *mortal {
+// dieAndRestart ends the process, whose gate is locked, and returns the next one.
+func (p *mortal) dieAndRestart(t *testing.T, ino lcfs.Ino) *mortal {
 	var memory handovertest.Memory
 	f := p.d.pinFile(ino, true)
 	f.mu.Lock()
@@ -60,7 +60,7 @@ func (p *mortal) die(t *testing.T, ino lcfs.Ino) *mortal {
 	p.gate.Unlock()
 	p.d.Close()
 	p.memory.Close()
-	return live(t, p.Cluster, memory)
+	return startMortal(t, p.Cluster, memory)
 }
 
 // TestInherit lets the process die while some bytes are committed, some are in flight, and newer
@@ -68,7 +68,7 @@ func (p *mortal) die(t *testing.T, ino lcfs.Ino) *mortal {
 func TestInherit(t *testing.T) {
 	const size, ino = 8 << 10, 2
 	c := chunktest.New(t.Errorf)
-	p := live(t, c, handovertest.New(t))
+	p := startMortal(t, c, handovertest.New(t))
 	m := newModel(t, p.d, c, ino, 1)
 	m.write(0, size)
 	some := func() (off, n int) {
@@ -98,7 +98,7 @@ func TestInherit(t *testing.T) {
 		work(true)
 		p.gate.Lock()
 		work(false)
-		p = p.die(t, ino)
+		p = p.dieAndRestart(t, ino)
 		m.d = p.d
 		m.read(0, size)
 	}
@@ -115,7 +115,7 @@ func TestInherit(t *testing.T) {
 // TestInheritOlderBuffer extends a buffer over bytes that a later buffer has in flight.
 func TestInheritOlderBuffer(t *testing.T) {
 	c := chunktest.New(t.Errorf)
-	p := live(t, c, handovertest.New(t))
+	p := startMortal(t, c, handovertest.New(t))
 	m := newModel(t, p.d, c, 2, 1)
 	p.gate.Lock()
 	m.write(0, 100)
@@ -123,7 +123,7 @@ func TestInheritOlderBuffer(t *testing.T) {
 	m.write(120, 10)
 	withLockedFile(p.d, 2, func(f *file) { f.startJobs(lcfs.Range{Off: 120, Len: 10}, chunkio.Job{}) })
 	m.write(110, 20)
-	m.d = p.die(t, 2).d
+	m.d = p.dieAndRestart(t, 2).d
 	m.check()
 }
 
@@ -131,7 +131,7 @@ func TestInheritOlderBuffer(t *testing.T) {
 func TestInheritAppend(t *testing.T) {
 	for _, noted := range []bool{false, true} {
 		c := chunktest.New(t.Errorf)
-		p := live(t, c, handovertest.New(t))
+		p := startMortal(t, c, handovertest.New(t))
 		m := newModel(t, p.d, c, 2, 1)
 		m.write(0, 100)
 		var note handover.Note
@@ -147,7 +147,7 @@ func TestInheritAppend(t *testing.T) {
 			want = 100
 		}
 		p.gate.Lock()
-		if size, mtime, _ := p.die(t, 2).d.PendingAttrs(2); size != want || mtime != 5 {
+		if size, mtime, _ := p.dieAndRestart(t, 2).d.PendingAttrs(2); size != want || mtime != 5 {
 			t.Errorf("noted=%v: size %d and time %d, want %d and 5", noted, size, mtime, want)
 		}
 	}
@@ -157,12 +157,12 @@ func TestInheritAppend(t *testing.T) {
 func TestInheritReplicas(t *testing.T) {
 	const ino = 2
 	c := chunktest.New(t.Errorf)
-	p := live(t, c, handovertest.New(t))
+	p := startMortal(t, c, handovertest.New(t))
 	p.gate.Lock()
 	if err := p.d.Write(WithReplicas(t.Context(), 3), ino, fid, 0, []byte("x"), 1); err != nil {
 		t.Fatal(err)
 	}
-	newModel(t, p.die(t, ino).d, c, ino, 1).flush()
+	newModel(t, p.dieAndRestart(t, ino).d, c, ino, 1).flush()
 	extents, _, err := c.Extents(t.Context(), ino, lcfs.Range{Len: 1})
 	if err != nil || len(extents) != 1 {
 		t.Fatal(extents, err)
@@ -175,7 +175,7 @@ func TestInheritReplicas(t *testing.T) {
 // Lost bytes reach Config.Keep in each process, until they are dropped.
 func TestInheritLost(t *testing.T) {
 	const ino = 2
-	p := live(t, chunktest.New(t.Errorf), handovertest.New(t))
+	p := startMortal(t, chunktest.New(t.Errorf), handovertest.New(t))
 	want := []Part{{0, []byte("first")}, {100, bytes.Repeat([]byte("second"), 1000)}}
 	for _, part := range want {
 		if err := p.d.Write(t.Context(), ino, fid, part.Off, part.Bytes, 7); err != nil {
@@ -185,7 +185,7 @@ func TestInheritLost(t *testing.T) {
 	p.d.LoseDirty(lcfs.Fenced)
 	for range 2 {
 		p.gate.Lock()
-		if p = p.die(t, ino); len(p.kept) != 1 {
+		if p = p.dieAndRestart(t, ino); len(p.kept) != 1 {
 			t.Fatalf("the next process keeps %d files", len(p.kept))
 		}
 		if l := p.kept[0]; l.Ino != ino || l.FID != fid || l.Mtime != 7 || l.Size != 6005 ||
@@ -195,7 +195,7 @@ func TestInheritLost(t *testing.T) {
 	}
 	p.d.DropLost(p.kept[0])
 	p.gate.Lock()
-	if used, next := p.d.kept.Load(), p.die(t, ino); used != 0 || len(next.kept) > 0 {
+	if used, next := p.d.kept.Load(), p.dieAndRestart(t, ino); used != 0 || len(next.kept) > 0 {
 		t.Errorf("after Drop, %d bytes count, and the next process keeps %d files", used, len(next.kept))
 	}
 }

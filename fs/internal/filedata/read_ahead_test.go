@@ -7,8 +7,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// reads is what the kernel asks for if a program reads length bytes at every step from off on.
-func reads(off, length, step int64, count int) (list []lcfs.Range) {
+// stridedReads is what the kernel asks for if a program reads length bytes at every step from off
+// on.
+func stridedReads(off, length, step int64, count int) (list []lcfs.Range) {
 	for range count {
 		first := off / page * page
 		list = append(list, lcfs.Range{Off: first, Len: (off+length+page-1)/page*page - first})
@@ -22,14 +23,14 @@ func reads(off, length, step int64, count int) (list []lcfs.Range) {
 func TestAhead(t *testing.T) {
 	const size, mib = 1 << 30, 1 << 20
 	for name, programs := range map[string][][]lcfs.Range{
-		"from the start":             {reads(0, mib/8, mib/8, 512)},
-		"from the middle":            {reads(size/2, mib/8, mib/8, 512)},
-		"backwards":                  {reads(size/2, mib/8, -mib/8, 512)},
-		"some of each MiB":           {reads(0, mib/16, mib, 512)},
-		"the same backwards":         {reads(size-mib, mib/16, -mib, 512)},
-		"a column of odd records":    {reads(12_345, 50_000, 1_000_000, 512)},
-		"eight, far from each other": eight(size/8, 512),
-		"eight, close together":      eight(64*mib, 512),
+		"from the start":             {stridedReads(0, mib/8, mib/8, 512)},
+		"from the middle":            {stridedReads(size/2, mib/8, mib/8, 512)},
+		"backwards":                  {stridedReads(size/2, mib/8, -mib/8, 512)},
+		"some of each MiB":           {stridedReads(0, mib/16, mib, 512)},
+		"the same backwards":         {stridedReads(size-mib, mib/16, -mib, 512)},
+		"a column of odd records":    {stridedReads(12_345, 50_000, 1_000_000, 512)},
+		"eight, far from each other": eightReaders(size/8, 512),
+		"eight, close together":      eightReaders(64*mib, 512),
 	} {
 		t.Run(name, func(t *testing.T) {
 			var a readAhead
@@ -61,9 +62,9 @@ func TestAhead(t *testing.T) {
 	}
 }
 
-func eight(apart int64, count int) (programs [][]lcfs.Range) {
+func eightReaders(apart int64, count int) (programs [][]lcfs.Range) {
 	for i := range int64(8) {
-		programs = append(programs, reads(i*apart, 128<<10, 128<<10, count))
+		programs = append(programs, stridedReads(i*apart, 128<<10, 128<<10, count))
 	}
 	return programs
 }

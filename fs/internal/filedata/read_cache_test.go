@@ -14,7 +14,7 @@ import (
 func TestWaitingReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, piece = 2 * minMemory, 512 << 10
-		d, c := start(t, minMemory)
+		d, c := startData(t, minMemory)
 		hang := make(chan struct{})
 		c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
 			if op == chunktest.OpRead {

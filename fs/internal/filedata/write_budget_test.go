@@ -11,8 +11,8 @@ import (
 // TestSharesOfDirtyBytes lets one project write, without a flush, until it has to wait. Another
 // project can still write.
 func TestSharesOfDirtyBytes(t *testing.T) {
-	_, c := start(t, 0)
-	d := New(config(c, 64<<20)) // without Run
+	_, c := startData(t, 0)
+	d := New(newConfig(c, 64<<20)) // without Run
 	defer d.Close()
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -25,11 +25,11 @@ func makeFull(c *chunktest.Cluster) *atomic.Bool {
 	return full
 }
 
-// store is like write, for the pages of a mapping.
-func (m *model) store(off, n int) {
+// writeMapped is like write, for the pages of a mapping.
+func (m *model) writeMapped(off, n int) {
 	m.content = append(m.content, make([]byte, max(0, off+n-len(m.content)))...)
 	p := m.content[off : off+n]
-	fill(m.rnd, p)
+	fillRandomly(m.rnd, p)
 	if err := m.d.WriteMapped(m.t.Context(), m.ino, fid, int64(off), p, 1); err != nil {
 		m.t.Fatal(err)
 	}
@@ -52,12 +52,12 @@ func (m *model) wantWaiting() {
 func TestMappedWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 64 << 10
-		d, c := start(t, 0)
+		d, c := startData(t, 0)
 		full := makeFull(c)
 		m := newModel(t, d, c, 2, 1)
 		for range 300 {
 			off := m.rnd.IntN(size)
-			m.store(off, 1+m.rnd.IntN(8<<10))
+			m.writeMapped(off, 1+m.rnd.IntN(8<<10))
 			switch m.rnd.IntN(4) {
 			case 0:
 				m.wantWaiting()
@@ -66,7 +66,7 @@ func TestMappedWait(t *testing.T) {
 			case 2:
 				d.flushOld(0)
 				m.truncate(off)
-				m.store(size, 1)
+				m.writeMapped(size, 1)
 			}
 			m.read(0, len(m.content))
 		}
@@ -83,13 +83,13 @@ func TestMappedWait(t *testing.T) {
 // an ordinary write. The removal of a file makes room for the next one.
 func TestMappedBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, c := start(t, 16<<20) // 6 MiB may wait
+		d, c := startData(t, 16<<20) // 6 MiB may wait
 		var reports atomic.Int32
 		d.cfg.LostPages = func() { reports.Add(1) }
 		full := makeFull(c)
 		file := func(ino lcfs.Ino, size int) *model {
 			m := newModel(t, d, c, ino, 1)
-			m.store(0, size)
+			m.writeMapped(0, size)
 			return m
 		}
 		wantLost := func(ino lcfs.Ino, reported bool) {
@@ -125,17 +125,17 @@ func TestMappedBound(t *testing.T) {
 func TestInheritWaiting(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	full := makeFull(c)
-	p := live(t, c, handovertest.New(t))
+	p := startMortal(t, c, handovertest.New(t))
 	m := newModel(t, p.d, c, 2, 1)
-	m.store(0, 10_000)
+	m.writeMapped(0, 10_000)
 	p.d.flushOld(0)
-	m.store(3000, 1000)
+	m.writeMapped(3000, 1000)
 	m.wantWaiting()
-	m.store(3500, 1000)
+	m.writeMapped(3500, 1000)
 	var before, after int64
 	withLockedFile(m.d, m.ino, func(f *file) { before = f.waitsSince })
 	p.gate.Lock()
-	m.d = p.die(t, m.ino).d
+	m.d = p.dieAndRestart(t, m.ino).d
 	m.wantWaiting()
 	if withLockedFile(m.d, m.ino, func(f *file) { after = f.waitsSince }); before == 0 || after != before {
 		t.Errorf("the bytes waited since %d, and after the takeover since %d", before, after)

@@ -57,7 +57,7 @@ func TestLockWaitsTakeNoBudget(t *testing.T) {
 	if used := k.conn.budget.used.Load(); used != 0 {
 		t.Fatalf("%d bytes are used", used)
 	}
-	k.want(k.send(opQuick, 0), fuse.OK)
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 }
 
 // TestEndWithSpentBudget ends the connection while no goroutine reads from it.

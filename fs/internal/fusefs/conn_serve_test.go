@@ -94,16 +94,16 @@ func (k *kernel) send(opcode uint32, about uint64) uint64 {
 	return k.next
 }
 
-// want reads the next answer.
-func (k *kernel) want(unique uint64, status fuse.Status) {
+// expectAnswer reads the next answer.
+func (k *kernel) expectAnswer(unique uint64, status fuse.Status) {
 	k.t.Helper()
-	if got := k.answer(unique); got != status {
+	if got := k.readAnswer(unique); got != status {
 		k.t.Errorf("request %d is answered with %d, want %d", unique, got, status)
 	}
 }
 
-// answer reads the next answer and gives its status.
-func (k *kernel) answer(unique uint64) fuse.Status {
+// readAnswer reads the next answer and gives its status.
+func (k *kernel) readAnswer(unique uint64) fuse.Status {
 	k.t.Helper()
 	var out fuse.OutHeader
 	if _, err := unix.Read(k.fd, unsafe.Slice((*byte)(unsafe.Pointer(&out)), unsafe.Sizeof(out))); err != nil {
@@ -125,7 +125,7 @@ func TestWaitingRequestsKeepNobodyFromBeingServed(t *testing.T) {
 	k := newKernel(t)
 	for range 100 {
 		k.send(opWaits, 0)
-		k.want(k.send(opQuick, 0), fuse.OK)
+		k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 	}
 	k.close() // ends those that wait
 }
@@ -139,7 +139,7 @@ func TestWaitStartsNoReader(t *testing.T) {
 		n := k.send(opWaits, 0)
 		<-k.wait
 		k.end <- struct{}{}
-		k.want(n, fuse.OK)
+		k.expectAnswer(n, fuse.OK)
 		if readers := k.conn.readers.Load(); readers != 1 {
 			t.Fatalf("%d readers", readers)
 		}
@@ -153,28 +153,28 @@ func TestOperationThatDoesNotSayThatItWaits(t *testing.T) {
 	k := newKernel(t)
 	defer k.close()
 	silent := k.send(opSilent, 0)
-	k.want(k.send(opQuick, 0), fuse.OK) // once watch has noticed
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK) // once watch has noticed
 	k.end <- struct{}{}
-	k.want(silent, fuse.OK)
-	k.want(k.send(opQuick, 0), fuse.OK)
+	k.expectAnswer(silent, fuse.OK)
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 }
 
 func TestInterrupt(t *testing.T) {
 	k := newKernel(t)
 	defer k.close()
-	k.want(k.send(opInterrupt, 12345), fuse.EAGAIN) // nothing of that number waits
+	k.expectAnswer(k.send(opInterrupt, 12345), fuse.EAGAIN) // nothing of that number waits
 
 	hit, spared := k.send(opWaits, 0), k.send(opWaits, 0)
 	<-k.wait
 	<-k.wait
 	k.send(opInterrupt, hit)
-	k.want(k.send(opQuick, 0), fuse.OK)
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 	k.conn.checkWaiting(time.Now()) // too early
-	k.want(k.send(opQuick, 0), fuse.OK)
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 	k.conn.checkWaiting(time.Now().Add(patience + time.Second))
-	k.want(hit, fuse.EINTR)
+	k.expectAnswer(hit, fuse.EINTR)
 	k.end <- struct{}{}
-	k.want(spared, fuse.OK)
+	k.expectAnswer(spared, fuse.OK)
 }
 
 // conn.startReader counts a reader before the reader runs. If the only other reader leaves at that
@@ -184,11 +184,11 @@ func TestReaderLeavesBeforeTheNextBegins(t *testing.T) {
 	defer k.close()
 	k.conn.readers.Add(1)
 	for k.conn.readers.Load() > 1 {
-		k.want(k.send(opQuick, 0), fuse.OK)
+		k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 	}
 	k.conn.readers.Add(-1)
 	k.conn.startReader()
-	k.want(k.send(opQuick, 0), fuse.OK)
+	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 }
 
 // TestClosesBeforeLock asks for a lock while an earlier request about the file is being handled, or
@@ -197,22 +197,22 @@ func TestClosesBeforeLock(t *testing.T) {
 	k := newKernel(t)
 	defer k.close()
 	for range 2 * inOrder { // more than are known
-		k.want(k.send(opQuick, 0), fuse.OK)
+		k.expectAnswer(k.send(opQuick, 0), fuse.OK)
 	}
-	k.want(k.send(opLocks, 0), fuse.OK)
+	k.expectAnswer(k.send(opLocks, 0), fuse.OK)
 	for _, earlier := range []uint32{opSilent, opRead} {
 		n := k.send(earlier, 0)
 		if earlier == opRead {
 			<-k.wait
 		}
-		k.want(k.send(opLocks, 0), fuse.EAGAIN)
+		k.expectAnswer(k.send(opLocks, 0), fuse.EAGAIN)
 		k.end <- struct{}{}
-		k.want(n, fuse.OK)
-		for k.answer(k.send(opLocks, 0)) != fuse.OK { // its goroutine has still to note that
+		k.expectAnswer(n, fuse.OK)
+		for k.readAnswer(k.send(opLocks, 0)) != fuse.OK { // its goroutine has still to note that
 		}
 	}
 	k.next += 2 // the program was killed before anybody read its request
-	k.want(k.send(opLocks, 0), fuse.EAGAIN)
-	k.want(k.send(opLast, 0), fuse.OK)
-	k.want(k.send(opLocks, 0), fuse.OK)
+	k.expectAnswer(k.send(opLocks, 0), fuse.EAGAIN)
+	k.expectAnswer(k.send(opLast, 0), fuse.OK)
+	k.expectAnswer(k.send(opLocks, 0), fuse.OK)
 }

@@ -14,7 +14,7 @@ import (
 
 func (r *request) ino() lcfs.Ino { return lcfs.Ino(argsOf[fuse.InHeader](r).NodeId) }
 
-func (r *request) creator(umask uint32) ops.Caller {
+func (r *request) callerWithUmask(umask uint32) ops.Caller {
 	h := argsOf[fuse.InHeader](r)
 	return r.conn.owners.StoredCaller(ops.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777})
 }
@@ -89,7 +89,7 @@ func (fs *filesystem) mknod(r *request) error {
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := fs.vol.Create(r.call, r.ino(), name, in.Mode, in.Rdev, r.creator(in.Umask))
+	a, err := fs.vol.Create(r.call, r.ino(), name, in.Mode, in.Rdev, r.callerWithUmask(in.Umask))
 	return fs.answerNewName(r, &a, err)
 }
 
@@ -98,7 +98,7 @@ func (fs *filesystem) mkdir(r *request) error {
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := fs.vol.Create(r.call, r.ino(), name, meta.TypeDir|in.Mode&0o7777, 0, r.creator(in.Umask))
+	a, err := fs.vol.Create(r.call, r.ino(), name, meta.TypeDir|in.Mode&0o7777, 0, r.callerWithUmask(in.Umask))
 	return fs.answerNewName(r, &a, err)
 }
 
@@ -108,7 +108,7 @@ func (fs *filesystem) symlink(r *request) error {
 	if err := fs.refuseReservedName(r, link); err != nil {
 		return err
 	}
-	a, err := fs.vol.Symlink(r.call, r.ino(), link, target, r.creator(0))
+	a, err := fs.vol.Symlink(r.call, r.ino(), link, target, r.callerWithUmask(0))
 	return fs.answerNewName(r, &a, err)
 }
 

@@ -26,7 +26,7 @@ func (f *files) create(r *request) error {
 	}
 	in := argsOf[fuse.CreateIn](r)
 	a, file, err := f.vol.CreateFile(r.call, r.ino(), nameAfter[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
-		r.creator(in.Umask), in.Flags&unix.O_APPEND != 0)
+		r.callerWithUmask(in.Umask), in.Flags&unix.O_APPEND != 0)
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
 		return unix.ESTALE // the file was just created: the kernel looks the name up again and opens it
 	}
@@ -43,7 +43,7 @@ func (f *files) tmpfile(r *request) error {
 		return err
 	}
 	a, file, err := f.vol.Tmpfile(f.handles.kernelHoldContext(r), r.ino(), meta.TypeFile|in.Mode&0o7777,
-		r.creator(in.Umask), in.Flags&unix.O_APPEND != 0)
+		r.callerWithUmask(in.Umask), in.Flags&unix.O_APPEND != 0)
 	return f.answerCreate(r, &a, file, err)
 }
 

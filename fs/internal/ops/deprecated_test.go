@@ -80,7 +80,7 @@ func TestReleasedNamesOfDB(t *testing.T) {
 		must(t, <-done)
 		wantUID(2)
 
-		w.rotate(t)
+		w.rotateKey(t)
 		must(t, m.names.DB.Renew(bg, file.Ino, w.epoch()))
 		if a, err := other.GetAttr(bg, file.Ino); err != nil || a.E != w.epoch() {
 			t.Errorf("after Renew the file has epoch %d, %v, want %d", a.E, err, w.epoch())

@@ -15,7 +15,7 @@ import (
 func TestCompactSmallFiles(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	write := func(ino lcfs.Ino, p string) {
 		f, err := m.Open(bg, ino, false)
 		must(t, err)

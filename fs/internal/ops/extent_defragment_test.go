@@ -20,16 +20,16 @@ func TestDefragment(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		t.Run(fmt.Sprint("alone=", alone), func(t *testing.T) {
 			t.Parallel() // it mostly waits for the file to rest
-			defragment(t, alone)
+			checkDefragment(t, alone)
 		})
 	}
 }
 
-func defragment(t *testing.T, alone bool) {
+func checkDefragment(t *testing.T, alone bool) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	if alone {
-		m.alone()
+		m.grantVolumeLease()
 	}
 	ino := m.create(t, lcfs.RootIno, "log", meta.TypeFile|0o644)
 	f, err := m.Open(bg, ino, false)

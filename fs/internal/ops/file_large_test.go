@@ -15,8 +15,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// large makes a file with one extent in each of its windows.
-func (m *mount) large(t testing.TB, windows int) lcfs.Ino {
+// createLargeFile makes a file with one extent in each of its windows.
+func (m *mount) createLargeFile(t testing.TB, windows int) lcfs.Ino {
 	t.Helper()
 	ino := m.create(t, root, "large", meta.TypeFile|0o644)
 	for i := 0; i < windows; i += 1000 {
@@ -42,8 +42,8 @@ func (m *mount) large(t testing.TB, windows int) lcfs.Ino {
 	return ino
 }
 
-// chunk returns which chunk has the first byte of a window, 0 for a hole.
-func (m *mount) chunk(t testing.TB, ino lcfs.Ino, i int) lcfs.ChunkID {
+// chunkOfWindow returns which chunk has the first byte of a window, 0 for a hole.
+func (m *mount) chunkOfWindow(t testing.TB, ino lcfs.Ino, i int) lcfs.ChunkID {
 	t.Helper()
 	m.attr(t, ino) // as the kernel asks before it reads
 	list, _, err := m.store.Extents(bg, ino, lcfs.Range{Off: int64(i) * lcfs.WindowSize, Len: 1})
@@ -61,18 +61,18 @@ func TestReadWhileOthersWrite(t *testing.T) {
 	for size, windows := range []int{500, 5000} {
 		w := newWorld(t)
 		writer, reader := w.mount(t, false), w.mount(t, false)
-		ino := writer.large(t, windows)
-		reader.chunk(t, ino, 0)
+		ino := writer.createLargeFile(t, windows)
+		reader.chunkOfWindow(t, ino, 0)
 		w.Answer = func(_ *wire.Get, r *wire.Rows) {
 			cost[size] += 1 + len(r.Inodes) + len(r.Windows) + len(r.Extents)
 		}
 		for i := range 40 {
 			at := i % 4 * (windows/4 - 1)
-			writer.put(t, ino, int64(at)*lcfs.WindowSize, lcfs.ChunkID(100+i))
-			if got := reader.chunk(t, ino, at); got != lcfs.ChunkID(100+i) {
+			writer.commitCell(t, ino, int64(at)*lcfs.WindowSize, lcfs.ChunkID(100+i))
+			if got := reader.chunkOfWindow(t, ino, at); got != lcfs.ChunkID(100+i) {
 				t.Fatalf("after write %d window %d is in chunk %d", i, at, got)
 			}
-			if got := reader.chunk(t, ino, 1); got != 1 {
+			if got := reader.chunkOfWindow(t, ino, 1); got != 1 {
 				t.Fatalf("window 1 is in chunk %d", got)
 			}
 		}
@@ -90,22 +90,22 @@ func TestTwoWritersOfOneFile(t *testing.T) {
 	for size, windows := range []int{500, 5000} {
 		w := newWorld(t)
 		a, b := w.mount(t, false), w.mount(t, false)
-		ino := a.large(t, windows)
-		b.put(t, ino, 0, 1)
-		a.put(t, ino, 0, 1)
+		ino := a.createLargeFile(t, windows)
+		b.commitCell(t, ino, 0, 1)
+		a.commitCell(t, ino, 0, 1)
 		w.Answer = func(_ *wire.Get, r *wire.Rows) {
 			cost[size] += 1 + len(r.Inodes) + len(r.Windows) + len(r.Extents)
 		}
 		for i := range 40 {
 			at := i % 4 * (windows/4 - 1)
-			a.put(t, ino, int64(at)*lcfs.WindowSize, lcfs.ChunkID(100+i))
-			b.put(t, ino, int64(at+1)*lcfs.WindowSize, lcfs.ChunkID(200+i))
+			a.commitCell(t, ino, int64(at)*lcfs.WindowSize, lcfs.ChunkID(100+i))
+			b.commitCell(t, ino, int64(at+1)*lcfs.WindowSize, lcfs.ChunkID(200+i))
 		}
 		w.Answer = nil
 		for _, m := range []*mount{a, b, w.mount(t, false)} {
 			for i := 36; i < 40; i++ {
 				at := i % 4 * (windows/4 - 1)
-				x, y := m.chunk(t, ino, at), m.chunk(t, ino, at+1)
+				x, y := m.chunkOfWindow(t, ino, at), m.chunkOfWindow(t, ino, at+1)
 				if x != lcfs.ChunkID(100+i) || y != lcfs.ChunkID(200+i) {
 					t.Fatalf("windows %d and %d are in chunks %d and %d", at, at+1, x, y)
 				}
@@ -123,7 +123,7 @@ func TestTwoWritersOfOneFile(t *testing.T) {
 func TestRefusedCut(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	ino := m.large(t, 40)
+	ino := m.createLargeFile(t, 40)
 	refused := false
 	w.Refuse = func(*meta.Commit) lcfs.Kind {
 		if refused {
@@ -134,7 +134,7 @@ func TestRefusedCut(t *testing.T) {
 	}
 	_, err := m.SetAttr(bg, ino, ops.Change{Size: new(int64(3 * lcfs.WindowSize))})
 	must(t, err)
-	if first, last := m.chunk(t, ino, 2), m.chunk(t, ino, 3); !refused || first != 1 || last != 0 {
+	if first, last := m.chunkOfWindow(t, ino, 2), m.chunkOfWindow(t, ino, 3); !refused || first != 1 || last != 0 {
 		t.Errorf("refused: %v; windows 2 and 3 are in chunks %d and %d", refused, first, last)
 	}
 	a, err := w.mount(t, false).GetAttr(bg, ino)
@@ -151,7 +151,7 @@ func TestListWhileOthersWrite(t *testing.T) {
 	const windows = 9000
 	w := newWorld(t)
 	writer := w.mount(t, false)
-	ino := writer.large(t, windows)
+	ino := writer.createLargeFile(t, windows)
 	for name, writes := range map[string]int{"few": 1, "many": 30} {
 		for _, w.Forgets = range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " forgets ", w.Forgets), func(t *testing.T) {
@@ -164,9 +164,9 @@ func TestListWhileOthersWrite(t *testing.T) {
 					w.Answer = nil
 					for range writes {
 						last = lcfs.ChunkID(1000 + rand.IntN(1e6))
-						writer.put(t, ino, rand.Int64N(windows)*lcfs.WindowSize, last)
+						writer.commitCell(t, ino, rand.Int64N(windows)*lcfs.WindowSize, last)
 					}
-					writer.put(t, ino, 0, last)
+					writer.commitCell(t, ino, 0, last)
 					w.Answer = answer
 				}
 				w.Answer = answer
@@ -177,7 +177,7 @@ func TestListWhileOthersWrite(t *testing.T) {
 				if answers > 12 {
 					t.Errorf("%d answers", answers)
 				}
-				if got := reader.chunk(t, ino, 0); got != last {
+				if got := reader.chunkOfWindow(t, ino, 0); got != last {
 					t.Errorf("window 0 is in chunk %d, want %d", got, last)
 				}
 			})
@@ -202,7 +202,7 @@ func TestKnownLargeFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			writer, reader := w.mount(t, false), w.mount(t, false)
-			ino := writer.large(t, 10)
+			ino := writer.createLargeFile(t, 10)
 			w.Answer = func(_ *wire.Get, r *wire.Rows) {
 				for _, b := range r.Windows {
 					if row, _ := meta.ParseWindow(b); row.Index == 2 {
@@ -210,10 +210,10 @@ func TestKnownLargeFile(t *testing.T) {
 					}
 				}
 			}
-			reader.chunk(t, ino, 2)
+			reader.chunkOfWindow(t, ino, 2)
 			w.Answer = nil
 			for i := range int64(3) {
-				writer.put(t, ino, (i+1)*lcfs.WindowSize, 7)
+				writer.commitCell(t, ino, (i+1)*lcfs.WindowSize, 7)
 			}
 			w.Answer = func(_ *wire.Get, r *wire.Rows) { lie(r) }
 			_, err := reader.GetAttr(bg, ino) // which counts the holes
@@ -222,7 +222,7 @@ func TestKnownLargeFile(t *testing.T) {
 			}
 			wantKind(t, "read", err, lcfs.Corrupt)
 			w.Answer = nil
-			if got := reader.chunk(t, ino, 2); got != 7 {
+			if got := reader.chunkOfWindow(t, ino, 2); got != 7 {
 				t.Errorf("afterwards window 2 is in chunk %d", got)
 			}
 		})
@@ -236,15 +236,15 @@ func BenchmarkGrowthLargeFile(b *testing.B) {
 	for _, windows := range []int{1600, 16000} { // 100 GiB, 1 TiB
 		w := newWorld(b)
 		writer, reader := w.mount(b, false), w.mount(b, false)
-		ino := writer.large(b, windows)
-		reader.chunk(b, ino, 0)
+		ino := writer.createLargeFile(b, windows)
+		reader.chunkOfWindow(b, ino, 0)
 		b.Run(fmt.Sprint(windows), func(b *testing.B) {
 			var spent time.Duration
 			for range b.N {
 				at := 1 + rand.IntN(windows-1)
-				writer.put(b, ino, int64(at)*lcfs.WindowSize, 7)
+				writer.commitCell(b, ino, int64(at)*lcfs.WindowSize, 7)
 				began := time.Now()
-				reader.chunk(b, ino, at)
+				reader.chunkOfWindow(b, ino, at)
 				spent += time.Since(began)
 			}
 			b.ReportMetric(float64(spent.Nanoseconds())/float64(b.N), "ns/unit")
@@ -258,8 +258,8 @@ func TestSparseFileLooks(t *testing.T) {
 	var cost [2]uint64
 	for size, windows := range []int{500, 5000} {
 		m := newWorld(t).mount(t, false)
-		m.alone()
-		ino := m.large(t, windows)
+		m.grantVolumeLease()
+		ino := m.createLargeFile(t, windows)
 		look := func() {
 			for i := range int64(100) {
 				a, err := m.GetAttr(bg, ino)
@@ -294,13 +294,13 @@ func TestSparseFileLooks(t *testing.T) {
 func BenchmarkGrowthFirstLook(b *testing.B) {
 	for _, windows := range []int{1600, 16000} {
 		w := newWorld(b)
-		ino := w.mount(b, false).large(b, windows)
+		ino := w.mount(b, false).createLargeFile(b, windows)
 		b.Run(fmt.Sprint(windows), func(b *testing.B) {
 			for range b.N {
 				b.StopTimer()
 				m := w.mount(b, false)
 				b.StartTimer()
-				m.chunk(b, ino, 0)
+				m.chunkOfWindow(b, ino, 0)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*windows), "ns/unit")
 		})

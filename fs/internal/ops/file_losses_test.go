@@ -14,7 +14,7 @@ import (
 func TestOthersTakeNothing(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	writer, other := m.openFile(t, ino), m.openFile(t, ino)
 	must(t, m.Write(bg, writer, 0, []byte("kept")))
@@ -29,8 +29,8 @@ func TestOthersTakeNothing(t *testing.T) {
 	must(t, m.Write(bg, other, 20, []byte("later")))
 	_, err = m.SetAttr(bg, ino, ops.Change{Size: new(int64(4))})
 	must(t, err)
-	m.crowded(t)
-	must(t, m.data.WriteOutIf(bg, everything))
+	m.recallVolumeLease(t)
+	must(t, m.data.WriteOutIf(bg, matchAll))
 	must(t, m.Persist(bg))
 	wantKind(t, "lcfs sync", m.SyncAll(bg), lcfs.NoSpace)
 	must(t, m.SyncAll(bg))
@@ -55,7 +55,7 @@ func TestOthersTakeNothing(t *testing.T) {
 func TestLostBeforeRename(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	m.create(t, root, "old", meta.TypeFile|0o644)
 	ino := m.create(t, root, "new", meta.TypeFile|0o644)
 	f := m.openFile(t, ino)
@@ -74,7 +74,7 @@ func TestLostBeforeRename(t *testing.T) {
 func TestDirectoriesHear(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	refuse := atomic.Int32{}
 	w.Refuse = func(*meta.Commit) lcfs.Kind { return lcfs.Kind(refuse.Load()) }
 	changed, calm := m.create(t, root, "changed", meta.TypeDir), m.create(t, root, "calm", meta.TypeDir)

@@ -17,7 +17,7 @@ func TestSmallFilesComeTogether(t *testing.T) {
 	const files = 1000
 	w := newWorld(t).withData(t)
 	first := w.mount(t, false)
-	first.alone()
+	first.grantVolumeLease()
 	dir := first.create(t, lcfs.RootIno, "dir", meta.TypeDir|0o755)
 	name := func(i int) string { return fmt.Sprint("file", i) }
 	content := func(i int) []byte { return bytes.Repeat([]byte(name(i)), i%50+1) }
@@ -29,7 +29,7 @@ func TestSmallFilesComeTogether(t *testing.T) {
 		first.Release(ino)
 	}
 	must(t, first.data.Flush(bg))
-	first.crowded(t)
+	first.recallVolumeLease(t)
 	w.cluster.CloseAll()
 
 	var asked atomic.Int32
@@ -40,7 +40,7 @@ func TestSmallFilesComeTogether(t *testing.T) {
 	}
 	reads := w.cluster.Stats.Reads
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	for i := range files {
 		a, err := m.Lookup(bg, dir, name(i))
 		must(t, err)

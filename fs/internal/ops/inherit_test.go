@@ -55,7 +55,7 @@ func (p *process) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done f
 	p.Submit(build, done)
 }
 
-func (w *world) process(t *testing.T, conn *fakemaster.Conn, memory handovertest.Memory) *process {
+func (w *world) startProcess(t *testing.T, conn *fakemaster.Conn, memory handovertest.Memory) *process {
 	p, lost, log := &process{Conn: conn, memory: memory}, losses.New(), slog.New(slog.DiscardHandler)
 	p.names = metadata.New(metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory,
 		Log: log}, p)
@@ -76,20 +76,21 @@ func (w *world) process(t *testing.T, conn *fakemaster.Conn, memory handovertest
 	return p
 }
 
-// locked runs do with the lock of names held.
-func (p *process) locked(do func()) {
+// withNamesLocked runs do with the lock of names held.
+func (p *process) withNamesLocked(do func()) {
 	_ = p.names.Peek(bg, func(*metadata.Tx) error { do(); return nil })
 }
 
-// die ends the process and returns the next one. With built, the pending changes are a command.
-func (p *process) die(t *testing.T, w *world, built bool) *process {
+// dieAndRestart ends the process and returns the next one. With built, the pending changes are a
+// command.
+func (p *process) dieAndRestart(t *testing.T, w *world, built bool) *process {
 	if writes, _, _ := p.data.Memory(); writes > 0 { // package filedata tests the takeover of data
 		must(t, p.vol.Persist(bg))
 	}
 	if settled := ops.Settled(p.vol); settled != nil {
 		<-settled
 	}
-	p.locked(func() { p.dying = true })
+	p.withNamesLocked(func() { p.dying = true })
 	p.flying.Wait()
 	if built {
 		over, cancel := context.WithCancel(bg)
@@ -97,10 +98,10 @@ func (p *process) die(t *testing.T, w *world, built bool) *process {
 		_ = p.names.Flush(over)
 	}
 	var memory handovertest.Memory
-	p.locked(func() { memory = p.memory.Heir(t) })
+	p.withNamesLocked(func() { memory = p.memory.Heir(t) })
 	p.stop()
 	p.memory.Close()
-	return w.process(t, p.Conn, memory)
+	return w.startProcess(t, p.Conn, memory)
 }
 
 // TestInheritChanges replaces the process after every few operations. No batch leaves by its age,
@@ -111,7 +112,7 @@ func TestInheritChanges(t *testing.T) {
 	conn := w.Connect(false)
 	defer conn.Close()
 	conn.SetTrust(time.Hour)
-	p := w.process(t, conn, handovertest.New(t))
+	p := w.startProcess(t, conn, handovertest.New(t))
 	p.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
 	vols := []*ops.Volume{p.vol}
 	random, rnd := opstest.New(*seed, 1, []lcfs.Ino{lcfs.RootIno}, vols...), rand.New(rand.NewPCG(*seed, 0))
@@ -121,7 +122,7 @@ func TestInheritChanges(t *testing.T) {
 			t.Fatalf("step %d: %v", i, err)
 		}
 		if rnd.IntN(8) == 0 {
-			p = p.die(t, w, rnd.IntN(3) == 0)
+			p = p.dieAndRestart(t, w, rnd.IntN(3) == 0)
 			if vols[0] = p.vol; ops.Settled(p.vol) != nil {
 				inherited++
 			}
@@ -145,12 +146,12 @@ func TestInheritDoubt(t *testing.T) {
 	w := newWorld(t).withData(t)
 	conn, other := w.Connect(false), w.mount(t, false)
 	defer conn.Close()
-	p := w.process(t, conn, handovertest.New(t))
+	p := w.startProcess(t, conn, handovertest.New(t))
 	f, err := p.vol.Open(bg, other.create(t, root, "f", meta.TypeFile|0o644), false)
 	must(t, err)
 	p.names.Reset(lcfs.Fenced, func() {})
 	must(t, other.Unlink(bg, root, "f")) // the masters keep the file, as if the mount were back already
-	p = p.die(t, w, false)
+	p = p.dieAndRestart(t, w, false)
 	defer p.stop()
 	ops.Reopen(p.vol, &f)
 	ops.InheritOpens(p.vol)
@@ -190,7 +191,7 @@ func TestInheritLocks(t *testing.T) {
 	defer conn.Close()
 	conn.SetTrust(time.Hour)
 	w.locker = &granting{Conn: conn}
-	p, rnd := w.process(t, conn, handovertest.New(t)), rand.New(rand.NewPCG(*seed, 0))
+	p, rnd := w.startProcess(t, conn, handovertest.New(t)), rand.New(rand.NewPCG(*seed, 0))
 	held := func() []locks.Lock {
 		return slices.SortedFunc(slices.Values(p.vol.Locks()), func(a, b locks.Lock) int {
 			return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Off, b.Off))
@@ -213,7 +214,7 @@ func TestInheritLocks(t *testing.T) {
 		if n := len(p.memory.Heir(t).Inherited(handover.Lock)); n > 1000 {
 			t.Fatalf("round %d: %d records for %d locks", round, n, len(before))
 		}
-		if p = p.die(t, w, false); !slices.Equal(held(), before) {
+		if p = p.dieAndRestart(t, w, false); !slices.Equal(held(), before) {
 			t.Fatalf("round %d: the next process has other locks: %d, before %d", round, len(held()), len(before))
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// unlocked opens a keyring of the world.
-func (w *world) unlocked(t testing.TB, k *keys.Keyring, err error) *keys.Ring {
+// unlockKeyring opens a keyring of the world.
+func (w *world) unlockKeyring(t testing.TB, k *keys.Keyring, err error) *keys.Ring {
 	t.Helper()
 	must(t, err)
 	ring, err := k.Unlock(w.id)
@@ -33,32 +33,32 @@ func (w *world) unlocked(t testing.TB, k *keys.Keyring, err error) *keys.Ring {
 	return ring
 }
 
-// change gives all mounts a new keyring, made from the last.
-func (w *world) change(t testing.TB, next func(*keys.Keyring) (*keys.Keyring, error)) {
+// changeKeyring gives all mounts a new keyring, made from the last.
+func (w *world) changeKeyring(t testing.TB, next func(*keys.Keyring) (*keys.Keyring, error)) {
 	t.Helper()
 	w.changing.Lock()
 	defer w.changing.Unlock()
 	k, err := next(w.keyring)
-	w.ring.Renew(w.unlocked(t, k, err))
+	w.ring.Renew(w.unlockKeyring(t, k, err))
 }
 
-// rotate begins an epoch on all mounts.
-func (w *world) rotate(t testing.TB) {
+// rotateKey begins an epoch on all mounts.
+func (w *world) rotateKey(t testing.TB) {
 	t.Helper()
-	w.change(t, func(k *keys.Keyring) (*keys.Keyring, error) { return k.Rotate(w.id) })
+	w.changeKeyring(t, func(k *keys.Keyring) (*keys.Keyring, error) { return k.Rotate(w.id) })
 }
 
 func (w *world) epoch() uint32 { return w.ring.Write(0) }
 
-// left returns a mount for somebody who has only the keys that there are now.
-func (w *world) left(t testing.TB) func(*metadata.Config) {
+// withPresentKeysOnly returns a mount for somebody who has only the keys that there are now.
+func (w *world) withPresentKeysOnly(t testing.TB) func(*metadata.Config) {
 	t.Helper()
-	ring := w.unlocked(t, w.keyring, nil)
+	ring := w.unlockKeyring(t, w.keyring, nil)
 	return func(c *metadata.Config) { c.Ring = ring }
 }
 
-// renewal returns the worker that seals everything again on m.
-func (w *world) renewal(m *mount) *keyrenewal.Worker {
+// newRenewalWorker returns the worker that seals everything again on m.
+func (w *world) newRenewalWorker(m *mount) *keyrenewal.Worker {
 	return keyrenewal.New(keyrenewal.Config{Older: m.conn.InodesBeforeEpoch, Renew: m.names.ResealInode,
 		Small: m.names.RenewSmall, Epoch: w.epoch, Log: slog.New(slog.DiscardHandler)})
 }
@@ -66,7 +66,7 @@ func (w *world) renewal(m *mount) *keyrenewal.Worker {
 // finishRenewal has all mounts refuse what is from before an epoch.
 func (w *world) finishRenewal(t testing.TB, epoch uint32) {
 	t.Helper()
-	w.change(t, func(k *keys.Keyring) (*keys.Keyring, error) { return k.RetireEpochs(w.id, epoch) })
+	w.changeKeyring(t, func(k *keys.Keyring) (*keys.Keyring, error) { return k.RetireEpochs(w.id, epoch) })
 }
 
 func (m *mount) wantNames(t testing.TB, dir lcfs.Ino, want ...string) {
@@ -97,7 +97,7 @@ func TestTwoKeys(t *testing.T) {
 			a, b := w.mount(t, false), w.mount(t, false)
 			if alone {
 				b = a
-				a.alone()
+				a.grantVolumeLease()
 			}
 			d := a.create(t, root, "d", meta.TypeDir|0o755)
 			for _, name := range []string{"stays", "goes", "moves", "returns", "is replaced"} {
@@ -107,7 +107,7 @@ func TestTwoKeys(t *testing.T) {
 				_, _ = b.Lookup(bg, d, name)
 			}
 			must(t, a.Unlink(bg, d, "returns"))
-			w.rotate(t)
+			w.rotateKey(t)
 
 			b.create(t, d, "new", meta.TypeFile|0o644)
 			b.create(t, d, "returns", meta.TypeFile|0o644)
@@ -145,7 +145,7 @@ func TestLateQuestion(t *testing.T) {
 		if len(g.Names) > 0 && lcfs.Ino(g.Names[0].Parent) == d {
 			once.Do(func() {
 				w.Answer = nil
-				w.rotate(t)
+				w.rotateKey(t)
 				a.create(t, d, "x", meta.TypeFile|0o644)
 				now, _ := again.Get(bg, g)
 				r.Inodes, r.Dentries = now.Inodes, now.Dentries
@@ -166,14 +166,14 @@ func TestNewKeyAtOnce(t *testing.T) {
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
 	must(t, m.SetXattr(bg, f, "user.a", []byte("old"), 0))
 	for i := range int64(3) {
-		m.put(t, f, i*lcfs.WindowSize, lcfs.ChunkID(1+i))
+		m.commitCell(t, f, i*lcfs.WindowSize, lcfs.ChunkID(1+i))
 	}
-	removed := w.mount(t, false, w.left(t))
+	removed := w.mount(t, false, w.withPresentKeysOnly(t))
 	removed.wantNames(t, d, "old")
-	w.rotate(t)
+	w.rotateKey(t)
 	m.create(t, d, "new", meta.TypeFile|0o644)
 	must(t, m.SetXattr(bg, f, "user.a", []byte("new"), 0))
-	m.put(t, f, lcfs.WindowSize, 9)
+	m.commitCell(t, f, lcfs.WindowSize, 9)
 	a, err := m.Symlink(bg, d, "link", "target", ops.Caller{})
 	must(t, err)
 
@@ -207,8 +207,8 @@ func TestRenewedWhileEmpty(t *testing.T) {
 		w := newWorld(t)
 		m, other := w.mount(t, false), w.mount(t, false)
 		f := m.create(t, root, "f", meta.TypeFile|0o644)
-		m.put(t, f, 0, 1)
-		m.put(t, f, lcfs.WindowSize, 2)
+		m.commitCell(t, f, 0, 1)
+		m.commitCell(t, f, lcfs.WindowSize, 2)
 		must(t, m.names.Change(bg, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(f)
 			if err == nil {
@@ -219,15 +219,15 @@ func TestRenewedWhileEmpty(t *testing.T) {
 			}
 			return tx.CutExtents(n, lcfs.Range{Len: lcfs.WindowSize})
 		}))
-		w.rotate(t)
+		w.rotateKey(t)
 		if rest {
-			m.put(t, f, lcfs.WindowSize, 3)
+			m.commitCell(t, f, lcfs.WindowSize, 3)
 		}
 		must(t, other.names.ResealInode(bg, f, w.epoch()))
 		m.attr(t, f)
 		_, _, err := m.store.Extents(bg, f, lcfs.Range{Off: lcfs.WindowSize, Len: lcfs.WindowSize})
 		must(t, err)
-		m.put(t, f, 0, 4)
+		m.commitCell(t, f, 0, 4)
 		for _, m := range []*mount{m, w.mount(t, false)} {
 			extents, _, err := m.store.Extents(bg, f, lcfs.Range{Len: 2 * lcfs.WindowSize})
 			if must(t, err); len(extents) != 2 || extents[0].Chunk != 4 {
@@ -237,15 +237,15 @@ func TestRenewedWhileEmpty(t *testing.T) {
 	}
 }
 
-// some returns that many mounts, one of which works alone.
-func (w *world) some(t *testing.T, count int) (mounts []*mount, vols []*ops.Volume) {
+// mountSeveral returns that many mounts, one of which works alone.
+func (w *world) mountSeveral(t *testing.T, count int) (mounts []*mount, vols []*ops.Volume) {
 	t.Helper()
 	for range count {
 		mounts = append(mounts, w.mount(t, true))
 		vols = append(vols, mounts[len(mounts)-1].Volume)
 	}
 	if count == 1 {
-		mounts[0].alone()
+		mounts[0].grantVolumeLease()
 	}
 	return mounts, vols
 }
@@ -258,7 +258,7 @@ func TestKeyChanges(t *testing.T) {
 			t.Log("seed", *seed)
 			w := newWorld(t).withData(t)
 			w.MaxExtents = 20
-			mounts, vols := w.some(t, count)
+			mounts, vols := w.mountSeveral(t, count)
 			shared := []lcfs.Ino{lcfs.RootIno, mounts[0].create(t, lcfs.RootIno, "a", meta.TypeDir)}
 			var workers []*opstest.Worker
 			var running sync.WaitGroup
@@ -268,7 +268,7 @@ func TestKeyChanges(t *testing.T) {
 				running.Go(func() {
 					for step := range 800 {
 						if i == 0 && step%200 == 199 {
-							w.rotate(t)
+							w.rotateKey(t)
 						}
 						if err := random.Step(); err != nil {
 							t.Errorf("%sstep %d: %v", random.Prefix, step, err)
@@ -299,7 +299,7 @@ func TestRenewAll(t *testing.T) {
 			t.Log("seed", *seed)
 			w := newWorld(t).withData(t)
 			w.MaxExtents = 20
-			mounts, vols := w.some(t, count)
+			mounts, vols := w.mountSeveral(t, count)
 			random := opstest.New(*seed, 1, []lcfs.Ino{lcfs.RootIno}, vols...)
 			steps := func(n int) {
 				for i := range n {
@@ -309,12 +309,12 @@ func TestRenewAll(t *testing.T) {
 				}
 			}
 			steps(2000)
-			w.rotate(t)
+			w.rotateKey(t)
 			ctx, cancel := context.WithCancel(bg)
 			var running sync.WaitGroup
 			t.Cleanup(running.Wait) // if a step fails
 			t.Cleanup(cancel)
-			worker := w.renewal(mounts[count-1])
+			worker := w.newRenewalWorker(mounts[count-1])
 			running.Go(func() {
 				if err := worker.Run(ctx); err != nil {
 					t.Error(err)
@@ -323,7 +323,7 @@ func TestRenewAll(t *testing.T) {
 				w.finishRenewal(t, worker.Progress().Epoch)
 			})
 			steps(500)
-			w.rotate(t)
+			w.rotateKey(t)
 			steps(500)
 			running.Wait()
 			must(t, mounts[0].SyncAll(bg))
@@ -367,7 +367,7 @@ func (w *world) renewPart(t *testing.T, ino lcfs.Ino) bool {
 func TestRenewLarge(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	d := m.create(t, root, "d", meta.TypeDir|0o755)
 	var want []string
 	for i := range 2300 { // more than a page
@@ -377,7 +377,7 @@ func TestRenewLarge(t *testing.T) {
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
 	const windows = 30
 	for i := range int64(windows) {
-		m.put(t, f, i*lcfs.WindowSize, lcfs.ChunkID(1+i))
+		m.commitCell(t, f, i*lcfs.WindowSize, lcfs.ChunkID(1+i))
 	}
 	for i := range 10 {
 		must(t, m.SetXattr(bg, f, fmt.Sprint("user.", i), bytes.Repeat([]byte{byte(i)}, lcfs.MaxXattr), 0))
@@ -385,8 +385,8 @@ func TestRenewLarge(t *testing.T) {
 	a, err := m.Lookup(bg, d, want[2000])
 	must(t, err)
 	before := []ops.Attr{a, m.attr(t, f)}
-	m.crowded(t)
-	w.rotate(t)
+	m.recallVolumeLease(t)
+	w.rotateKey(t)
 	runs := 0
 	for _, ino := range []lcfs.Ino{root, d, f} {
 		for done := false; !done; runs++ {
@@ -402,7 +402,7 @@ func TestRenewLarge(t *testing.T) {
 	if runs < 4 {
 		t.Errorf("all was done after %d runs", runs)
 	}
-	must(t, w.renewal(other).Run(bg)) // the small files
+	must(t, w.newRenewalWorker(other).Run(bg)) // the small files
 	w.finishRenewal(t, w.epoch())
 	cold := w.mount(t, false)
 	cold.wantNames(t, d, want...)
@@ -443,7 +443,7 @@ func TestLateName(t *testing.T) {
 		made <- err
 	}()
 	<-sealed
-	w.rotate(t)
+	w.rotateKey(t)
 	var listed atomic.Bool
 	w.Answer = func(g *wire.Get, r *wire.Rows) {
 		if g.List != nil && len(g.Names) == 0 && listed.CompareAndSwap(false, true) {
@@ -466,8 +466,8 @@ func TestForgedWithOldKey(t *testing.T) {
 	must(t, err)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o600)
-	w.rotate(t)
-	must(t, w.renewal(m).Run(bg))
+	w.rotateKey(t)
+	must(t, w.newRenewalWorker(m).Run(bg))
 	size := m.attr(t, f).Size
 	w.Answer = func(_ *wire.Get, r *wire.Rows) {
 		for i, b := range r.Inodes {
@@ -495,7 +495,7 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
-	m.put(t, f, lcfs.WindowSize, 1)
+	m.commitCell(t, f, lcfs.WindowSize, 1)
 	update := filedata.FileUpdate{Ino: f, Mtime: 1}
 	for i := range int64(300) {
 		update.Extents = append(update.Extents, meta.Extent{Off: lcfs.WindowSize + (2+2*i)*cell, Len: cell,
@@ -505,7 +505,7 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 		var changing atomic.Bool
 		changing.Store(true)
 		go func() {
-			w.rotate(t)
+			w.rotateKey(t)
 			changing.Store(false)
 		}()
 		for changing.Load() {

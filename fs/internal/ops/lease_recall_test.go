@@ -12,7 +12,7 @@ import (
 func TestWriteAfterRecall(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, lcfs.RootIno, "file", meta.TypeFile|0o644)
 	f, err := m.Open(bg, ino, false)
 	must(t, err)
@@ -20,8 +20,8 @@ func TestWriteAfterRecall(t *testing.T) {
 		t.Error("a handle of the lease's time wants to be flushed")
 	}
 	must(t, m.Write(bg, f, 0, []byte("before ")))
-	m.crowded(t)
-	must(t, m.data.WriteOutIf(bg, everything))
+	m.recallVolumeLease(t)
+	must(t, m.data.WriteOutIf(bg, matchAll))
 	must(t, m.Write(bg, f, 7, []byte("after")))
 	m.Release(ino)
 

@@ -19,8 +19,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// tree describes everything that a mount sees.
-func (m *mount) tree(t testing.TB) map[string]string {
+// describeTree describes everything that a mount sees.
+func (m *mount) describeTree(t testing.TB) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	var walk func(path string, ino lcfs.Ino)
@@ -103,11 +103,11 @@ func TestTurns(t *testing.T) {
 			turning = false
 		default:
 		}
-		m.alone()
+		m.grantVolumeLease()
 		a, err := m.Create(bg, lcfs.RootIno, "turn", meta.TypeFile, 0, ops.Caller{})
 		must(t, err)
-		m.crowded(t)
-		must(t, m.data.WriteOutIf(bg, everything))
+		m.recallVolumeLease(t)
+		must(t, m.data.WriteOutIf(bg, matchAll))
 		if got, err := other.Lookup(bg, lcfs.RootIno, "turn"); err != nil || got.Ino != a.Ino {
 			t.Errorf("the other mount finds %d, %v, want %d", got.Ino, err, a.Ino)
 		}
@@ -117,7 +117,7 @@ func TestTurns(t *testing.T) {
 		must(t, random.Check(m.Volume))
 		must(t, random.Check(other.Volume))
 	}
-	planReseal(t, "the other mount", other.tree(t), m.tree(t))
+	planReseal(t, "the other mount", other.describeTree(t), m.describeTree(t))
 }
 
 // TestRefused refuses commits now and then, and ends the session: changes are lost, and reported,
@@ -130,7 +130,7 @@ func TestRefused(t *testing.T) {
 				w := newWorld(t).withData(t)
 				m := w.mount(t, true)
 				if alone {
-					m.alone()
+					m.grantVolumeLease()
 				}
 				rnd := rand.New(rand.NewPCG(*seed, 9))
 				var calm atomic.Bool
@@ -155,14 +155,14 @@ func TestRefused(t *testing.T) {
 						m.data.LoseDirty(lcfs.Fenced)
 						m.names.Reset(lcfs.Fenced, m.conn.Renew)
 						if alone {
-							m.alone()
+							m.grantVolumeLease()
 						}
 					}
 				}
 				calm.Store(true)
 				for m.SyncAll(bg) != nil { // each reports one of the files that have lost something
 				}
-				planReseal(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
+				planReseal(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
 			})
 		}
 	}
@@ -173,7 +173,7 @@ func TestRefused(t *testing.T) {
 func TestLoss(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	refuse := atomic.Int32{}
 	w.Refuse = func(*meta.Commit) lcfs.Kind { return lcfs.Kind(refuse.Load()) }
 	other := m.create(t, root, "other", meta.TypeDir)
@@ -205,11 +205,11 @@ func TestLargeDirectory(t *testing.T) {
 	const many = 5000
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, true)
-	m.alone()
+	m.grantVolumeLease()
 	for i := range many {
 		m.create(t, root, fmt.Sprint("file", i), meta.TypeFile)
 	}
-	m.crowded(t)
+	m.recallVolumeLease(t)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -326,7 +326,7 @@ func TestLateData(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
-	m.alone()
+	m.grantVolumeLease()
 	f := m.openFile(t, ino)
 	must(t, m.Write(bg, f, 0, []byte("old")))
 	m.conn.Hold()
@@ -334,7 +334,7 @@ func TestLateData(t *testing.T) {
 	must(t, other.Write(bg, g, 0, []byte("new")))
 	must(t, other.Flush(bg, ino))
 	late := filedata.FileUpdate{Ino: ino, Size: 9, Mtime: m.names.Now(), Session: m.names.Session()}
-	m.end()
+	m.endSession()
 	wantKind(t, "fsync", m.FsyncFile(bg, f), lcfs.Fenced)
 	wantKind(t, "a commit that was under way", m.store.Commit(bg, []filedata.FileUpdate{late}, nil), lcfs.IO)
 	must(t, m.Fsync(bg, ino))
@@ -355,13 +355,13 @@ func TestLateData(t *testing.T) {
 func TestLostFile(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	m.create(t, root, "other", meta.TypeFile|0o644) // has numbers for more
 	m.conn.Hold()
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	f := m.openFile(t, ino)
 	must(t, m.Write(bg, f, 0, []byte("lost")))
-	m.end()
+	m.endSession()
 	wantKind(t, "the first fsync", m.Fsync(bg, ino), lcfs.Fenced)
 	for _, flush := range []func(context.Context, lcfs.Ino) error{m.Flush, m.Fsync, m.Fsync} {
 		err := m.Write(bg, f, 0, []byte("lost again"))
@@ -381,7 +381,7 @@ func TestLossBelow(t *testing.T) { synctest.Test(t, testLossBelow) }
 func testLossBelow(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	asked, answer := make(chan struct{}), make(chan lcfs.Kind)
 	var once sync.Once
 	w.Refuse = func(*meta.Commit) (kind lcfs.Kind) {
@@ -405,7 +405,7 @@ func testLossBelow(t *testing.T) {
 	}
 	m.create(t, root, "c", meta.TypeFile)
 	must(t, m.SyncNames(bg, root))
-	planReseal(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
+	planReseal(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
 }
 
 // TestOvertaken has others change a directory again and again before a mount does: from the second

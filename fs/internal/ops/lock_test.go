@@ -207,7 +207,7 @@ func (l *leasingLocker) Trust() time.Duration {
 	return time.Second
 }
 
-func (l *leasingLocker) look() (leased bool, asked, held int) {
+func (l *leasingLocker) readCounts() (leased bool, asked, held int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leased, l.asked, len(l.table.Held())
@@ -246,14 +246,14 @@ func TestLockLeaseGoesBack(t *testing.T) {
 				if other, err := m.TestLock(bg, lock(2, 0)); other == nil || err != nil {
 					t.Errorf("the lock is not in the way: %v", err)
 				}
-				if leased, asked, _ := masters.look(); !leased || asked > 10 {
+				if leased, asked, _ := masters.readCounts(); !leased || asked > 10 {
 					t.Fatalf("leased: %v; the masters were asked %d times", leased, asked)
 				}
 				masters.mu.Lock()
 				masters.table.Replace(lcfs.SessionID{}, nil) // a lease has them forget
 				masters.mu.Unlock()
 				end(m, masters)
-				if leased, _, held := masters.look(); leased || held != 1 {
+				if leased, _, held := masters.readCounts(); leased || held != 1 {
 					t.Errorf("still leased: %v; the masters know of %d locks", leased, held)
 				}
 			})
@@ -268,7 +268,7 @@ func TestLockLeaseGoesBack(t *testing.T) {
 			for range 50 {
 				must(t, m.Lock(bg, lock(1, 5), false))
 			}
-			if _, asked, _ := masters.look(); asked != 51 {
+			if _, asked, _ := masters.readCounts(); asked != 51 {
 				t.Errorf("the masters got %d of 51 requests: the unlock could remove a lock that they do not know", asked)
 			}
 		})

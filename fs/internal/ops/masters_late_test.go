@@ -23,7 +23,7 @@ func TestReplacedWhileOpening(t *testing.T) {
 		w := newWorld(t).withData(t)
 		m := w.mount(t, false)
 		if alone {
-			m.alone()
+			m.grantVolumeLease()
 		}
 		old, next := m.create(t, root, "file", meta.TypeFile|0o644), m.create(t, root, "next", meta.TypeFile|0o644)
 		for _, ino := range []lcfs.Ino{old, next} {
@@ -51,7 +51,7 @@ func TestLateAnswer(t *testing.T) {
 	changed, removed := maker.create(t, root, "changed", meta.TypeFile|0o644),
 		maker.create(t, root, "removed", meta.TypeFile|0o644)
 	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNodes = 8 })
-	m.alone()
+	m.grantVolumeLease()
 	asked, answer := make(chan struct{}), make(chan struct{})
 	var first atomic.Bool
 	w.Answer = func(g *wire.Get, _ *wire.Rows) {
@@ -109,7 +109,7 @@ func TestOpenRemoved(t *testing.T) {
 func TestOpenNew(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "new", meta.TypeFile|0o644)
 	chunks, answer := w.Refuse, make(chan struct{})
 	w.Refuse = func(c *meta.Commit) lcfs.Kind {
@@ -160,7 +160,7 @@ func TestLateAfterRefusal(t *testing.T) {
 	w := newWorld(t)
 	ino := w.mount(t, false).create(t, root, "changed", meta.TypeFile|0o644)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	asked, answer := make(chan struct{}), make(chan struct{})
 	var first atomic.Bool
 	w.Answer = func(g *wire.Get, _ *wire.Rows) {
@@ -200,7 +200,7 @@ func TestLateAfterRefusal(t *testing.T) {
 func TestNamedBeforeClose(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	a, f, err := m.Tmpfile(bg, root, meta.TypeFile|0o644, ops.Caller{}, false)
 	must(t, err)
 	must(t, m.SyncNames(bg, a.Ino))

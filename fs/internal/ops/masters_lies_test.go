@@ -16,8 +16,8 @@ import (
 
 const cell = 4096
 
-// put commits one cell of a file at off, as if its bytes were in chunk id.
-func (m *mount) put(t testing.TB, ino lcfs.Ino, off int64, id lcfs.ChunkID) {
+// commitCell commits one cell of a file at off, as if its bytes were in chunk id.
+func (m *mount) commitCell(t testing.TB, ino lcfs.Ino, off int64, id lcfs.ChunkID) {
 	t.Helper()
 	e := meta.Extent{Off: off, Len: cell, Sealed: cell, Chunk: id, Block: lcfs.ChunkHeaderSize}
 	must(t, m.store.Commit(bg, []filedata.FileUpdate{{Ino: ino, Extents: []meta.Extent{e}, Size: off + cell,
@@ -44,22 +44,22 @@ func newLiar(t *testing.T) *liar {
 	change := func(value string, chunk lcfs.ChunkID) {
 		must(t, m.SetXattr(bg, l.f, "user.a", []byte(value), 0))
 		for i := range int64(3) {
-			m.put(t, l.f, i*lcfs.WindowSize, chunk+lcfs.ChunkID(i))
+			m.commitCell(t, l.f, i*lcfs.WindowSize, chunk+lcfs.ChunkID(i))
 		}
 	}
 	change("old", 1)
 	w.Answer = func(g *wire.Get, r *wire.Rows) { l.past[g.String()] = r }
-	must(t, l.look(w.mount(t, false)))
+	must(t, l.readEverything(w.mount(t, false)))
 	w.Answer = nil
 	change("new", 11)
 	must(t, m.Unlink(bg, l.d, "g"))
 	must(t, m.Rename(bg, root, "l", l.d, "g", 0))
-	must(t, l.look(w.mount(t, false)))
+	must(t, l.readEverything(w.mount(t, false)))
 	return l
 }
 
-// look asks for all that is there.
-func (l *liar) look(m *mount) error {
+// readEverything asks for all that is there.
+func (l *liar) readEverything(m *mount) error {
 	for _, name := range []string{"f", "g"} {
 		if _, err := m.Lookup(bg, l.d, name); err != nil {
 			return err
@@ -78,8 +78,8 @@ func (l *liar) look(m *mount) error {
 	return err
 }
 
-// record changes the record of f in an answer.
-func (l *liar) record(change func(*meta.Inode)) func(*wire.Get, *wire.Rows) {
+// alterRecord changes the record of f in an answer.
+func (l *liar) alterRecord(change func(*meta.Inode)) func(*wire.Get, *wire.Rows) {
 	return func(_ *wire.Get, r *wire.Rows) {
 		for i, b := range r.Inodes {
 			if n, _ := meta.ParseInode(b); n.Ino == l.f {
@@ -101,12 +101,12 @@ func (l *liar) otherName(g *wire.Get, r *wire.Rows) {
 	l.heard["name"] = r
 }
 
-// listed tells a listing from a look-up, which brings names too.
-func listed(g *wire.Get) bool { return g.List != nil && len(g.Names) == 0 }
+// isListing tells a listing from a look-up, which brings names too.
+func isListing(g *wire.Get) bool { return g.List != nil && len(g.Names) == 0 }
 
-// endless lists the same page again and again.
-func (l *liar) endless(g *wire.Get, r *wire.Rows) {
-	if r.More = listed(g); !r.More {
+// repeatPage lists the same page again and again.
+func (l *liar) repeatPage(g *wire.Get, r *wire.Rows) {
+	if r.More = isListing(g); !r.More {
 		return
 	}
 	if first := l.heard["list"]; first != nil {
@@ -115,8 +115,9 @@ func (l *liar) endless(g *wire.Get, r *wire.Rows) {
 	l.heard["list"] = r
 }
 
-// replay answers some questions as before the last changes.
-func (l *liar) replay(which func(*wire.Get) bool, copy func(to, from *wire.Rows)) func(*wire.Get, *wire.Rows) {
+// replayOldAnswers answers some questions as before the last changes.
+func (l *liar) replayOldAnswers(which func(*wire.Get) bool,
+	copy func(to, from *wire.Rows)) func(*wire.Get, *wire.Rows) {
 	return func(g *wire.Get, r *wire.Rows) {
 		if past := l.past[g.String()]; past != nil && which(g) {
 			copy(r, past)
@@ -131,13 +132,13 @@ func TestLies(t *testing.T) {
 	first := func(g *wire.Get) bool { return len(g.Windows) > 0 && g.Windows[0].Index == 0 }
 	later := func(g *wire.Get) bool { return len(g.Windows) > 0 && g.Windows[0].Index > 0 }
 	for name, lie := range map[string]func(*wire.Get, *wire.Rows){
-		"a larger file":                  l.record(func(n *meta.Inode) { n.Size++ }),
-		"a record without authenticator": l.record(func(n *meta.Inode) { n.Auth = nil }),
-		"another's record":               l.record(func(n *meta.Inode) { n.Ino = l.link }),
+		"a larger file":                  l.alterRecord(func(n *meta.Inode) { n.Size++ }),
+		"a record without authenticator": l.alterRecord(func(n *meta.Inode) { n.Auth = nil }),
+		"another's record":               l.alterRecord(func(n *meta.Inode) { n.Ino = l.link }),
 		"another name":                   l.otherName,
-		"a listing without end":          l.endless,
+		"a listing without end":          l.repeatPage,
 		"a name withheld from a listing": func(g *wire.Get, r *wire.Rows) {
-			if listed(g) {
+			if isListing(g) {
 				r.Dentries = r.Dentries[1:]
 			}
 		},
@@ -154,19 +155,19 @@ func TestLies(t *testing.T) {
 				r.Windows = r.Windows[1:]
 			}
 		},
-		"old windows": l.replay(later, func(to, from *wire.Rows) {
+		"old windows": l.replayOldAnswers(later, func(to, from *wire.Rows) {
 			to.Windows, to.Extents = from.Windows,
 				from.Extents
 		}),
-		"an old list of windows": l.replay(first, func(to, from *wire.Rows) { to.Windows = from.Windows }),
-		"an old attribute": l.replay(func(g *wire.Get) bool { return len(g.Xattrs) > 0 },
+		"an old list of windows": l.replayOldAnswers(first, func(to, from *wire.Rows) { to.Windows = from.Windows }),
+		"an old attribute": l.replayOldAnswers(func(g *wire.Get) bool { return len(g.Xattrs) > 0 },
 			func(to, from *wire.Rows) { to.Xattrs = from.Xattrs }),
 		"no attributes": func(_ *wire.Get, r *wire.Rows) { r.Xattrs = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l.heard = map[string]*wire.Rows{}
 			l.Answer = lie
-			wantKind(t, "look", l.look(l.mount(t, false)), lcfs.Corrupt)
+			wantKind(t, "look", l.readEverything(l.mount(t, false)), lcfs.Corrupt)
 		})
 	}
 }
@@ -197,8 +198,8 @@ func TestRefusedRows(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
-	m.put(t, f, 0, 1)
-	m.put(t, f, lcfs.WindowSize, 2)
+	m.commitCell(t, f, 0, 1)
+	m.commitCell(t, f, lcfs.WindowSize, 2)
 	var refused *meta.Commit
 	w.Refuse = func(c *meta.Commit) lcfs.Kind {
 		if refused = c; c.Extents[0].Chunk == 66 {
@@ -211,7 +212,7 @@ func TestRefusedRows(t *testing.T) {
 		Mtime: 1}}, nil)
 	wantKind(t, "write", err, lcfs.NoSpace)
 	w.Refuse = nil
-	m.put(t, f, lcfs.WindowSize, 77)
+	m.commitCell(t, f, lcfs.WindowSize, 77)
 
 	w.Answer = func(_ *wire.Get, r *wire.Rows) {
 		for i := range r.Windows {
@@ -241,7 +242,7 @@ func TestForeignRecord(t *testing.T) {
 	public := w.mount(t, false).create(t, root, "public", meta.TypeFile|0o644)
 	m := there.mount(t, false)
 	secret := m.create(t, root, "secret", meta.TypeFile|0o600)
-	m.put(t, secret, 0, 99)
+	m.commitCell(t, secret, 0, 99)
 	if public != secret {
 		t.Fatalf("inode numbers %d and %d", public, secret)
 	}

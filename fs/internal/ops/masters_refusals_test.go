@@ -20,7 +20,7 @@ import (
 func TestChangeOfRemovedInode(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	file, dir := m.create(t, lcfs.RootIno, "f", meta.TypeFile), m.create(t, lcfs.RootIno, "d", meta.TypeDir)
 	unnamed, _, err := m.Tmpfile(bg, lcfs.RootIno, meta.TypeFile, ops.Caller{}, false)
 	must(t, err)
@@ -46,7 +46,7 @@ func TestChangeOfRemovedInode(t *testing.T) {
 func TestFreedInodeIsLeftOut(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	a, f, err := m.Tmpfile(bg, lcfs.RootIno, meta.TypeFile, ops.Caller{}, false)
 	must(t, err)
 	must(t, m.names.Flush(bg))
@@ -71,7 +71,7 @@ func TestRefusalKeepsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		m := w.mount(t, false)
-		m.alone()
+		m.grantVolumeLease()
 		var dirs []ops.File
 		for _, name := range []string{"refused", "in flight", "unsent"} {
 			dirs = append(dirs, m.OpenDir(m.create(t, lcfs.RootIno, name, meta.TypeDir)))
@@ -100,7 +100,7 @@ func TestRefusalBreaksPromise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t).withData(t)
 		m := w.mount(t, false)
-		m.alone()
+		m.grantVolumeLease()
 		dir := m.create(t, lcfs.RootIno, "d", meta.TypeDir)
 		a, f, err := m.Tmpfile(bg, dir, meta.TypeFile, ops.Caller{}, false)
 		must(t, err)
@@ -150,7 +150,7 @@ func TestLeasesCoverBatch(t *testing.T) {
 func TestBatchesFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t).mount(t, false)
-		m.alone()
+		m.grantVolumeLease()
 		name := func(i int) string { return strings.Repeat("n", lcfs.MaxName-3) + fmt.Sprintf("%03d", i) }
 		files := []lcfs.Ino{m.create(t, lcfs.RootIno, "a", meta.TypeFile), m.create(t, lcfs.RootIno, "b", meta.TypeFile)}
 		for i := range 600 {

@@ -13,7 +13,7 @@ import (
 // wait, but only as long as the masters answer. Then others may have been given the lease.
 func TestSilentMastersEndTrust(t *testing.T) {
 	m := newWorld(t).mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, lcfs.RootIno, "a", meta.TypeFile|0o644)
 	now, cancel := context.WithCancel(bg)
 	cancel()
@@ -30,14 +30,14 @@ func TestSilentMastersEndTrust(t *testing.T) {
 func TestLeasesEndWithTheirSession(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	m.create(t, root, "a", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
-	m.end()
+	m.endSession()
 	m.conn.SetTrust(time.Hour) // the masters serve the next session
 	m.wantNames(t, root, "a")
 	other := w.mount(t, false)
-	other.alone()
+	other.grantVolumeLease()
 	other.create(t, root, "b", meta.TypeFile|0o644)
 	must(t, other.SyncAll(bg))
 	m.wantNames(t, root, "a", "b")

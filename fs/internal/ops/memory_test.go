@@ -20,7 +20,7 @@ func TestCacheKeepsToMemory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			m := w.mount(t, false, func(c *metadata.Config) { c.MemoryLimit = limit })
-			m.alone()
+			m.grantVolumeLease()
 			value, inos := bytes.Repeat([]byte{1}, c.bytes), make([]lcfs.Ino, c.files)
 			for i := range inos {
 				inos[i] = m.create(t, root, fmt.Sprint(i), meta.TypeFile|0o644)

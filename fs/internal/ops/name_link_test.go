@@ -26,7 +26,7 @@ type order struct {
 	answer   lcfs.Kind     // to commits of bytes
 }
 
-func watch(t *testing.T, w *world) *order {
+func watchCommitOrder(t *testing.T, w *world) *order {
 	o := &order{bytes: make(chan struct{})}
 	o.released = sync.OnceFunc(func() { close(o.bytes) })
 	t.Cleanup(o.released)
@@ -58,8 +58,8 @@ func watch(t *testing.T, w *world) *order {
 	return o
 }
 
-// unnamed makes a file without a name, writes to it, gives it a name and closes it.
-func (m *mount) unnamed(t testing.TB, text, name string) lcfs.Ino {
+// linkTmpfile makes a file without a name, writes to it, gives it a name and closes it.
+func (m *mount) linkTmpfile(t testing.TB, text, name string) lcfs.Ino {
 	t.Helper()
 	a, f, err := m.Tmpfile(bg, root, meta.TypeFile|0o644, ops.Caller{}, false)
 	must(t, err)
@@ -79,11 +79,11 @@ func (m *mount) unnamed(t testing.TB, text, name string) lcfs.Ino {
 func TestLinkWaitsForNoBytes(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
-	o := watch(t, w)
+	m.grantVolumeLease()
+	o := watchCommitOrder(t, w)
 	var want []string
 	for i := range 10 {
-		ino := m.unnamed(t, "text", fmt.Sprint("linked", i))
+		ino := m.linkTmpfile(t, "text", fmt.Sprint("linked", i))
 		want = append(want, fmt.Sprint("name ", ino))
 	}
 	var all sync.WaitGroup
@@ -125,12 +125,12 @@ func TestLinkWaitsForNoBytes(t *testing.T) {
 func TestLinkedBytesRefused(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.OpenDir(root)
 	defer m.CloseDir(root)
-	o := watch(t, w)
+	o := watchCommitOrder(t, w)
 	o.answer = lcfs.Invalid
-	m.unnamed(t, "text", "linked")
+	m.linkTmpfile(t, "text", "linked")
 	o.released()
 	wantKind(t, "fsync of the directory", m.FsyncDir(bg, dir), lcfs.Invalid)
 	must(t, m.FsyncDir(bg, dir))
@@ -145,16 +145,16 @@ func TestLinkedBytesRefused(t *testing.T) {
 func TestLinkedFileKept(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
-	o := watch(t, w)
-	m.unnamed(t, "precious", "linked")
+	m.grantVolumeLease()
+	o := watchCommitOrder(t, w)
+	m.linkTmpfile(t, "precious", "linked")
 	m.conn.Hold()
 	o.released()
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.salvaged(t)
+	files, undone := w.readLostFound(t)
 	if files["linked"] != "100644 0 precious" {
-		t.Errorf("kept: %s\n%s", lines(files), undone)
+		t.Errorf("kept: %s\n%s", formatLines(files), undone)
 	}
 }
 
@@ -166,8 +166,8 @@ func TestLinkedNameLost(t *testing.T) {
 			t.Run(fmt.Sprintf("shared=%v,ends=%v", shared, ends), func(t *testing.T) {
 				w := newWorld(t).withData(t)
 				m := w.mount(t, false)
-				m.alone()
-				o := watch(t, w)
+				m.grantVolumeLease()
+				o := watchCommitOrder(t, w)
 				take, refused := w.Refuse, false
 				w.Refuse = func(c *meta.Commit) lcfs.Kind {
 					switch {
@@ -175,22 +175,22 @@ func TestLinkedNameLost(t *testing.T) {
 						return take(c)
 					case ends:
 						refused = true
-						m.end()
+						m.endSession()
 						return lcfs.Fenced
 					}
 					refused = true
 					return lcfs.NoSpace
 				}
-				m.unnamed(t, "precious", "linked")
+				m.linkTmpfile(t, "precious", "linked")
 				if shared {
 					m.names.Recall([]lcfs.Ino{lcfs.WholeVolume}, func(_, _ []lcfs.Ino) {})
 				}
 				o.released()
 				_ = m.names.Flush(bg)
 				must(t, m.keeper.Save(bg))
-				files, undone := w.salvaged(t)
+				files, undone := w.readLostFound(t)
 				if files["linked"] != "100644 0 precious" {
-					t.Errorf("kept: %s\n%s", lines(files), undone)
+					t.Errorf("kept: %s\n%s", formatLines(files), undone)
 				}
 			})
 		}
@@ -203,8 +203,8 @@ func TestTruncateAfterLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t).withData(t)
 		m, other := w.mount(t, false), w.mount(t, false)
-		m.alone()
-		o := watch(t, w)
+		m.grantVolumeLease()
+		o := watchCommitOrder(t, w)
 		take, named := w.Refuse, ""
 		w.Refuse = func(c *meta.Commit) lcfs.Kind {
 			if len(c.Dentries) > 0 {
@@ -244,16 +244,16 @@ func TestChangeStopsPromises(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t).withData(t)
 		m := w.mount(t, false)
-		m.alone()
-		o := watch(t, w)
-		m.unnamed(t, "text", "first")
+		m.grantVolumeLease()
+		o := watchCommitOrder(t, w)
+		m.linkTmpfile(t, "text", "first")
 		var all sync.WaitGroup
 		all.Go(func() { m.create(t, root, "change", meta.TypeFile|0o644) })
 		synctest.Wait()
 		time.Sleep(time.Second)
 		linked := make(chan struct{})
 		all.Go(func() {
-			m.unnamed(t, "text", "second")
+			m.linkTmpfile(t, "text", "second")
 			close(linked)
 		})
 		synctest.Wait()
@@ -274,10 +274,10 @@ func TestWriteAfterLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t).withData(t)
 		m := w.mount(t, false)
-		m.alone()
-		o := watch(t, w)
+		m.grantVolumeLease()
+		o := watchCommitOrder(t, w)
 		log := m.create(t, root, "log", meta.TypeFile|0o644)
-		m.unnamed(t, "text", "linked")
+		m.linkTmpfile(t, "text", "linked")
 		_, err := m.DropPrivileges(bg, log)
 		must(t, err)
 		m.write(t, log, 0, "line")
@@ -334,8 +334,8 @@ func TestCallsAfterLink(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t).withData(t)
 			m := w.mount(t, false)
-			m.alone()
-			o := watch(t, w)
+			m.grantVolumeLease()
+			o := watchCommitOrder(t, w)
 			dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 			a, f, err := m.Tmpfile(bg, root, meta.TypeFile|0o644, ops.Caller{}, false)
 			must(t, err)
@@ -350,9 +350,9 @@ func TestCallsAfterLink(t *testing.T) {
 			if err := <-done; lcfs.KindOf(err) != c.want {
 				t.Errorf("%s: %v, want %q", what, err, c.want)
 			}
-			m.crowded(t)
-			if left := w.mount(t, false).found(t, root, "", map[string]string{}); !maps.Equal(left, c.left) {
-				t.Errorf("%s leaves\n%s\nwant\n%s", what, lines(left), lines(c.left))
+			m.recallVolumeLease(t)
+			if left := w.mount(t, false).describeBelow(t, root, "", map[string]string{}); !maps.Equal(left, c.left) {
+				t.Errorf("%s leaves\n%s\nwant\n%s", what, formatLines(left), formatLines(c.left))
 			}
 		})
 	}

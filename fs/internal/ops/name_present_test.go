@@ -18,7 +18,7 @@ func TestPresent(t *testing.T) {
 		m := w.mount(t, false)
 		other := m
 		if alone {
-			m.alone()
+			m.grantVolumeLease()
 		} else {
 			other = w.mount(t, false)
 		}

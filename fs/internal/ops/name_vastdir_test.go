@@ -21,22 +21,22 @@ import (
 // fewNames makes directories of more than 64 names vast, with pages of 4.
 func fewNames(c *metadata.Config) { c.MaxNames = 128 }
 
-// filled makes a directory with files that stay.
-func (w *world) filled(t testing.TB, count int) lcfs.Ino {
+// createFilledDir makes a directory with files that stay.
+func (w *world) createFilledDir(t testing.TB, count int) lcfs.Ino {
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, fmt.Sprint(count), meta.TypeDir|0o755)
 	for i := range count {
 		m.create(t, dir, fmt.Sprint("stays-", i), meta.TypeFile|0o644)
 	}
 	must(t, m.names.Flush(bg))
-	m.crowded(t)
+	m.recallVolumeLease(t)
 	return dir
 }
 
-// walk reads a directory from a position on and calls between after each page. It returns how often
-// each name came.
-func (m *mount) walk(t testing.TB, dir lcfs.Ino, from uint64, between func([]metadata.Entry)) map[string]int {
+// walkDir reads a directory from a position on and calls between after each page. It returns how
+// often each name came.
+func (m *mount) walkDir(t testing.TB, dir lcfs.Ino, from uint64, between func([]metadata.Entry)) map[string]int {
 	t.Helper()
 	came := map[string]int{}
 	for w := (metadata.DirCursor{From: from}); !w.End; between(w.Page) {
@@ -54,17 +54,17 @@ func TestVastDirectory(t *testing.T) {
 	const count = 500
 	for _, alone := range []bool{true, false} {
 		w := newWorld(t)
-		dir := w.filled(t, count)
+		dir := w.createFilledDir(t, count)
 		m := w.mount(t, false, fewNames)
 		other := m
 		if alone {
-			m.alone()
+			m.grantVolumeLease()
 		} else {
 			other = w.mount(t, false, fewNames)
 		}
 		var order []metadata.Entry
 		made := 0
-		came := m.walk(t, dir, 0, func(page []metadata.Entry) {
+		came := m.walkDir(t, dir, 0, func(page []metadata.Entry) {
 			if len(page) > 4 {
 				t.Fatalf("a page of %d names", len(page))
 			}
@@ -80,7 +80,7 @@ func TestVastDirectory(t *testing.T) {
 			}
 		}
 		at := rand.IntN(len(order))
-		came = m.walk(t, dir, order[at].Cookie, func([]metadata.Entry) {})
+		came = m.walkDir(t, dir, order[at].Cookie, func([]metadata.Entry) {})
 		for i, e := range order {
 			if strings.HasPrefix(e.Name, "stays-") && (came[e.Name] == 1) != (i > at) {
 				t.Fatalf("alone %v: name %d came %d times from position %d on", alone, i, came[e.Name], at)
@@ -97,10 +97,10 @@ func TestVastDirectory(t *testing.T) {
 // is gone: what masters do not know yet has to be remembered.
 func TestVastRemoved(t *testing.T) {
 	w := newWorld(t)
-	dir := w.filled(t, 500)
+	dir := w.createFilledDir(t, 500)
 	m := w.mount(t, false, fewNames)
-	m.alone()
-	m.walk(t, dir, 0, func(page []metadata.Entry) {
+	m.grantVolumeLease()
+	m.walkDir(t, dir, 0, func(page []metadata.Entry) {
 		wantKind(t, "remove the directory", m.Rmdir(bg, root, "500"), lcfs.NotEmpty)
 		for _, e := range page {
 			must(t, m.Unlink(bg, dir, e.Name))
@@ -121,13 +121,13 @@ func TestVastRemovedInOrder(t *testing.T) {
 	}
 	const count, most = 20_000, 4000
 	w := newWorld(t)
-	dir := w.filled(t, count)
+	dir := w.createFilledDir(t, count)
 	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNames, c.MaxNodes = most, 2*most })
-	m.alone()
+	m.grantVolumeLease()
 	var asked atomic.Int64 // also beside the program
 	w.Answer = func(*wire.Get, *wire.Rows) { asked.Add(1) }
 	var read []metadata.Entry
-	m.walk(t, dir, 0, func(page []metadata.Entry) {
+	m.walkDir(t, dir, 0, func(page []metadata.Entry) {
 		read = append(read, page...)
 		if len(read) < most*3/4 && len(page) > 0 {
 			return
@@ -150,9 +150,9 @@ func TestVastRemovedInOrder(t *testing.T) {
 func TestVastInOrder(t *testing.T) {
 	const count, most, wanted = 10_000, 4000, 500
 	w := newWorld(t)
-	dir := w.filled(t, count)
+	dir := w.createFilledDir(t, count)
 	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNames = most })
-	m.alone()
+	m.grantVolumeLease()
 	var read []metadata.Entry
 	for at := (metadata.DirCursor{}); len(read) < most*3/4; read = append(read, at.Page...) {
 		must(t, m.Next(bg, dir, &at))
@@ -175,9 +175,9 @@ func TestVastInOrder(t *testing.T) {
 // TestVastLie has the masters leave out a name of a vast directory.
 func TestVastLie(t *testing.T) {
 	w := newWorld(t)
-	dir := w.filled(t, 500)
+	dir := w.createFilledDir(t, 500)
 	m := w.mount(t, false, fewNames)
-	m.walk(t, dir, 0, func([]metadata.Entry) {})
+	m.walkDir(t, dir, 0, func([]metadata.Entry) {})
 	asked := 0
 	w.Answer = func(g *wire.Get, rows *wire.Rows) {
 		if asked++; asked == 50 {
@@ -192,7 +192,7 @@ func TestVastLie(t *testing.T) {
 func TestVastMade(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false, fewNames)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, "d", meta.TypeDir|0o755)
 	asked := 0
 	w.Answer = func(*wire.Get, *wire.Rows) { asked++ }
@@ -202,10 +202,10 @@ func TestVastMade(t *testing.T) {
 	if asked > 20 {
 		t.Errorf("the masters were asked %d times whether a name is free", asked)
 	}
-	wantKind(t, "make what is there", again(m, dir, "7"), lcfs.Exist)
+	wantKind(t, "make what is there", tryCreate(m, dir, "7"), lcfs.Exist)
 }
 
-func again(m *mount, dir lcfs.Ino, name string) error {
+func tryCreate(m *mount, dir lcfs.Ino, name string) error {
 	_, err := m.Create(bg, dir, name, meta.TypeFile|0o644, 0, ops.Caller{})
 	return err
 }
@@ -216,10 +216,10 @@ func TestVastListingCounted(t *testing.T) {
 	w := newWorld(t)
 	var cost [2]uint64
 	for i, count := range []int{500, 5000} {
-		dir := w.filled(t, count)
+		dir := w.createFilledDir(t, count)
 		m := w.mount(t, false, fewNames)
-		m.alone()
-		m.walk(t, dir, 0, func([]metadata.Entry) {})
+		m.grantVolumeLease()
+		m.walkDir(t, dir, 0, func([]metadata.Entry) {})
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for w := (metadata.DirCursor{}); !w.End; {
@@ -239,14 +239,14 @@ func TestVastMemory(t *testing.T) {
 	w := newWorld(t)
 	var kept [2]int64
 	for i, count := range []int{1000, 10000} {
-		dir := w.filled(t, count)
+		dir := w.createFilledDir(t, count)
 		m := w.mount(t, false, fewNames, func(c *metadata.Config) { c.MaxNodes = 200 })
-		m.alone()
-		before, pages := heap(), 0
+		m.grantVolumeLease()
+		before, pages := heapBytes(), 0
 		for w := (metadata.DirCursor{}); !w.End; pages++ {
 			must(t, m.Next(bg, dir, &w))
 			if pages%(count/16) == 0 {
-				kept[i] = max(kept[i], heap()-before)
+				kept[i] = max(kept[i], heapBytes()-before)
 			}
 		}
 		runtime.KeepAlive(m)
@@ -256,7 +256,7 @@ func TestVastMemory(t *testing.T) {
 	}
 }
 
-func heap() int64 {
+func heapBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()
@@ -269,9 +269,9 @@ func BenchmarkGrowthListing(b *testing.B) {
 	for _, count := range []int{1000, 10000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			w := newWorld(b)
-			dir := w.filled(b, count)
+			dir := w.createFilledDir(b, count)
 			m := w.mount(b, false, func(c *metadata.Config) { c.MaxNames = 1000 })
-			m.alone()
+			m.grantVolumeLease()
 			for b.Loop() {
 				for w := (metadata.DirCursor{}); !w.End; {
 					must(b, m.Next(bg, dir, &w))

@@ -11,14 +11,14 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// each runs f on a mount with the lease and on one without.
-func each(t *testing.T, f func(t *testing.T, w *world, m *mount)) {
+// inBothModes runs f on a mount with the lease and on one without.
+func inBothModes(t *testing.T, f func(t *testing.T, w *world, m *mount)) {
 	for _, name := range []string{"alone", "through"} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t).withData(t)
 			m := w.mount(t, false)
 			if name == "alone" {
-				m.alone()
+				m.grantVolumeLease()
 			}
 			f(t, w, m)
 		})
@@ -54,7 +54,7 @@ const root = lcfs.RootIno
 
 // TestTimes checks which times an operation changes: that it does, and not those of others.
 func TestTimes(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		d := m.create(t, root, "d", meta.TypeDir|0o755)
 		e := m.create(t, root, "e", meta.TypeDir|0o755)
 		f := m.create(t, d, "f", meta.TypeFile|0o644)
@@ -107,7 +107,7 @@ func contains(list []lcfs.Ino, ino lcfs.Ino) bool {
 // TestOwner has a directory hand its group on if it is setgid, and the right to do so to
 // directories.
 func TestOwner(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		d := m.create(t, root, "d", meta.TypeDir|0o2755)
 		gid := uint32(50)
 		_, err := m.SetAttr(bg, d, ops.Change{GID: &gid})
@@ -130,7 +130,7 @@ func TestOwner(t *testing.T) {
 
 // TestErrors holds which of several errors comes first, where programs rely on it.
 func TestErrors(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		d := m.create(t, root, "d", meta.TypeDir|0o755)
 		s := m.create(t, d, "s", meta.TypeDir|0o755)
 		f := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -186,7 +186,7 @@ func TestNumbersLast(t *testing.T) {
 
 // TestSameInode renames one name of a file onto another: nothing happens.
 func TestSameInode(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		f := m.create(t, root, "f", meta.TypeFile|0o644)
 		_, err := m.Link(bg, f, root, "g")
 		must(t, err)
@@ -219,7 +219,7 @@ func TestSameNoMore(t *testing.T) {
 // TestOpenUnlinked reads and writes files that have lost their names, by removal and by a rename
 // over them; they are gone with their last handle.
 func TestOpenUnlinked(t *testing.T) {
-	each(t, func(t *testing.T, w *world, m *mount) {
+	inBothModes(t, func(t *testing.T, w *world, m *mount) {
 		a, b := m.create(t, root, "a", meta.TypeFile|0o644), m.create(t, root, "b", meta.TypeFile|0o644)
 		fa, fb := m.openFile(t, a), m.openFile(t, b)
 		must(t, m.Write(bg, fa, 0, []byte("old a")))
@@ -253,7 +253,7 @@ func TestOpenUnlinked(t *testing.T) {
 // TestChangeUnlinked changes a file that the masters keep only because it is open, and closes it:
 // nothing else may be lost with that change.
 func TestChangeUnlinked(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		ino := m.create(t, root, "a", meta.TypeFile|0o644)
 		m.openFile(t, ino)
 		must(t, m.Unlink(bg, root, "a"))
@@ -269,7 +269,7 @@ func TestChangeUnlinked(t *testing.T) {
 
 // TestTruncate changes sizes below and above data that is committed, and data that is not.
 func TestTruncate(t *testing.T) {
-	each(t, func(t *testing.T, w *world, m *mount) {
+	inBothModes(t, func(t *testing.T, w *world, m *mount) {
 		ino := m.create(t, root, "f", meta.TypeFile|0o644)
 		f := m.openFile(t, ino)
 		defer m.Release(ino)
@@ -317,7 +317,7 @@ func TestTruncate(t *testing.T) {
 // TestPinnedTime sets the mtime of a file with uncommitted data: committing it must not set it
 // again, a later write must.
 func TestPinnedTime(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		ino := m.create(t, root, "f", meta.TypeFile|0o644)
 		f := m.openFile(t, ino)
 		defer m.Release(ino)
@@ -345,7 +345,7 @@ func TestPinnedTime(t *testing.T) {
 
 // TestAllocateRoom takes room for granted that snapshots would make, and no more.
 func TestAllocateRoom(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		ino := m.create(t, root, "f", meta.TypeFile|0o644)
 		must(t, m.Allocate(bg, ino, 0, lcfs.Range{Len: 2 << 40}))
 		wantKind(t, "more", m.Allocate(bg, ino, 0, lcfs.Range{Len: 5 << 40}), lcfs.NoSpace)
@@ -354,7 +354,7 @@ func TestAllocateRoom(t *testing.T) {
 
 // TestHoles makes holes, and finds them in a file that is larger than anybody could look through.
 func TestHoles(t *testing.T) {
-	each(t, func(t *testing.T, _ *world, m *mount) {
+	inBothModes(t, func(t *testing.T, _ *world, m *mount) {
 		ino := m.create(t, root, "f", meta.TypeFile|0o644)
 		f := m.openFile(t, ino)
 		defer m.Release(ino)
@@ -422,12 +422,12 @@ func TestAppend(t *testing.T) {
 		must(t, a.Write(bg, fa, 0, []byte("a")))
 		must(t, b.Write(bg, fb, 0, []byte("b")))
 	}
-	a.alone()
+	a.grantVolumeLease()
 	must(t, a.Write(bg, fa, 5, []byte("c")))
 	must(t, a.Write(bg, fa, 5, []byte("d")))
-	a.crowded(t)
+	a.recallVolumeLease(t)
 	a.Appended()
-	must(t, a.data.WriteOutIf(bg, everything))
+	must(t, a.data.WriteOutIf(bg, matchAll))
 	must(t, b.Write(bg, fb, 5, []byte("e")))
 	must(t, a.Write(bg, fa, 12, []byte("f")))
 	if got := b.read(t, fb); string(got) != "ababababab"+"cdef" {
@@ -516,7 +516,7 @@ func TestManyXattrs(t *testing.T) {
 	for size, atLeast := range map[int]int{lcfs.MaxXattr: 10, 1: 1000} {
 		w := newWorld(t)
 		m := w.mount(t, false)
-		m.alone()
+		m.grantVolumeLease()
 		f := m.create(t, root, "f", meta.TypeFile|0o644)
 		count, err := 0, error(nil)
 		for ; err == nil && count < 10_000; count++ {

@@ -24,7 +24,7 @@ func TestAlone(t *testing.T) {
 			w := newWorld(t).withData(t)
 			w.MaxExtents = 20
 			m := w.mount(t, true, func(c *metadata.Config) { c.MaxNodes, c.MaxNames = nodes, nodes/10 })
-			m.alone()
+			m.grantVolumeLease()
 			random := opstest.New(*seed, 1, []lcfs.Ino{lcfs.RootIno}, m.Volume)
 			for i := range 6000 {
 				if err := random.Step(); err != nil {

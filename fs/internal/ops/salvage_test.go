@@ -16,8 +16,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// found describes everything below a directory, by path: type, mode, owner and content.
-func (m *mount) found(t testing.TB, dir lcfs.Ino, at string, all map[string]string) map[string]string {
+// describeBelow describes everything below a directory, by path: type, mode, owner and content.
+func (m *mount) describeBelow(t testing.TB, dir lcfs.Ino, at string, all map[string]string) map[string]string {
 	t.Helper()
 	list, _, err := m.List(bg, dir)
 	must(t, err)
@@ -34,19 +34,19 @@ func (m *mount) found(t testing.TB, dir lcfs.Ino, at string, all map[string]stri
 			must(t, err)
 			content = string(target)
 		case meta.TypeDir:
-			m.found(t, e.Ino, at+e.Name+"/", all)
+			m.describeBelow(t, e.Ino, at+e.Name+"/", all)
 		}
 		all[at+e.Name] = fmt.Sprintf("%o %d %s", a.Mode, a.UID, content)
 	}
 	return all
 }
 
-// salvaged returns what lost+found has, without the one directory in it, and undone.txt by itself.
-// With nothing there both are empty.
-func (w *world) salvaged(t testing.TB) (files map[string]string, undone string) {
+// readLostFound returns what lost+found has, without the one directory in it, and undone.txt by
+// itself. With nothing there both are empty.
+func (w *world) readLostFound(t testing.TB) (files map[string]string, undone string) {
 	t.Helper()
 	files = map[string]string{}
-	for name, what := range w.mount(t, false).found(t, root, "", map[string]string{}) {
+	for name, what := range w.mount(t, false).describeBelow(t, root, "", map[string]string{}) {
 		if parts := strings.SplitN(name, "/", 3); len(parts) == 3 && strings.HasPrefix(parts[0], "lost+found") {
 			if strings.HasSuffix(parts[1], ".unfinished") {
 				t.Errorf("%s was not finished", parts[1])
@@ -59,8 +59,8 @@ func (w *world) salvaged(t testing.TB) (files map[string]string, undone string) 
 	return files, undone
 }
 
-// end has the session end with all that was pending.
-func (m *mount) end() {
+// endSession has the session end with all that was pending.
+func (m *mount) endSession() {
 	m.conn.Fence()
 	m.data.LoseDirty(lcfs.Fenced)
 	m.names.Reset(lcfs.Fenced, m.conn.Renew)
@@ -79,7 +79,7 @@ func (m *mount) write(t testing.TB, ino lcfs.Ino, off int64, text string) {
 func TestSalvage(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o750)
 	edited, kept := m.create(t, dir, "edited", meta.TypeFile|0o640), m.create(t, dir, "kept", meta.TypeFile|0o644)
 	m.create(t, root, "moved", meta.TypeFile|0o644)
@@ -112,9 +112,9 @@ func TestSalvage(t *testing.T) {
 	must(t, other.Write(bg, g, 0, []byte("theirs")))
 	must(t, other.Flush(bg, edited))
 
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.salvaged(t)
+	files, undone := w.readLostFound(t)
 	want := map[string]string{
 		"dir":                 "40750 0 ",
 		"dir/edited":          "100640 0 012xyz6789",
@@ -125,7 +125,7 @@ func TestSalvage(t *testing.T) {
 		"second name":         "100600 0 new text",
 	}
 	if !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 	t.Log(undone)
 	for _, line := range []string{"moved    moved is there again; it had gone to dir/there",
@@ -148,9 +148,9 @@ func TestSalvage(t *testing.T) {
 func TestSalvageCopies(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	source, target := m.create(t, root, "source", meta.TypeFile|0o644), m.create(t, root, "target", meta.TypeFile|0o644)
-	within := m.file(t, "within", 0)
+	within := m.createWithBytesAt(t, "within", 0)
 	m.write(t, source, 0, "0123456789")
 	m.write(t, target, 0, "there before")
 	m.write(t, within.Ino, 0, "abcdefghij")
@@ -168,17 +168,17 @@ func TestSalvageCopies(t *testing.T) {
 	_, err := m.SetAttr(bg, target, ops.Change{Mtime: &mtime}) // size and time then show no change
 	must(t, err)
 	m.copy(t, within, 5, within, 2, 3)
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.salvaged(t)
+	files, undone := w.readLostFound(t)
 	want := map[string]string{"new": "100600 0 0123456789", "target": "100644 0 0123456789re",
 		"within": "100644 0 abfghfghij"}
 	if !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s\n%s", lines(files), lines(want), undone)
+		t.Errorf("kept:\n%s\nwant:\n%s\n%s", formatLines(files), formatLines(want), undone)
 	}
 }
 
-func lines(m map[string]string) string {
+func formatLines(m map[string]string) string {
 	var b strings.Builder
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		fmt.Fprintf(&b, "%q: %q\n", k, m[k])
@@ -191,7 +191,7 @@ func lines(m map[string]string) string {
 func TestSalvageAgain(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	must(t, m.SyncAll(bg))
 	m.conn.Hold()
@@ -201,7 +201,7 @@ func TestSalvageAgain(t *testing.T) {
 		m.write(t, m.create(t, dir, name, meta.TypeFile|0o600), int64(i), name)
 		want["dir/"+name] = "100600 0 " + strings.Repeat("\x00", i) + name
 	}
-	m.end()
+	m.endSession()
 	pass := w.Refuse
 	for allowed := 0; ; allowed++ {
 		left := allowed
@@ -215,16 +215,16 @@ func TestSalvageAgain(t *testing.T) {
 		if err := m.keeper.Save(bg); err == nil {
 			break
 		}
-		m.end()
+		m.endSession()
 		if allowed > 20 {
 			t.Fatal("it never ends")
 		}
 	}
 	w.Refuse = pass
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	if files, _ := w.salvaged(t); !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+	if files, _ := w.readLostFound(t); !maps.Equal(files, want) {
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 }
 
@@ -233,7 +233,7 @@ func TestSalvageAgain(t *testing.T) {
 func TestSalvageRefused(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	must(t, m.SyncAll(bg))
 	pass, full := w.Refuse, true
@@ -252,11 +252,11 @@ func TestSalvageRefused(t *testing.T) {
 	wantKind(t, "sync", m.SyncNames(bg, dir), lcfs.NoSpace)
 	full = false
 	must(t, m.keeper.Save(bg))
-	files, _ := w.salvaged(t)
+	files, _ := w.readLostFound(t)
 	want := map[string]string{"dir": "40755 0 ", "dir/new": "100600 0 text", "dir/sub": "40700 0 ",
 		"dir/sub/below": "100600 0 "}
 	if !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 }
 
@@ -265,19 +265,19 @@ func TestSalvageRefused(t *testing.T) {
 func TestSalvageNothing(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "file", meta.TypeFile|0o600)
 	m.write(t, ino, 0, "text")
 	must(t, m.SyncAll(bg))
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	m.alone()
+	m.grantVolumeLease()
 	m.conn.Hold()
 	m.write(t, ino, 0, "text") // as it is there already
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
-	if all := m.found(t, root, "", map[string]string{}); len(all) != 1 {
-		t.Errorf("there is more than one file:\n%s", lines(all))
+	if all := m.describeBelow(t, root, "", map[string]string{}); len(all) != 1 {
+		t.Errorf("there is more than one file:\n%s", formatLines(all))
 	}
 }
 
@@ -296,8 +296,8 @@ func TestSalvagePlaces(t *testing.T) {
 	m.write(t, large, 0, text)
 	must(t, m.SyncAll(bg))
 	for _, mount := range []*mount{m, other} {
-		mount.alone() // the fake masters do not mind
-		mount.found(t, root, "", map[string]string{})
+		mount.grantVolumeLease() // the fake masters do not mind
+		mount.describeBelow(t, root, "", map[string]string{})
 		mount.conn.Hold()
 	}
 	m.write(t, linked, 2, "r")
@@ -308,11 +308,11 @@ func TestSalvagePlaces(t *testing.T) {
 	before := w.cluster.Stored()
 	var saving sync.WaitGroup
 	for _, mount := range []*mount{m, other} {
-		mount.end()
+		mount.endSession()
 		saving.Go(func() { must(t, mount.keeper.Save(bg)) })
 	}
 	saving.Wait()
-	all := third.found(t, root, "", map[string]string{})
+	all := third.describeBelow(t, root, "", map[string]string{})
 	got := map[string]int{}
 	for name, what := range all {
 		if parts := strings.Split(name, "/"); len(parts) == 3 && parts[0] == "lost+found.2" &&
@@ -335,7 +335,7 @@ func TestSalvagePlaces(t *testing.T) {
 func TestSalvageUnwanted(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "file", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
 	pass := w.Refuse
@@ -350,8 +350,8 @@ func TestSalvageUnwanted(t *testing.T) {
 	must(t, m.Unlink(bg, root, "file"))
 	w.Refuse = pass
 	must(t, m.keeper.Save(bg))
-	if all := m.found(t, root, "", map[string]string{}); len(all) > 0 {
-		t.Errorf("there is something:\n%s", lines(all))
+	if all := m.describeBelow(t, root, "", map[string]string{}); len(all) > 0 {
+		t.Errorf("there is something:\n%s", formatLines(all))
 	}
 }
 
@@ -360,7 +360,7 @@ func TestSalvageUnwanted(t *testing.T) {
 func TestSalvageNoRoom(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	told, untold := m.create(t, root, "told", meta.TypeFile|0o644), m.create(t, root, "untold", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
 	pass := w.Refuse
@@ -380,7 +380,7 @@ func TestSalvageNoRoom(t *testing.T) {
 	m.Release(told)
 	wantKind(t, "the end of the mount", m.Leave(bg), lcfs.NoSpace)
 	must(t, m.keeper.Save(bg))
-	all := m.found(t, root, "", map[string]string{})
+	all := m.describeBelow(t, root, "", map[string]string{})
 	kept := 0
 	for path := range all {
 		if strings.HasSuffix(path, "/told") {
@@ -390,7 +390,7 @@ func TestSalvageNoRoom(t *testing.T) {
 		}
 	}
 	if kept != 1 {
-		t.Errorf("the file that nobody heard of is kept %d times:\n%s", kept, lines(all))
+		t.Errorf("the file that nobody heard of is kept %d times:\n%s", kept, formatLines(all))
 	}
 	wantKind(t, "fsync of the other", m.Fsync(bg, untold), lcfs.NoSpace)
 }
@@ -407,19 +407,19 @@ func TestSalvageUnreadable(t *testing.T) {
 		return nil
 	}
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "file", meta.TypeFile|0o644)
 	m.write(t, ino, 0, "0123456789")
 	must(t, m.SyncAll(bg))
 	m.conn.Hold()
 	m.write(t, ino, 3, "xyz")
-	m.end()
+	m.endSession()
 	broken.Store(true)
 	must(t, m.keeper.Save(bg))
 	broken.Store(false)
-	files, _ := w.salvaged(t)
+	files, _ := w.readLostFound(t)
 	if want := map[string]string{"file": "100644 0 012xyz6789"}; !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 }
 
@@ -429,7 +429,7 @@ func TestSalvageUnreadable(t *testing.T) {
 func TestSalvageMeanwhile(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	m.create(t, root, "there", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
 	before := m.attr(t, root).Mtime
@@ -439,7 +439,7 @@ func TestSalvageMeanwhile(t *testing.T) {
 	for _, name := range []string{"unwanted", "wanted"} {
 		m.write(t, m.create(t, root, name, meta.TypeFile|0o600), 0, name)
 	}
-	m.end()
+	m.endSession()
 	var full atomic.Bool
 	full.Store(true)
 	pass := w.Refuse
@@ -464,9 +464,9 @@ func TestSalvageMeanwhile(t *testing.T) {
 	kept = m.attr(t, kept.Ino)
 	full.Store(false)
 	must(t, m.keeper.Save(bg))
-	files, _ := w.salvaged(t)
+	files, _ := w.readLostFound(t)
 	if want := map[string]string{"wanted": "100600 0 wanted"}; !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 	if m.attr(t, root).Mtime == before || m.attr(t, home.Ino).Mtime == home.Mtime ||
 		m.attr(t, kept.Ino).Mtime == kept.Mtime {
@@ -479,7 +479,7 @@ func TestSalvageMeanwhile(t *testing.T) {
 func TestSalvageTogether(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	must(t, m.SyncAll(bg))
 	var full atomic.Bool
@@ -499,10 +499,10 @@ func TestSalvageTogether(t *testing.T) {
 	wantKind(t, "sync", m.SyncNames(bg, dir), lcfs.NoSpace)
 	full.Store(false)
 	must(t, m.keeper.Save(bg))
-	files, _ := w.salvaged(t)
+	files, _ := w.readLostFound(t)
 	want := map[string]string{"dir": "40755 0 ", "dir/sub": "40700 0 ", "dir/sub/below": "100600 0 "}
 	if !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s", lines(files), lines(want))
+		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
 }
 
@@ -510,7 +510,7 @@ func TestSalvageTogether(t *testing.T) {
 func TestSalvageAttributes(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	m.create(t, root, "there", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
 	m.conn.Hold()
@@ -519,7 +519,7 @@ func TestSalvageAttributes(t *testing.T) {
 	for i := range many {
 		must(t, m.SetXattr(bg, ino, fmt.Sprint("user.", i), make([]byte, lcfs.MaxXattr), 0))
 	}
-	m.end()
+	m.endSession()
 	must(t, m.keeper.Save(bg))
 	home, err := m.Lookup(bg, root, "lost+found")
 	must(t, err)

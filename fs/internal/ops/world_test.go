@@ -140,14 +140,14 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	return m
 }
 
-// alone gives the mount the lease on the whole volume.
-func (m *mount) alone() {
+// grantVolumeLease gives the mount the lease on the whole volume.
+func (m *mount) grantVolumeLease() {
 	m.conn.SetTrust(time.Hour)
 	m.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
 }
 
-// crowded takes it back.
-func (m *mount) crowded(t testing.TB) {
+// recallVolumeLease takes the lease on the whole volume back.
+func (m *mount) recallVolumeLease(t testing.TB) {
 	t.Helper()
 	m.names.Recall([]lcfs.Ino{lcfs.WholeVolume}, func(_, _ []lcfs.Ino) {})
 	must(t, m.names.Flush(bg))
@@ -174,5 +174,5 @@ func (m *mount) create(t testing.TB, dir lcfs.Ino, name string, mode uint32) lcf
 	return a.Ino
 }
 
-// everything is for FlushIf.
-func everything(lcfs.Ino) bool { return true }
+// matchAll is for FlushIf.
+func matchAll(lcfs.Ino) bool { return true }

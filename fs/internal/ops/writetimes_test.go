@@ -31,7 +31,7 @@ func TestLastWrite(t *testing.T) {
 		return nil
 	}
 	m := w.mount(t, false)
-	m.alone()
+	m.grantVolumeLease()
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	f := m.openFile(t, ino)
 	defer m.Release(ino)
@@ -83,10 +83,10 @@ func TestSeenLater(t *testing.T) {
 		t.Errorf("mtime %d and %d bytes, want %d and 2", got.Mtime, got.Size, past)
 	}
 
-	a.alone()
+	a.grantVolumeLease()
 	must(t, a.Write(bg, f, 0, []byte("z")))
 	told = a.attr(t, ino)
-	a.crowded(t)
+	a.recallVolumeLease(t)
 	must(t, a.FsyncFile(bg, f))
 	if got := b.attr(t, ino); got.Mtime != told.Mtime || got.Ctime != told.Ctime {
 		t.Errorf("mtime is %d ns later than its program was told, ctime %d", got.Mtime-told.Mtime, got.Ctime-told.Ctime)

@@ -63,10 +63,10 @@ func NewBuffer(limit int64) *Pool {
 func (p *Pool) Fits(who Party, n int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.fits(who, n)
+	return p.fitsLocked(who, n)
 }
 
-func (p *Pool) fits(who Party, n int64) bool {
+func (p *Pool) fitsLocked(who Party, n int64) bool {
 	free := p.limit - p.used - n
 	if p.used+n <= free {
 		return true // no party holds more than all together
@@ -79,9 +79,9 @@ func (p *Pool) fits(who Party, n int64) bool {
 func (p *Pool) Take(who Party, n int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fits := p.fits(who, n)
+	fits := p.fitsLocked(who, n)
 	if fits {
-		p.add(who, n)
+		p.addLocked(who, n)
 	}
 	return fits
 }
@@ -93,10 +93,10 @@ func (p *Pool) Add(who Party, n int64) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.add(who, n)
+	p.addLocked(who, n)
 }
 
-func (p *Pool) add(who Party, n int64) {
+func (p *Pool) addLocked(who Party, n int64) {
 	p.used += n
 	addTo(p.parties, who, n)
 	addTo(p.projects, who.Project, n)
