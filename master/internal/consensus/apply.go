@@ -12,8 +12,8 @@ import (
 )
 
 // applier adapts a Machine to raft.FSM, and passes each command on exactly once. Raft calls its
-// methods from one goroutine. While raft has only placeholders to apply, lone calls apply
-// concurrently.
+// methods from one goroutine. While raft has only placeholders to apply, singleVoter calls
+// applyEntries concurrently.
 type applier struct {
 	machine Machine
 	applied atomic.Uint64 // the machine's last applied index
@@ -40,7 +40,7 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	if len(a.entries) == 0 {
 		return make([]any, len(logs))
 	}
-	answers := a.apply(a.entries)
+	answers := a.applyEntries(a.entries)
 	if len(answers) == len(logs) {
 		return answers
 	}
@@ -53,8 +53,8 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	return all
 }
 
-// apply passes one or more committed entries to the machine.
-func (a *applier) apply(entries []Entry) []any {
+// applyEntries passes one or more committed entries to the machine.
+func (a *applier) applyEntries(entries []Entry) []any {
 	if err := a.fault.At("consensus.apply"); err != nil {
 		panic(err) // a committed entry cannot be refused
 	}
@@ -73,7 +73,7 @@ func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 	a.captured.Store(a.applied.Load() + 1)
-	return capture{s, a}, nil
+	return capturedSnapshot{s, a}, nil
 }
 
 // Restore implements raft.FSM.
@@ -86,27 +86,28 @@ func (a *applier) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// capture adapts a Snapshot to raft.FSMSnapshot. Writing it ends early when the node is closed.
-type capture struct {
+// capturedSnapshot adapts a Snapshot to raft.FSMSnapshot. Writing it ends early when the node is
+// closed.
+type capturedSnapshot struct {
 	Snapshot
 	a *applier
 }
 
-func (c capture) Persist(sink raft.SnapshotSink) error {
-	return c.Stream(stoppable{sink, c.a.stop}) // raft closes or cancels the sink
+func (c capturedSnapshot) Persist(sink raft.SnapshotSink) error {
+	return c.Stream(stoppableWriter{sink, c.a.stop}) // raft closes or cancels the sink
 }
 
-func (c capture) Release() {
+func (c capturedSnapshot) Release() {
 	c.a.captured.Store(0)
 	c.Snapshot.Release()
 }
 
-type stoppable struct {
+type stoppableWriter struct {
 	io.Writer
 	stop <-chan struct{}
 }
 
-func (s stoppable) Write(p []byte) (int, error) {
+func (s stoppableWriter) Write(p []byte) (int, error) {
 	select {
 	case <-s.stop:
 		return 0, lcfs.Errorf("write snapshot", lcfs.Interrupted, "the master is being stopped")

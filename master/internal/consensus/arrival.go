@@ -15,7 +15,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// arrival is the phase in which a master rejoins the other masters after its start. Its directory
+// rejoin is the phase in which a master rejoins the other masters after its start. Its directory
 // may be an old copy, for instance from a snapshot of its machine, or the disk may have lost synced
 // data. The node has then forgotten votes and entries that the other masters count on, and nothing
 // in the directory shows that. So after every start the node first asks its peers how far they are;
@@ -27,10 +27,10 @@ import (
 //     thanks to a vote that this node has forgotten; in that case the node skips many terms.
 //     Candidates learn of the skipped terms and continue after them.
 //   - The node votes for no master that lacks the newest entry which the peers know to be committed
-//     (must), and does not stand for election without it. The vote file records that entry first,
-//     because the peer that knows it may be away at the next start. A majority has every committed
-//     entry, so this rule never keeps healthy masters from electing a leader.
-//   - For a while the same holds for the newest entry that any peer has (should): if all masters
+//     (required), and does not stand for election without it. The vote file records that entry
+//     first, because the peer that knows it may be away at the next start. A majority has every
+//     committed entry, so this rule never keeps healthy masters from electing a leader.
+//   - For a while the same holds for the newest entry that any peer has (preferred): if all masters
 //     have just started, that entry may be committed without any of them knowing.
 //   - Entries of a peer whose log has diverged from this node's count for neither rule (parted.go):
 //     if the majority lacks them, no master could lead any more. The node then compares states
@@ -41,25 +41,25 @@ import (
 // peers that it cannot connect to. An old directory may list only masters that are gone. So after
 // followAfter the node follows any leader, and learns the current masters from it; but it does not
 // vote yet.
-type arrival struct {
+type rejoin struct {
 	n       *Node
 	news    chan struct{} // signals that a field below has changed
 	follows chan struct{} // closed once raft gets the messages of leaders
 	over    chan struct{} // closed once raft takes part; the fields below are fixed from then on
 
-	mu     sync.Mutex
-	heard  map[string]said // by peer
-	absent map[string]bool // peers that refused the connection
-	term   uint64          // the greatest term that the peers know
-	votes  uint64          // the node gives no vote in a term up to this one
-	must   logstore.EntryID
-	holder string // the peer that reported must; "" if it came from the vote file
-	should logstore.EntryID
-	until  time.Time // should applies until this time
+	mu             sync.Mutex
+	heard          map[string]peerReport // by peer
+	absent         map[string]bool       // peers that refused the connection
+	term           uint64                // the greatest term that the peers know
+	noVotesUpTo    uint64                // the node gives no vote in a term up to this one
+	required       logstore.EntryID
+	holder         string // the peer that reported required; "" if it came from the vote file
+	preferred      logstore.EntryID
+	preferredUntil time.Time
 }
 
-// said holds a peer's report about itself.
-type said struct {
+// peerReport holds a peer's report about itself.
+type peerReport struct {
 	committed, last logstore.EntryID
 	// the two logs were compared; a peer's question may name an entry that this node lacks
 	compared bool
@@ -67,24 +67,24 @@ type said struct {
 }
 
 const (
-	// leftOut exceeds the number of terms that pass while a master is away. A random number is
+	// skippedTerms exceeds the number of terms that pass while a master is away. A random number is
 	// added, as another start may skip terms, too, and would arrive at the same term.
-	leftOut = 1 << 16
+	skippedTerms = 1 << 16
 
 	// In heartbeats:
-	absentAfter = 2  // wait for a peer that refuses connections: it may be about to start
-	silentAfter = 10 // wait for a peer that does not answer: it may be reading its log
-	followAfter = 20
-	shouldFor   = 10
+	absentAfter  = 2  // wait for a peer that refuses connections: it may be about to start
+	silentAfter  = 10 // wait for a peer that does not answer: it may be reading its log
+	followAfter  = 20
+	preferredFor = 10
 )
 
-func newArrival(n *Node) *arrival {
-	return &arrival{n: n, must: n.vote.must, heard: map[string]said{}, absent: map[string]bool{},
+func newRejoin(n *Node) *rejoin {
+	return &rejoin{n: n, required: n.vote.required, heard: map[string]peerReport{}, absent: map[string]bool{},
 		news: make(chan struct{}, 1), follows: make(chan struct{}), over: make(chan struct{})}
 }
 
-// hear records a peer's report about itself. After the arrival it does nothing.
-func (a *arrival) hear(peer string, p promises) {
+// recordReport records a peer's report about itself. After the rejoin it does nothing.
+func (a *rejoin) recordReport(peer string, p progress) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.isOver() {
@@ -94,29 +94,29 @@ func (a *arrival) hear(peer string, p promises) {
 	s.committed, s.last = logstore.Newest(s.committed, p.committed), logstore.Newest(s.last, p.last)
 	if p.state.Index == 0 { // the peer has no state, or is of an older version
 		s.compared = true
-	} else if own := a.n.states.mark(p.state.Index); own.Index == p.state.Index {
-		s.compared, s.parted = true, s.parted || own.parted(p.state)
+	} else if own := a.n.comparer.markAt(p.state.Index); own.Index == p.state.Index {
+		s.compared, s.parted = true, s.parted || own.divergesFrom(p.state)
 	}
 	a.heard[peer] = s
 	a.term = max(a.term, p.term)
-	a.changed()
+	a.signalChange()
 }
 
-// count derives must and should from the peers' reports. The caller holds mu.
-func (a *arrival) count() {
+// deriveMinimumEntries derives required and preferred from the peers' reports. The caller holds mu.
+func (a *rejoin) deriveMinimumEntries() {
 	for peer, s := range a.heard {
 		if s.parted {
 			continue
 		}
-		a.should = logstore.Newest(a.should, s.last)
-		if a.must.Less(s.committed) {
-			a.must, a.holder = s.committed, peer
+		a.preferred = logstore.Newest(a.preferred, s.last)
+		if a.required.Less(s.committed) {
+			a.required, a.holder = s.committed, peer
 		}
 	}
 }
 
-// parted reports whether the log of any peer heard so far has diverged from this node's.
-func (a *arrival) parted() (yes bool) {
+// hasDivergedPeer reports whether the log of any peer heard so far has diverged from this node's.
+func (a *rejoin) hasDivergedPeer() (yes bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range a.heard {
@@ -125,15 +125,15 @@ func (a *arrival) parted() (yes bool) {
 	return yes
 }
 
-func (a *arrival) miss(peer string) {
+func (a *rejoin) markAbsent(peer string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.absent[peer] = true
-	a.changed()
+	a.signalChange()
 }
 
-// follow lets raft have the messages of leaders.
-func (a *arrival) follow() {
+// admitLeaders lets raft have the messages of leaders.
+func (a *rejoin) admitLeaders() {
 	select {
 	case <-a.follows:
 	default:
@@ -141,14 +141,14 @@ func (a *arrival) follow() {
 	}
 }
 
-func (a *arrival) changed() {
+func (a *rejoin) signalChange() {
 	select {
 	case a.news <- struct{}{}:
 	default:
 	}
 }
 
-func (a *arrival) isOver() bool {
+func (a *rejoin) isOver() bool {
 	select {
 	case <-a.over:
 		return true
@@ -157,9 +157,9 @@ func (a *arrival) isOver() bool {
 	}
 }
 
-// patience returns the number of heartbeats to wait for the remaining peers, counted from when the
-// node heard from a majority. majority is false until then.
-func (a *arrival) patience(others []string) (beats time.Duration, majority bool) {
+// heartbeatsToWait returns the number of heartbeats to wait for the remaining peers, counted from
+// when the node heard from a majority. majority is false until then.
+func (a *rejoin) heartbeatsToWait(others []string) (beats time.Duration, majority bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	n := 1
@@ -179,8 +179,8 @@ func (a *arrival) patience(others []string) (beats time.Duration, majority bool)
 	return beats, n > (1+len(others))/2
 }
 
-// others returns the other voters, as of the newest entry that this node has.
-func (n *Node) others() (peers []string) {
+// otherVoters returns the other voters, as of the newest entry that this node has.
+func (n *Node) otherVoters() (peers []string) {
 	for _, m := range n.Members() {
 		if m.Voter && m.Peer != n.peer {
 			peers = append(peers, m.Peer)
@@ -190,29 +190,29 @@ func (n *Node) others() (peers []string) {
 }
 
 // run asks the peers, and lets raft take part once enough of them have answered.
-func (a *arrival) run() {
+func (a *rejoin) run() {
 	n := a.n
 	tick := time.NewTicker(n.cfg.Heartbeat)
 	defer tick.Stop()
 	asked := map[string]bool{}
 	var since time.Time // when a majority had answered
 	for beats := 0; ; {
-		others := n.others()
+		others := n.otherVoters()
 		for _, peer := range others {
 			if !asked[peer] {
 				asked[peer] = true
-				n.ended.Go(func() { a.ask(peer) })
+				n.ended.Go(func() { a.queryPeer(peer) })
 			}
 		}
-		wait, majority := a.patience(others)
+		wait, majority := a.heartbeatsToWait(others)
 		if majority && since.IsZero() {
 			since = time.Now()
 		}
 		if majority && time.Since(since) >= wait*n.cfg.Heartbeat {
-			if a.parted() {
-				n.states.look()
+			if a.hasDivergedPeer() {
+				n.comparer.updateStanding()
 			}
-			if err := a.takePart(wait > 0); err != nil {
+			if err := a.finish(wait > 0); err != nil {
 				n.cfg.Fatal(err)
 			}
 			return
@@ -221,7 +221,7 @@ func (a *arrival) run() {
 		case <-a.news:
 		case <-tick.C:
 			if beats++; beats == followAfter {
-				a.follow()
+				a.admitLeaders()
 			}
 		case <-n.ctx.Done():
 			return
@@ -229,22 +229,22 @@ func (a *arrival) run() {
 	}
 }
 
-// ask queries a peer until it has answered or the arrival is over.
-func (a *arrival) ask(peer string) {
+// queryPeer queries a peer until it has answered or the rejoin is over.
+func (a *rejoin) queryPeer(peer string) {
 	n := a.n
 	for !a.isOver() {
-		mine, err := n.makePromises(peer)
+		mine, err := n.progressFor(peer)
 		if err != nil {
 			return // the vote file or the log has failed, and has called Fatal
 		}
-		mine.arriving = 1
-		theirs, err := n.streams.exchange(n.ctx, peer, mine)
+		mine.rejoining = 1
+		theirs, err := n.streams.exchangeProgress(n.ctx, peer, mine)
 		if err == nil {
-			a.hear(peer, theirs)
+			a.recordReport(peer, theirs)
 			return
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			a.miss(peer)
+			a.markAbsent(peer)
 		}
 		select {
 		case <-time.After(n.cfg.Heartbeat):
@@ -254,59 +254,60 @@ func (a *arrival) ask(peer string) {
 	}
 }
 
-// takePart ends the arrival. missing says that some peers have not answered.
-func (a *arrival) takePart(missing bool) error {
+// finish ends the rejoin. missing says that some peers have not answered.
+func (a *rejoin) finish(missing bool) error {
 	n := a.n
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.count()
+	a.deriveMinimumEntries()
 	last, err := n.log.LastID()
 	if err != nil {
 		return err
 	}
-	if last.Less(a.must) {
-		if err := n.vote.require(a.must); err != nil {
+	if last.Less(a.required) {
+		if err := n.vote.requireEntry(a.required); err != nil {
 			return err
 		}
 		n.cfg.Log.Info("this master lacks changes that others have: it votes for none that lacks them",
-			"entry", a.must.Index, "last", last.Index, "holder", a.holder)
+			"entry", a.required.Index, "last", last.Index, "holder", a.holder)
 	}
-	a.votes = a.term
+	a.noVotesUpTo = a.term
 	if missing {
-		a.votes += leftOut + rand.Uint64N(1<<32)
+		a.noVotesUpTo += skippedTerms + rand.Uint64N(1<<32)
 	}
-	a.until = time.Now().Add(shouldFor * n.cfg.Heartbeat)
+	a.preferredUntil = time.Now().Add(preferredFor * n.cfg.Heartbeat)
 	close(a.over)
-	a.follow()
+	a.admitLeaders()
 	return nil
 }
 
-// mayLead reports whether the arrival's rules let a master whose log ends with last lead in term.
-// The arrival must be over.
-func (a *arrival) mayLead(term uint64, last logstore.EntryID) bool {
-	return term > a.votes && !last.Less(a.must) && (!last.Less(a.should) || time.Now().After(a.until))
+// mayLead reports whether the rejoin's rules let a master whose log ends with last lead in term.
+// The rejoin must be over.
+func (a *rejoin) mayLead(term uint64, last logstore.EntryID) bool {
+	return term > a.noVotesUpTo && !last.Less(a.required) &&
+		(!last.Less(a.preferred) || time.Now().After(a.preferredUntil))
 }
 
-// LacksEntries reports whether the node still lacks committed entries that it learned of on
-// arrival. holder is the master that reported them, or "" if that was before the last start. The
-// node votes for no master that lacks them, too.
+// LacksEntries reports whether the node still lacks committed entries that it learned of while
+// it rejoined. holder is the master that reported them, or "" if that was before the last start.
+// The node votes for no master that lacks them, too.
 func (n *Node) LacksEntries() (holder lcfs.ServerID, yes bool) {
-	a := n.arrival
+	a := n.rejoin
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	last, err := n.log.LastID()
 	name, _, _ := strings.Cut(a.holder, ".")
-	return lcfs.ServerID(name), err == nil && last.Less(a.must)
+	return lcfs.ServerID(name), err == nil && last.Less(a.required)
 }
 
 var errBehind = lcfs.Errorf("take the lead over", lcfs.Unavailable, "this master lacks changes that other masters have")
 
-// refuse answers a message if it must not reach raft, and reports whether it did.
-func (a *arrival) refuse(rpc raft.RPC) bool {
+// refuseMessage answers a message if it must not reach raft, and reports whether it did.
+func (a *rejoin) refuseMessage(rpc raft.RPC) bool {
 	var answer any
 	var err error
 	a.mu.Lock()
-	over, term, votes := a.isOver(), a.term, a.votes
+	over, term, votes := a.isOver(), a.term, a.noVotesUpTo
 	a.mu.Unlock()
 	switch m := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -329,7 +330,7 @@ func (a *arrival) refuse(rpc raft.RPC) bool {
 		}
 	case *raft.TimeoutNowRequest: // raft would stand for election without a pre-vote
 		last, lost := a.n.log.LastID()
-		if !over || lost != nil || last.Less(a.must) {
+		if !over || lost != nil || last.Less(a.required) {
 			answer, err = &raft.TimeoutNowResponse{}, errBehind
 		}
 	}

@@ -16,21 +16,21 @@ func TestArrivalRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := newArrival(&Node{vote: v})
-	a.hear("other", promises{term: 7, committed: logstore.EntryID{Term: 5, Index: 100},
+	a := newRejoin(&Node{vote: v})
+	a.recordReport("other", progress{term: 7, committed: logstore.EntryID{Term: 5, Index: 100},
 		last: logstore.EntryID{Term: 5, Index: 110}})
 	vote := func(term, lastTerm, last uint64) any {
 		return &raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: last}
 	}
 	refuses := func(message any) bool {
 		answer := make(chan raft.RPCResponse, 1)
-		return a.refuse(raft.RPC{Command: message, RespChan: answer})
+		return a.refuseMessage(raft.RPC{Command: message, RespChan: answer})
 	}
 	if !refuses(vote(9, 9, 200)) {
 		t.Error("it votes before it has arrived")
 	}
-	a.count()
-	a.votes, a.until = a.term, time.Now().Add(time.Hour)
+	a.deriveMinimumEntries()
+	a.noVotesUpTo, a.preferredUntil = a.term, time.Now().Add(time.Hour)
 	close(a.over)
 	for _, c := range []struct {
 		what    string
@@ -50,7 +50,7 @@ func TestArrivalRefuses(t *testing.T) {
 			t.Errorf("%s: refused %v", c.what, !c.refused)
 		}
 	}
-	a.until = time.Time{}
+	a.preferredUntil = time.Time{}
 	if refuses(vote(8, 5, 100)) {
 		t.Error("an entry that may not be committed is wanted for ever")
 	}
@@ -64,12 +64,12 @@ func TestRequiredEntryIsKept(t *testing.T) {
 	d, want := new(disk.Mem), logstore.EntryID{Term: 5, Index: 100}
 	v, err := openTestVote(t, d, true)
 	if err == nil {
-		err = v.require(want)
+		err = v.requireEntry(want)
 	}
 	if err == nil {
 		v, err = openTestVote(t, d, false)
 	}
-	if err != nil || v.must != want {
-		t.Errorf("%v, %v", v.must, err)
+	if err != nil || v.required != want {
+		t.Errorf("%v, %v", v.required, err)
 	}
 }

@@ -266,7 +266,7 @@ func TestMemberWithNewDirectory(t *testing.T) {
 	if c.nodes[id].Peer() == gone.Peer() {
 		t.Fatal("an emptied directory is the same voter")
 	}
-	if _, _, err := c.leader(t).streams.ask(t.Context(), gone.Peer()); !errors.Is(err, lcfs.Stale) {
+	if _, _, err := c.leader(t).streams.askIndexes(t.Context(), gone.Peer()); !errors.Is(err, lcfs.Stale) {
 		t.Fatalf("it was taken for the old one: %v", err)
 	}
 	c.add(t, id)

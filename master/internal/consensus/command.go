@@ -11,7 +11,7 @@ func (n *Node) AppliedIndex() uint64 { return n.applier.applied.Load() }
 func (n *Node) ReadCommand(index uint64) (command []byte, known bool) {
 	first, last := n.log.Bounds()
 	if index > last {
-		snapshot, _, _ := n.snapshots.newest(0)
+		snapshot, _, _ := n.snapshots.nthNewest(0)
 		return nil, index > snapshot
 	}
 	if index < first {

@@ -54,7 +54,7 @@ type Config struct {
 
 const minSegment = 8 * lcfs.MaxCommand // so that the first segment can hold a command
 
-func (c *Config) complete() error {
+func (c *Config) validateAndSetDefaults() error {
 	if !c.ID.Valid() || c.Dir == "" || c.Stream == nil {
 		return lcfs.Errorf("start consensus", lcfs.Invalid, "a valid ID, a Dir and a Stream are needed")
 	}

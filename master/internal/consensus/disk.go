@@ -37,12 +37,13 @@ func (n *Node) watchDisk() {
 		case !hangs && before:
 			n.cfg.Log.Warn("the disk of the masters' log answers again", "dir", n.cfg.Dir)
 		}
-		if !hangs || n.raft.State() != raft.Leader || n.alone() || !ceded.IsZero() && time.Since(ceded) < cedeEvery {
+		if !hangs || n.raft.State() != raft.Leader || n.isOnlyVoter() ||
+			!ceded.IsZero() && time.Since(ceded) < cedeEvery {
 			continue
 		}
 		ceded = time.Now()
 		n.ceded.Store(n.raft.CurrentTerm())
 		n.cfg.Log.Warn("another master should lead", "term", n.ceded.Load())
-		n.changed()
+		n.signalLeadChange()
 	}
 }

@@ -56,13 +56,14 @@
 //
 // # Goroutines and locks
 //
-// Close ends all goroutines: raft's own; arrival.run and transport.admit; watch (follows the
-// leadership), watchDisk, watchReach, states.watch, compact (snapshots), lone.run; streams.run and
-// one for each connection that greets; that of the log; and verify while a caller waits in Verify.
+// Close ends all goroutines: raft's own; rejoin.run and transport.forwardMessages; watchLeadership,
+// watchDisk, watchReach, stateComparer.compareRegularly, compactLog, singleVoter.run;
+// streamLayer.acceptConns and one for each connection that greets; that of the log; and
+// runLeaderChecks while a caller waits in Verify.
 //
 // Node.changing comes first in the lock order. It is held until a majority has a membership change,
-// or the lead is lost. Then come lone.switching → lone.way → lone.turn → lone.applying, and last
-// the locks of the log. The node's locks are held over syncs.
+// or the lead is lost. Then come singleVoter.switching → singleVoter.way → singleVoter.turn →
+// singleVoter.applying, and last the locks of the log. The node's locks are held over syncs.
 //
 // Sources: Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, section 7 for
 // snapshots; docs/adr/0001 for the log store.

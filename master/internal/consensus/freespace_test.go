@@ -37,7 +37,7 @@ func TestFullCopyingDisk(t *testing.T) {
 		t.Errorf("a command on a full disk: %v", err)
 	}
 	term := n.raft.CurrentTerm()
-	wait, late := n.lone.submit([]byte("taken before the disk was full")), make(chan error)
+	wait, late := n.singleVoter.submit([]byte("taken before the disk was full")), make(chan error)
 	go func() {
 		_, err := wait()
 		late <- err

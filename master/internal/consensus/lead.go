@@ -16,7 +16,7 @@ import (
 // when all entries of earlier terms are applied until the lead is lost. With self, term is the term
 // in which this node leads; otherwise it is the newest term that the node has heard of.
 func (n *Node) Leader() (id lcfs.ServerID, self bool, term uint64) {
-	if term := n.leads(); term != 0 {
+	if term := n.leadingTerm(); term != 0 {
 		return n.cfg.ID, true, term
 	}
 	_, peer := n.raft.LeaderWithID()
@@ -27,8 +27,8 @@ func (n *Node) Leader() (id lcfs.ServerID, self bool, term uint64) {
 	return lcfs.ServerID(name), false, n.raft.CurrentTerm()
 }
 
-// leads returns the term in which this node leads, or 0.
-func (n *Node) leads() uint64 {
+// leadingTerm returns the term in which this node leads, or 0.
+func (n *Node) leadingTerm() uint64 {
 	if term := n.term.Load(); term > n.ceded.Load() && n.Standing() == Agrees {
 		return term
 	}
@@ -39,26 +39,26 @@ func (n *Node) leads() uint64 {
 // one reader. A lead that was lost and regained in between shows as a new term.
 func (n *Node) Changes() <-chan struct{} { return n.changes }
 
-// watch follows raft's reports about the lead. The lead counts once a barrier of its term is
-// applied.
-func (n *Node) watch() {
+// watchLeadership follows raft's reports about the lead. The lead counts once a barrier of its term
+// is applied.
+func (n *Node) watchLeadership() {
 	for {
 		select {
 		case gained := <-n.gained:
-			n.lead(gained)
+			n.updateLeadership(gained)
 		case <-n.ctx.Done():
-			n.lead(false)
+			n.updateLeadership(false)
 			return
 		}
 	}
 }
 
-func (n *Node) lead(gained bool) {
+func (n *Node) updateLeadership(gained bool) {
 	var term uint64
 	if gained {
-		err := n.ask("lead", func() error {
-			return n.lone.withRaft(func() error {
-				last, err := n.barrier()
+		err := n.callRaft("lead", func() error {
+			return n.singleVoter.runPaused(func() error {
+				last, err := n.appendBarrier()
 				term = last.Term
 				return err
 			})
@@ -70,14 +70,14 @@ func (n *Node) lead(gained bool) {
 		n.cfg.Log.Info("leading the masters", "term", term)
 	}
 	if n.term.Swap(term) != term {
-		n.changed()
+		n.signalLeadChange()
 	}
-	n.lone.poke()
+	n.singleVoter.wakeLoop()
 }
 
-// barrier has raft append an entry, and returns that entry once all earlier ones are applied. The
-// entry gives the term even if the lead is lost again by then.
-func (n *Node) barrier() (logstore.EntryID, error) {
+// appendBarrier has raft append an entry, and returns that entry once all earlier ones are applied.
+// The entry gives the term even if the lead is lost again by then.
+func (n *Node) appendBarrier() (logstore.EntryID, error) {
 	f := n.raft.Barrier(0)
 	if err := f.Error(); err != nil {
 		return logstore.EntryID{}, err
@@ -87,15 +87,16 @@ func (n *Node) barrier() (logstore.EntryID, error) {
 	return logstore.EntryID{Term: e.Term, Index: e.Index}, err
 }
 
-func (n *Node) changed() {
+func (n *Node) signalLeadChange() {
 	select {
 	case n.changes <- struct{}{}:
 	default:
 	}
 }
 
-// check is one round trip to a majority, shared by all calls of Verify that came before it began.
-type check struct {
+// leaderCheck is one round trip to a majority, shared by all calls of Verify that came before it
+// began.
+type leaderCheck struct {
 	done chan struct{}
 	err  error // set before done is closed
 }
@@ -104,20 +105,20 @@ type check struct {
 // Unavailable otherwise. After nil, the state includes every command that was answered before the
 // call. Concurrent callers share a round trip.
 func (n *Node) Verify(ctx context.Context) error {
-	if n.leads() == 0 {
-		return n.notLeading("verify leader", nil)
+	if n.leadingTerm() == 0 {
+		return n.notLeaderError("verify leader", nil)
 	}
-	if n.alone() {
+	if n.isOnlyVoter() {
 		return nil
 	}
 	n.verifying.Lock()
 	if n.next == nil {
-		n.next = &check{done: make(chan struct{})}
+		n.next = &leaderCheck{done: make(chan struct{})}
 	}
 	c := n.next
 	if !n.running {
 		n.running = true
-		go n.verify()
+		go n.runLeaderChecks()
 	}
 	n.verifying.Unlock()
 	select {
@@ -128,8 +129,8 @@ func (n *Node) Verify(ctx context.Context) error {
 	}
 }
 
-// verify runs checks until no caller waits for one.
-func (n *Node) verify() {
+// runLeaderChecks runs checks until no caller waits for one.
+func (n *Node) runLeaderChecks() {
 	for {
 		n.verifying.Lock()
 		c := n.next
@@ -138,9 +139,9 @@ func (n *Node) verify() {
 		if c == nil {
 			return
 		}
-		c.err = n.ask("verify leader", func() error {
+		c.err = n.callRaft("verify leader", func() error {
 			if err := n.raft.VerifyLeader().Error(); err != nil {
-				return n.notLeading("verify leader", err)
+				return n.notLeaderError("verify leader", err)
 			}
 			return nil
 		})
@@ -148,8 +149,8 @@ func (n *Node) verify() {
 	}
 }
 
-// compact takes a snapshot whenever the log has grown enough since the last one.
-func (n *Node) compact() {
+// compactLog takes a snapshot whenever the log has grown enough since the last one.
+func (n *Node) compactLog() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var index uint64 // of the newest snapshot that is known here
@@ -164,7 +165,7 @@ func (n *Node) compact() {
 		if pause > 0 || !grown() {
 			continue
 		}
-		if index, _, size = n.snapshots.newest(0); !grown() {
+		if index, _, size = n.snapshots.nthNewest(0); !grown() {
 			continue
 		}
 		if err := n.Snapshot(); err != nil {
@@ -177,7 +178,7 @@ func (n *Node) compact() {
 // Snapshot writes the state to a file now and trims the log. The node keeps two snapshots, and the
 // log from the older one on.
 func (n *Node) Snapshot() error {
-	err := n.lone.withRaft(func() error { return n.raft.Snapshot().Error() })
+	err := n.singleVoter.runPaused(func() error { return n.raft.Snapshot().Error() })
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return lcfs.E("snapshot", lcfs.KindOf(err), err)
 	}

@@ -15,9 +15,9 @@ const (
 	catchUpStep  = 1024 // most placeholders that raft has under way at once
 )
 
-// lone is the fast path for commands while this node is the only member. No other master has to
-// agree, so the goroutine that waits for a command writes it to the log, syncs, applies and answers
-// it. That wakes none of raft's goroutines.
+// singleVoter is the fast path for commands while this node is the only member. No other master has
+// to agree, so the goroutine that waits for a command writes it to the log, syncs, applies and
+// answers it. That wakes none of raft's goroutines.
 //
 // The log gets exactly the entries that raft would have written: the next indexes, in raft's term.
 // So a crash at any moment leaves the same files as it would without the fast path.
@@ -27,7 +27,7 @@ const (
 // placeholders. Raft must not append, compare or send entries while it lags, so all calls that make
 // it do so come between pause and resume. If raft loses the lead all the same, the log refuses its
 // entries and the process ends.
-type lone struct {
+type singleVoter struct {
 	n    *Node
 	wake chan struct{} // signals that the node has gained or lost the lead
 	// failed is the last term in which the log refused a write. That ends the term, as it would in
@@ -43,37 +43,37 @@ type lone struct {
 	way sync.RWMutex
 
 	mu     sync.Mutex
-	queued []*loneCommand // guarded by mu
+	queued []*queuedCommand // guarded by mu
 
 	turn       chan struct{} // holds an item while a goroutine writes to the log
 	last, term uint64        // of the log's last entry; guarded by turn
 	applying   sync.Mutex    // taken before the turn is released, so batches keep their order
 }
 
-// loneCommand is a command on the fast path.
-type loneCommand struct {
+// queuedCommand is a command on the fast path.
+type queuedCommand struct {
 	raft.Log
-	taken  bool          // has left the queue; guarded by lone.mu
+	taken  bool          // has left the queue; guarded by singleVoter.mu
 	done   chan struct{} // closed when answer or err is set
 	answer any
 	err    error
 }
 
-func newLone(n *Node) *lone {
-	return &lone{n: n, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+func newSingleVoter(n *Node) *singleVoter {
+	return &singleVoter{n: n, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
-// on reports whether commands take the fast path.
-func (l *lone) on() bool { return l.n.log.IsBypassed() }
+// isActive reports whether commands take the fast path.
+func (l *singleVoter) isActive() bool { return l.n.log.IsBypassed() }
 
 // submit queues a command after all earlier ones, here or in raft.
-func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
+func (l *singleVoter) submit(cmd []byte) (wait func() (any, error)) {
 	l.way.RLock()
 	defer l.way.RUnlock()
-	if !l.on() {
+	if !l.isActive() {
 		return l.n.replicateCommand(cmd)
 	}
-	c := &loneCommand{Log: raft.Log{Type: raft.LogCommand, Data: cmd}, done: make(chan struct{})}
+	c := &queuedCommand{Log: raft.Log{Type: raft.LogCommand, Data: cmd}, done: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.queued = append(l.queued, c)
@@ -81,19 +81,19 @@ func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
 		select {
 		case <-c.done:
 		case l.turn <- struct{}{}:
-			l.commit(c)
+			l.commitQueued(c)
 			<-c.done
 		}
 		return c.answer, c.err
 	}
 }
 
-// commit writes all queued commands with one sync and applies them. It does nothing if another
-// goroutine has already taken wanted, which may be nil. The caller has the turn, and commit
-// releases it, so the next batch is written while this one is applied.
-func (l *lone) commit(wanted *loneCommand) {
-	batch := l.take(wanted)
-	stored, err := l.store(batch)
+// commitQueued writes all queued commands with one sync and applies them. It does nothing if
+// another goroutine has already taken wanted, which may be nil. The caller has the turn, and
+// commitQueued releases it, so the next batch is written while this one is applied.
+func (l *singleVoter) commitQueued(wanted *queuedCommand) {
+	batch := l.takeQueued(wanted)
+	stored, err := l.storeBatch(batch)
 	l.applying.Lock()
 	defer l.applying.Unlock()
 	<-l.turn
@@ -102,7 +102,7 @@ func (l *lone) commit(wanted *loneCommand) {
 		for i, c := range batch[:stored] {
 			entries[i] = Entry{c.Index, c.Data}
 		}
-		for i, answer := range l.n.applier.apply(entries) {
+		for i, answer := range l.n.applier.applyEntries(entries) {
 			batch[i].answer = answer
 		}
 	}
@@ -114,7 +114,7 @@ func (l *lone) commit(wanted *loneCommand) {
 	}
 }
 
-func (l *lone) take(wanted *loneCommand) (batch []*loneCommand) {
+func (l *singleVoter) takeQueued(wanted *queuedCommand) (batch []*queuedCommand) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if wanted != nil && wanted.taken {
@@ -127,14 +127,14 @@ func (l *lone) take(wanted *loneCommand) (batch []*loneCommand) {
 	return batch
 }
 
-// store appends a batch to the log, and returns how many of its commands are synced. err applies to
-// the remaining commands. The caller has the turn.
-func (l *lone) store(batch []*loneCommand) (stored int, err error) {
+// storeBatch appends a batch to the log, and returns how many of its commands are synced. err
+// applies to the remaining commands. The caller has the turn.
+func (l *singleVoter) storeBatch(batch []*queuedCommand) (stored int, err error) {
 	if len(batch) == 0 {
 		return 0, nil
 	}
 	if l.failed.Load() == l.term {
-		return 0, l.n.notLeading("propose", nil)
+		return 0, l.n.notLeaderError("propose", nil)
 	}
 	entries := make([]*raft.Log, len(batch))
 	for i, c := range batch {
@@ -146,15 +146,15 @@ func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 		err = lcfs.E("propose", lcfs.Unknown, err)
 		l.failed.Store(l.term)
 		l.n.ceded.Store(l.term)
-		l.n.changed()
-		l.poke()
+		l.n.signalLeadChange()
+		l.wakeLoop()
 	}
 	_, last := l.n.log.Bounds()
 	stored, l.last = int(last-l.last), last
 	return stored, err
 }
 
-func (l *lone) poke() {
+func (l *singleVoter) wakeLoop() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -162,7 +162,7 @@ func (l *lone) poke() {
 }
 
 // run turns the fast path on whenever possible, and has raft catch up, until the node closes.
-func (l *lone) run() {
+func (l *singleVoter) run() {
 	tick := time.NewTicker(catchUpEvery)
 	defer tick.Stop()
 	for {
@@ -174,32 +174,33 @@ func (l *lone) run() {
 		}
 		// an error means that the node closes, or has lost the lead
 		if l.failed.Load() == l.n.raft.CurrentTerm() && l.n.raft.State() == raft.Leader {
-			_ = l.n.campaign()
+			_ = l.n.startElection()
 		}
 		l.switching.Lock()
-		if l.on() {
-			_ = l.catchUp()
-		} else if l.mayBegin() {
-			_ = l.n.ask("lead alone", l.begin)
+		if l.isActive() {
+			_ = l.catchRaftUp()
+		} else if l.mayActivate() {
+			_ = l.n.callRaft("lead alone", l.activate)
 		}
 		l.switching.Unlock()
 	}
 }
 
-// mayBegin reports whether the node leads and has no other member, and the log has room for a
+// mayActivate reports whether the node leads and has no other member, and the log has room for a
 // barrier. The caller holds switching.
-func (l *lone) mayBegin() bool {
+func (l *singleVoter) mayActivate() bool {
 	n := l.n
-	return l.pauses == 0 && n.leads() != 0 && len(n.Members()) == 1 && n.alone() &&
+	return l.pauses == 0 && n.leadingTerm() != 0 && len(n.Members()) == 1 && n.isOnlyVoter() &&
 		!n.log.IsInReserve() && !n.log.LacksRoom()
 }
 
-// begin turns the fast path on, once raft has applied all its entries. The caller holds switching.
-func (l *lone) begin() error {
+// activate turns the fast path on, once raft has applied all its entries. The caller holds
+// switching.
+func (l *singleVoter) activate() error {
 	l.way.Lock()
 	defer l.way.Unlock()
-	last, err := l.n.barrier()
-	if err != nil || last.Term != l.n.leads() || last.Term != l.n.raft.CurrentTerm() {
+	last, err := l.n.appendBarrier()
+	if err != nil || last.Term != l.n.leadingTerm() || last.Term != l.n.raft.CurrentTerm() {
 		return err
 	}
 	l.known, l.last, l.term = last.Index, last.Index, last.Term
@@ -207,10 +208,10 @@ func (l *lone) begin() error {
 	return l.n.cfg.Fault.At("consensus.lone.begin")
 }
 
-// catchUp gives raft a placeholder for each applied entry. The caller holds switching.
-func (l *lone) catchUp() error {
+// catchRaftUp gives raft a placeholder for each applied entry. The caller holds switching.
+func (l *singleVoter) catchRaftUp() error {
 	n := l.n
-	return n.ask("catch up", func() error {
+	return n.callRaft("catch up", func() error {
 		for applied := n.applier.applied.Load(); l.known < applied; {
 			last := min(applied, l.known+catchUpStep)
 			var f raft.ApplyFuture
@@ -234,15 +235,15 @@ func (l *lone) catchUp() error {
 
 // pause sends commands through raft again. If it returns nil, raft knows the whole log, and the
 // caller must call resume.
-func (l *lone) pause() error {
+func (l *singleVoter) pause() error {
 	l.switching.Lock()
 	defer l.switching.Unlock()
-	if l.on() {
+	if l.isActive() {
 		l.way.Lock()
 		defer l.way.Unlock()
 		l.turn <- struct{}{}
-		l.commit(nil)
-		if err := l.catchUp(); err != nil {
+		l.commitQueued(nil)
+		if err := l.catchRaftUp(); err != nil {
 			return err
 		}
 		if err := l.n.cfg.Fault.At("consensus.lone.end"); err != nil {
@@ -255,14 +256,14 @@ func (l *lone) pause() error {
 }
 
 // resume ends a pause. The fast path is back within a second, if it is possible.
-func (l *lone) resume() {
+func (l *singleVoter) resume() {
 	l.switching.Lock()
 	defer l.switching.Unlock()
 	l.pauses--
 }
 
-// withRaft runs f during a pause.
-func (l *lone) withRaft(f func() error) error {
+// runPaused runs f during a pause.
+func (l *singleVoter) runPaused(f func() error) error {
 	if err := l.pause(); err != nil {
 		return err
 	}

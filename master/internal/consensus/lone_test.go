@@ -24,7 +24,7 @@ func startAlone(t *testing.T) (*masters, *Node) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone", n.lone.on)
+	eventually(t, "m1 alone", n.singleVoter.isActive)
 	return c, n
 }
 
@@ -74,16 +74,16 @@ func TestLoneMaster(t *testing.T) {
 	if err := n.Snapshot(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone after the snapshot", n.lone.on)
+	eventually(t, "m1 alone after the snapshot", n.singleVoter.isActive)
 	awaitCommands(t, m)
 	// not Add: on a busy machine m2 may never keep up with commands that do not stop
-	if err := n.step(func() bool { return true }, func() raft.IndexFuture {
+	if err := n.changeMembersIfWanted(func() bool { return true }, func() raft.IndexFuture {
 		peer := c.nodes["m2"].Peer()
 		return n.raft.AddNonvoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0)
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if n.lone.on() {
+	if n.singleVoter.isActive() {
 		t.Error("the leader of two masters writes past raft")
 	}
 	eventually(t, "commands at m2", func() bool { return c.machines["m2"].state()[1] > 100 })
@@ -91,13 +91,13 @@ func TestLoneMaster(t *testing.T) {
 	if _, own := m.Sum(at); own != sum {
 		t.Errorf("the states differ as of entry %d", at)
 	}
-	if n.lone.on() {
+	if n.singleVoter.isActive() {
 		t.Error("the leader of two masters has gone back to writing past raft")
 	}
 	if err := n.Remove(t.Context(), "m2"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone again", n.lone.on)
+	eventually(t, "m1 alone again", n.singleVoter.isActive)
 	awaitCommands(t, m)
 	if answered, applied := stop(), m.state()[1]; answered != applied || n.raft.CurrentTerm() != term {
 		t.Errorf("%d commands are answered, %d applied; term %d after %d", answered, applied, n.raft.CurrentTerm(), term)
@@ -132,14 +132,14 @@ func TestLoneMasterWithoutRoom(t *testing.T) {
 	c, n := startAlone(t)
 	term, faults := n.raft.CurrentTerm(), n.cfg.Fault
 	faults.Fail("consensus.log.write", faults.Hits("consensus.log.write")+1, syscall.ENOSPC)
-	n.lone.switching.Lock() // the term stays for now
+	n.singleVoter.switching.Lock() // the term stays for now
 	_, refused := n.Propose(t.Context(), []byte("refused"))
-	_, late := n.lone.submit([]byte("was let in before"))()
-	n.lone.switching.Unlock()
+	_, late := n.singleVoter.submit([]byte("was let in before"))()
+	n.singleVoter.switching.Unlock()
 	if !errors.Is(refused, lcfs.Unknown) || !errors.Is(late, lcfs.Unavailable) {
 		t.Errorf("the refused command: %v; the next one: %v", refused, late)
 	}
-	eventually(t, "m1 alone in another term", func() bool { return n.leads() > term && n.lone.on() })
+	eventually(t, "m1 alone in another term", func() bool { return n.leadingTerm() > term && n.singleVoter.isActive() })
 	if got := propose(t, n, "with room"); got != 1 {
 		t.Errorf("%d commands took effect, want 1", got)
 	}
@@ -164,14 +164,14 @@ func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
 	if err := beat(other, n, later); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone in a later term", func() bool { return n.leads() > later && n.lone.on() })
+	eventually(t, "m1 alone in a later term", func() bool { return n.leadingTerm() > later && n.singleVoter.isActive() })
 	if got := propose(t, n, "goes on"); got != 101 {
 		t.Errorf("%d commands took effect, want 101", got)
 	}
 	if err := beat(n, other, later+20); err != nil {
 		t.Fatal(err)
 	}
-	if err := beat(n, other, n.leads()); !errors.Is(err, lcfs.Stale) {
+	if err := beat(n, other, n.leadingTerm()); !errors.Is(err, lcfs.Stale) {
 		t.Errorf("raft gets the later term of a master that is no member: %v", err)
 	}
 	restarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, c.machines["m1"])

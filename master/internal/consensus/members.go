@@ -62,7 +62,7 @@ func (n *Node) AddTogether(ctx context.Context, peers []string, wanted func() bo
 		return err
 	}
 	for _, peer := range peers {
-		err := n.step(wanted, func() raft.IndexFuture {
+		err := n.changeMembersIfWanted(wanted, func() raft.IndexFuture {
 			return n.raft.AddVoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0)
 		})
 		if err != nil {
@@ -86,26 +86,29 @@ func (n *Node) Follow(peer string, wanted func() bool) error {
 		if string(m.ID) != name {
 			continue
 		}
-		err := n.step(wanted, func() raft.IndexFuture { return n.raft.RemoveServer(raft.ServerID(m.Peer), 0, 0) })
+		err := n.changeMembersIfWanted(wanted, func() raft.IndexFuture {
+			return n.raft.RemoveServer(raft.ServerID(m.Peer), 0, 0)
+		})
 		if err != nil {
 			return err
 		}
 	}
-	return n.step(wanted, func() raft.IndexFuture {
+	return n.changeMembersIfWanted(wanted, func() raft.IndexFuture {
 		return n.raft.AddNonvoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0)
 	})
 }
 
 var errUnwanted = lcfs.Errorf("add master", lcfs.Stale, "the master has been removed meanwhile")
 
-// step makes one membership change for Add, unless the master was removed in the meantime.
-func (n *Node) step(wanted func() bool, f func() raft.IndexFuture) error {
+// changeMembersIfWanted makes one membership change for Add, unless the master was removed in the
+// meantime.
+func (n *Node) changeMembersIfWanted(wanted func() bool, f func() raft.IndexFuture) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if !wanted() {
 		return errUnwanted
 	}
-	return n.change("add master", f)
+	return n.changeMembers("add master", f)
 }
 
 // awaitCatchUp waits until the peers have kept up for Config.CatchUpTime: at each check, each peer
@@ -126,15 +129,15 @@ func (n *Node) awaitCatchUp(ctx context.Context, peers []string, wanted func() b
 		case <-ctx.Done():
 			return lcfs.Errorf("add master", lcfs.KindOf(ctx.Err()), "%s has not kept up: %w", slow, ctx.Err())
 		}
-		if n.leads() == 0 {
-			return n.notLeading("add master", nil)
+		if n.leadingTerm() == 0 {
+			return n.notLeaderError("add master", nil)
 		}
 		if !wanted() {
 			return errUnwanted
 		}
 		_, last := n.log.Bounds()
 		for _, peer := range peers {
-			if at, _, err := n.streams.ask(ctx, peer); err != nil || at < before {
+			if at, _, err := n.streams.askIndexes(ctx, peer); err != nil || at < before {
 				since, slow = time.Now(), peer
 			}
 		}
@@ -159,7 +162,7 @@ func (n *Node) Remove(_ context.Context, id lcfs.ServerID) error {
 	}
 	for _, m := range n.Members() {
 		if m.ID == id {
-			if err := n.change("remove master",
+			if err := n.changeMembers("remove master",
 				func() raft.IndexFuture { return n.raft.RemoveServer(raft.ServerID(m.Peer), 0, 0) }); err != nil {
 				return err
 			}
@@ -168,17 +171,17 @@ func (n *Node) Remove(_ context.Context, id lcfs.ServerID) error {
 	return nil
 }
 
-func (n *Node) change(op string, f func() raft.IndexFuture) error {
-	if n.leads() == 0 {
-		return n.notLeading(op, nil)
+func (n *Node) changeMembers(op string, f func() raft.IndexFuture) error {
+	if n.leadingTerm() == 0 {
+		return n.notLeaderError(op, nil)
 	}
-	return n.ask(op, func() error {
-		err := n.lone.withRaft(func() error { return f().Error() })
+	return n.callRaft(op, func() error {
+		err := n.singleVoter.runPaused(func() error { return f().Error() })
 		switch err {
 		case nil:
 			return nil
 		case raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress:
-			return n.notLeading(op, err)
+			return n.notLeaderError(op, err)
 		}
 		return lcfs.E(op, lcfs.Unknown, err)
 	})

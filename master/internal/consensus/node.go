@@ -17,19 +17,19 @@ import (
 
 // Node is one master's member of the raft group. Node is safe for concurrent use.
 type Node struct {
-	cfg       Config
-	peer      string // this node's name for raft
-	raft      *raft.Raft
-	transport *transport
-	streams   *streams
-	log       *logstore.Store
-	vote      *vote
-	snapshots *snapshots
-	applier   *applier
-	arrival   *arrival
-	states    *states
-	lone      *lone
-	started   chan struct{} // closed once all fields above are set
+	cfg         Config
+	peer        string // this node's name for raft
+	raft        *raft.Raft
+	transport   *transport
+	streams     *streamLayer
+	log         *logstore.Store
+	vote        *voteFile
+	snapshots   *snapshotStore
+	applier     *applier
+	rejoin      *rejoin
+	comparer    *stateComparer
+	singleVoter *singleVoter
+	started     chan struct{} // closed once all fields above are set
 
 	gained chan bool // raft's reports on this node's leadership
 	term   atomic.Uint64
@@ -45,8 +45,8 @@ type Node struct {
 
 	changing  sync.Mutex // held while the members change
 	verifying sync.Mutex
-	running   bool   // a goroutine runs checks; guarded by verifying
-	next      *check // the check that has not begun yet; guarded by verifying
+	running   bool         // a goroutine runs checks; guarded by verifying
+	next      *leaderCheck // the check that has not begun yet; guarded by verifying
 }
 
 // Open starts the node. It first checks the directory, and refuses any damage beyond the traces of
@@ -54,7 +54,7 @@ type Node struct {
 // log, Open restores it from a snapshot. A node with a new directory waits for Bootstrap, or for a
 // leader to add it.
 func Open(cfg Config, machine Machine) (_ *Node, err error) {
-	if err := cfg.complete(); err != nil {
+	if err := cfg.validateAndSetDefaults(); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -63,27 +63,27 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 		}
 	}()
 	n := &Node{cfg: cfg, gained: make(chan bool, 16), changes: make(chan struct{}, 1), started: make(chan struct{})}
-	n.states = &states{n: n, doubts: make(chan struct{}, 1)}
-	n.lone = newLone(n)
+	n.comparer = &stateComparer{n: n, doubts: make(chan struct{}, 1)}
+	n.singleVoter = newSingleVoter(n)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.applier = &applier{machine: machine, stop: n.ctx.Done(), fault: cfg.Fault}
 	n.applier.applied.Store(machine.AppliedIndex())
 	if n.snapshots, err = openSnapshots(&n.cfg, n.applier); err != nil {
 		return nil, err
 	}
-	n.snapshots.install = n.states.mayInstall
+	n.snapshots.install = n.comparer.checkInstall
 	if n.log, err = n.openLog(); err != nil {
 		return nil, err
 	}
 	_, last := n.log.Bounds()
-	snapshot, _, _ := n.snapshots.newest(0)
+	snapshot, _, _ := n.snapshots.nthNewest(0)
 	fresh := last == 0 && snapshot == 0 && !n.log.HasSegments()
 	if n.vote, err = openVote(disk.OS{}, cfg.Dir, fresh, cfg.Fatal); err != nil {
 		return nil, errors.Join(err, n.log.Close())
 	}
-	n.vote.fault, n.vote.await = cfg.Fault, n.awaitRoom
-	n.peer = n.vote.peer(cfg.ID)
-	if err = n.recover(); err != nil {
+	n.vote.fault, n.vote.await = cfg.Fault, n.pauseForRoom
+	n.peer = n.vote.peerName(cfg.ID)
+	if err = n.reconcileLogAndState(); err != nil {
 		return nil, errors.Join(err, n.log.Close(), n.vote.file.Close())
 	}
 	if err = n.start(); err != nil {
@@ -97,16 +97,16 @@ func (n *Node) openLog() (*logstore.Store, error) {
 		FS: disk.Direct{}, Dir: filepath.Join(n.cfg.Dir, "log"), FirstSize: n.cfg.SegmentSize / 8,
 		SegmentSize: n.cfg.SegmentSize,
 		SyncTimeout: n.cfg.SyncTimeout, Fault: n.cfg.Fault, Fatal: n.cfg.Fatal,
-		AwaitRoom: func() bool { <-n.started; return n.alone() && n.awaitRoom() },
-		Snapshot:  func() (uint64, uint64) { index, term, _ := n.snapshots.newest(0); return index, term },
-		Keep:      func() uint64 { index, _, _ := n.snapshots.newest(1); return index },
-		Replace:   n.states.mayReplace,
+		AwaitRoom: func() bool { <-n.started; return n.isOnlyVoter() && n.pauseForRoom() },
+		Snapshot:  func() (uint64, uint64) { index, term, _ := n.snapshots.nthNewest(0); return index, term },
+		Keep:      func() uint64 { index, _, _ := n.snapshots.nthNewest(1); return index },
+		Replace:   n.comparer.checkReplace,
 	})
 }
 
-// awaitRoom pauses for a moment, in which a full disk may get room. It returns false once the node
-// is being closed.
-func (n *Node) awaitRoom() bool {
+// pauseForRoom pauses for a moment, in which a full disk may get room. It returns false once the
+// node is being closed.
+func (n *Node) pauseForRoom() bool {
 	select {
 	case <-n.ctx.Done():
 		return false
@@ -115,16 +115,16 @@ func (n *Node) awaitRoom() bool {
 	}
 }
 
-// recover makes snapshots, log and state agree. If the log still has the entry that the state has
-// reached, raft goes on from there and reads nothing before it; otherwise the state is restored
-// from a snapshot.
-func (n *Node) recover() error {
+// reconcileLogAndState makes snapshots, log and state agree. If the log still has the entry that
+// the state has reached, raft goes on from there and reads nothing before it; otherwise the state
+// is restored from a snapshot.
+func (n *Node) reconcileLogAndState() error {
 	if err := n.log.MatchSnapshot(); err != nil {
 		return err
 	}
 	first, last := n.log.Bounds()
 	applied := n.applier.applied.Load()
-	snapshot, _, _ := n.snapshots.newest(0)
+	snapshot, _, _ := n.snapshots.nthNewest(0)
 	switch {
 	case applied > max(last, snapshot):
 		return lcfs.Errorf("open log", lcfs.Corrupt,
@@ -133,19 +133,19 @@ func (n *Node) recover() error {
 	case applied == snapshot:
 		return nil
 	case first > 0 && applied >= first:
-		if found, err := n.startAt(applied); found || err != nil {
+		if found, err := n.startRaftAfter(applied); found || err != nil {
 			return err
 		}
 	}
-	if err := n.snapshots.restore(); err != nil {
+	if err := n.snapshots.restoreNewest(); err != nil {
 		return err
 	}
 	return n.log.MatchSnapshot() // the restored snapshot may be the older one
 }
 
-// startAt makes raft start after the given entry of the log. found is false if the members at that
-// entry are no longer known.
-func (n *Node) startAt(index uint64) (found bool, err error) {
+// startRaftAfter makes raft start after the given entry of the log. found is false if the members
+// at that entry are no longer known.
+func (n *Node) startRaftAfter(index uint64) (found bool, err error) {
 	var e raft.Log
 	if err := n.log.GetLog(index, &e); err != nil {
 		return false, err
@@ -177,14 +177,14 @@ func (n *Node) startAt(index uint64) (found bool, err error) {
 }
 
 func (n *Node) start() error {
-	n.streams = newStreams(n.ctx, n.cfg.Stream, n.peer, func() (uint64, uint64) {
+	n.streams = newStreamLayer(n.ctx, n.cfg.Stream, n.peer, func() (uint64, uint64) {
 		_, last := n.log.Bounds()
 		return last, n.applier.applied.Load()
-	}, n.answerPromises)
+	}, n.answerProgress)
 	log := newLogger(n.cfg.Log)
-	n.arrival = newArrival(n)
+	n.rejoin = newRejoin(n)
 	n.transport = &transport{streams: n.streams, rejected: map[raft.ServerID]bool{},
-		answered: map[lcfs.ServerID]time.Time{}, arrival: n.arrival, arrived: make(chan raft.RPC)}
+		answered: map[lcfs.ServerID]time.Time{}, rejoin: n.rejoin, admitted: make(chan raft.RPC)}
 	n.transport.votes = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: dialOnly{n.streams}, MaxPool: 0, Timeout: 10 * time.Second, Logger: log,
 	})
@@ -210,20 +210,20 @@ func (n *Node) start() error {
 	}
 	n.snapshots.start = nil
 	close(n.started)
-	n.ended.Go(n.transport.admit)
-	if len(n.others()) > 0 {
-		n.ended.Go(n.arrival.run)
-	} else if err := n.arrival.takePart(false); err != nil {
+	n.ended.Go(n.transport.forwardMessages)
+	if len(n.otherVoters()) > 0 {
+		n.ended.Go(n.rejoin.run)
+	} else if err := n.rejoin.finish(false); err != nil {
 		return err
 	}
-	n.ended.Go(n.watch)
+	n.ended.Go(n.watchLeadership)
 	n.ended.Go(n.watchDisk)
 	n.ended.Go(n.watchReach)
-	n.ended.Go(n.states.watch)
-	n.ended.Go(n.compact)
-	n.ended.Go(n.lone.run)
-	if n.alone() {
-		return n.campaign()
+	n.ended.Go(n.comparer.compareRegularly)
+	n.ended.Go(n.compactLog)
+	n.ended.Go(n.singleVoter.run)
+	if n.isOnlyVoter() {
+		return n.startElection()
 	}
 	return nil
 }
@@ -233,7 +233,7 @@ func (n *Node) start() error {
 func (n *Node) Bootstrap() error {
 	if _, last := n.log.Bounds(); last == 0 {
 		// an earlier attempt may have been cut off between saving the term and the first entry
-		if err := n.vote.begin(); err != nil {
+		if err := n.vote.resetUnusedTerm(); err != nil {
 			return err
 		}
 	}
@@ -246,12 +246,12 @@ func (n *Node) Bootstrap() error {
 	if err != nil {
 		return lcfs.E("start cluster", lcfs.Other, err)
 	}
-	return n.campaign()
+	return n.startElection()
 }
 
-// alone reports whether this node is the only voter. No other master can then take the lead away:
-// even a second voter that was just added needs this node's vote.
-func (n *Node) alone() bool {
+// isOnlyVoter reports whether this node is the only voter. No other master can then take the lead
+// away: even a second voter that was just added needs this node's vote.
+func (n *Node) isOnlyVoter() bool {
 	voters, self := 0, false
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
@@ -262,9 +262,9 @@ func (n *Node) alone() bool {
 	return voters == 1 && self
 }
 
-// campaign makes a lone voter lead at once. Otherwise raft would first wait for a leader's
+// startElection makes a lone voter lead at once. Otherwise raft would first wait for a leader's
 // heartbeat.
-func (n *Node) campaign() error {
+func (n *Node) startElection() error {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	var resp raft.TimeoutNowResponse
 	if err := n.transport.TimeoutNow(raft.ServerID(n.peer), raft.ServerAddress(n.peer), req, &resp); err != nil {
@@ -275,7 +275,7 @@ func (n *Node) campaign() error {
 
 // StepDown hands the lead to another master if it can.
 func (n *Node) StepDown() {
-	if n.leads() == 0 || n.alone() {
+	if n.leadingTerm() == 0 || n.isOnlyVoter() {
 		return
 	}
 	if err := n.raft.LeadershipTransfer().Error(); err != nil {

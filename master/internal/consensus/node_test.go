@@ -328,7 +328,7 @@ func TestLogStaysShort(t *testing.T) {
 	eventually(t, "leading", leads(n))
 	big := make([]byte, lcfs.MaxCommand)
 	eventually(t, "the first entries gone", func() bool {
-		if snapshot, _, _ := n.snapshots.newest(0); n.log.SizeAfter(snapshot) < cfg.SnapshotBytes {
+		if snapshot, _, _ := n.snapshots.nthNewest(0); n.log.SizeAfter(snapshot) < cfg.SnapshotBytes {
 			propose(t, n, string(big))
 		}
 		first, _ := n.log.Bounds()
@@ -428,7 +428,7 @@ func TestLeadBehindSnapshots(t *testing.T) {
 		}
 	}
 	first, _ := n.log.Bounds()
-	older, _, _ := n.snapshots.newest(1)
+	older, _, _ := n.snapshots.nthNewest(1)
 	if first <= 2 || first+1 >= older {
 		t.Fatalf("the log begins at %d, the older snapshot ends at %d: no state lies between", first, older)
 	}

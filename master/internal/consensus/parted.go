@@ -36,8 +36,8 @@ const (
 	Parted // a majority of the voters agrees on a different state: see Node.Leave
 )
 
-// states compares this node's state with the peers' states, and protects it if they differ.
-type states struct {
+// stateComparer compares this node's state with the peers' states, and protects it if they differ.
+type stateComparer struct {
 	n        *Node
 	standing atomic.Int32  // a Standing
 	refused  atomic.Uint64 // a committed entry that a leader wanted to replace
@@ -45,31 +45,31 @@ type states struct {
 }
 
 // Standing returns the result of the last comparison of states.
-func (n *Node) Standing() Standing { return Standing(n.states.standing.Load()) }
+func (n *Node) Standing() Standing { return Standing(n.comparer.standing.Load()) }
 
-// refuse records that a leader wants to replace a committed entry.
-func (s *states) refuse(from uint64) {
+// noteRefusedReplace records that a leader wants to replace a committed entry.
+func (s *stateComparer) noteRefusedReplace(from uint64) {
 	if s.refused.Swap(from) != from {
 		s.n.cfg.Log.Error("the leader lacks changes that this master has: they stay, and it takes no others", "from", from)
 	}
-	s.doubt()
+	s.compareSoon()
 	select { // the leader would retry at once, and this follower has nothing else to do
 	case <-s.n.ctx.Done():
 	case <-time.After(s.n.cfg.Heartbeat):
 	}
 }
 
-// doubt makes watch compare the states soon.
-func (s *states) doubt() {
+// compareSoon makes compareRegularly compare the states soon.
+func (s *stateComparer) compareSoon() {
 	select {
 	case s.doubts <- struct{}{}:
 	default:
 	}
 }
 
-// committed returns the newest entry that this node knows to be committed. Raft knows the entries
-// that are about to be applied; after a restart only the state knows any.
-func (s *states) committed() uint64 {
+// committedIndex returns the newest entry that this node knows to be committed. Raft knows the
+// entries that are about to be applied; after a restart only the state knows any.
+func (s *stateComparer) committedIndex() uint64 {
 	index := s.n.applier.applied.Load()
 	select {
 	case <-s.n.started:
@@ -79,36 +79,36 @@ func (s *states) committed() uint64 {
 	return index
 }
 
-// mayReplace returns kind Conflict if any entry from the given index on is committed.
-func (s *states) mayReplace(from uint64) error {
-	committed := s.committed()
+// checkReplace returns kind Conflict if any entry from the given index on is committed.
+func (s *stateComparer) checkReplace(from uint64) error {
+	committed := s.committedIndex()
 	if from > committed {
 		return nil
 	}
-	s.refuse(from)
+	s.noteRefusedReplace(from)
 	return lcfs.Errorf("replace log", lcfs.Conflict, "the leader's entry %d differs, and those up to %d are committed here",
 		from, committed)
 }
 
-// mayInstall refuses a leader's snapshot if the state already has the snapshot's last entry, or a
+// checkInstall refuses a leader's snapshot if the state already has the snapshot's last entry, or a
 // different entry at that index. Raft would go back to the snapshot and drop the later entries. own
 // says that the snapshot seems to be this node's own.
-func (s *states) mayInstall(index, term uint64, own bool) error {
-	committed := s.committed()
+func (s *stateComparer) checkInstall(index, term uint64, own bool) error {
+	committed := s.committedIndex()
 	if index > committed {
 		if committed == 0 {
 			return nil
 		}
 		// the leader's log no longer reaches back far enough to show that it had this state's
 		// entries
-		if now, _, err := s.compare(s.n.ctx); err == nil && now != Agrees {
-			return s.mayReplace(committed)
+		if now, _, err := s.compareWithPeers(s.n.ctx); err == nil && now != Agrees {
+			return s.checkReplace(committed)
 		}
 		return nil
 	}
 	var e raft.Log
 	if err := s.n.log.GetLog(index, &e); err == nil && e.Term != term {
-		return s.mayReplace(index)
+		return s.checkReplace(index)
 	} else if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
@@ -118,9 +118,9 @@ func (s *states) mayInstall(index, term uint64, own bool) error {
 	return lcfs.Errorf("install snapshot", lcfs.Stale, "the state has entry %d already", index)
 }
 
-// watch compares this node's state with the peers' states, so that no master leads for long after
-// it has parted from them.
-func (s *states) watch() {
+// compareRegularly compares this node's state with the peers' states, so that no master leads for
+// long after it has parted from them.
+func (s *stateComparer) compareRegularly() {
 	tick := time.NewTicker(10 * s.n.cfg.Heartbeat)
 	defer tick.Stop()
 	for {
@@ -130,8 +130,8 @@ func (s *states) watch() {
 		case <-tick.C:
 		case <-s.doubts:
 		}
-		if s.look(); s.n.Standing() == Differs { // no master leads until that has changed
-			s.doubt()
+		if s.updateStanding(); s.n.Standing() == Differs { // no master leads until that has changed
+			s.compareSoon()
 		}
 		select { // a leader whose entries do not fit repeats them without a pause
 		case <-s.n.ctx.Done():
@@ -141,15 +141,15 @@ func (s *states) watch() {
 	}
 }
 
-// look compares the states once and acts on the result.
-func (s *states) look() {
-	if now, _, err := s.compare(s.n.ctx); err == nil && Standing(s.standing.Swap(int32(now))) != now {
-		s.stand(now)
+// updateStanding compares the states once and acts on the result.
+func (s *stateComparer) updateStanding() {
+	if now, _, err := s.compareWithPeers(s.n.ctx); err == nil && Standing(s.standing.Swap(int32(now))) != now {
+		s.actOnStanding(now)
 	}
 }
 
-// stand acts on a new standing.
-func (s *states) stand(now Standing) {
+// actOnStanding acts on a new standing.
+func (s *stateComparer) actOnStanding(now Standing) {
 	switch now {
 	case Agrees:
 		s.refused.Store(0)
@@ -163,12 +163,12 @@ func (s *states) stand(now Standing) {
 	if now != Differs && s.n.raft.State() == raft.Leader { // if the node keeps the lead, it begins a new term
 		s.n.ceded.Store(s.n.raft.CurrentTerm())
 	}
-	s.n.changed()
+	s.n.signalLeadChange()
 }
 
-// mark returns the mark of the entry at index, or of the state's newest entry if that is earlier.
-func (s *states) mark(index uint64) mark {
-	at, committed := s.n.applier.applied.Load(), s.committed()
+// markAt returns the mark of the entry at index, or of the state's newest entry if that is earlier.
+func (s *stateComparer) markAt(index uint64) historyMark {
+	at, committed := s.n.applier.applied.Load(), s.committedIndex()
 	var e raft.Log
 	// these entries leave the state unchanged
 	for at < committed && s.n.log.GetLog(at+1, &e) == nil && e.Type != raft.LogCommand {
@@ -178,33 +178,33 @@ func (s *states) mark(index uint64) mark {
 	_, sum := s.n.applier.machine.Sum(at)
 	last, err := s.n.log.IDAt(at)
 	if err != nil { // the log has called Fatal
-		return mark{}
+		return historyMark{}
 	}
-	return mark{last, sum}
+	return historyMark{last, sum}
 }
 
 // compare reports whether two marks can be compared, and whether they show the same history. They
 // can be compared if they have the same index, and both know the sum or both know the term.
-func (m mark) compare(other mark) (comparable, same bool) {
+func (m historyMark) compare(other historyMark) (comparable, same bool) {
 	sums, terms := m.sum != 0 && other.sum != 0, m.Term != 0 && other.Term != 0
 	return m.Index == other.Index && m.Index != 0 && (sums || terms),
 		(!sums || m.sum == other.sum) && (!terms || m.Term == other.Term)
 }
 
-// parted reports whether two marks come from logs that have diverged. If both terms are known and
-// equal, a different sum means a damaged state instead. A term is unknown only for a very old
+// divergesFrom reports whether two marks come from logs that have diverged. If both terms are known
+// and equal, a different sum means a damaged state instead. A term is unknown only for a very old
 // entry.
-func (m mark) parted(other mark) bool {
+func (m historyMark) divergesFrom(other historyMark) bool {
 	comparable, same := m.compare(other)
 	return comparable && !same && (m.Term == 0 || m.Term != other.Term)
 }
 
-// compare asks the other voters for their states and returns this node's standing. For Parted, last
-// is the newest entry that any master of the majority has; this node's log counts, too, unless it
-// has diverged from theirs. Kind Unavailable: no peer could be compared, as each is away, of an
-// older version, or far behind.
-func (s *states) compare(ctx context.Context) (now Standing, last logstore.EntryID, err error) {
-	at, all := s.differing(s.askStates(ctx, math.MaxUint64))
+// compareWithPeers asks the other voters for their states and returns this node's standing. For
+// Parted, last is the newest entry that any master of the majority has; this node's log counts,
+// too, unless it has diverged from theirs. Kind Unavailable: no peer could be compared, as each is
+// away, of an older version, or far behind.
+func (s *stateComparer) compareWithPeers(ctx context.Context) (now Standing, last logstore.EntryID, err error) {
+	at, all := s.firstDifference(s.askPeerStates(ctx, math.MaxUint64))
 	if all == math.MaxUint64 {
 		return now, last, lcfs.Errorf("compare states", lcfs.Unavailable, "no other master's state can be compared")
 	}
@@ -212,18 +212,18 @@ func (s *states) compare(ctx context.Context) (now Standing, last logstore.Entry
 		return Agrees, last, nil
 	}
 	// ask again for an entry that all peers have, unless the states were still equal there
-	answers, half := s.askStates(ctx, all), (1+len(s.n.others()))/2
-	if differs, _ := s.differing(answers); differs == math.MaxUint64 {
-		answers = s.askStates(ctx, at)
+	answers, half := s.askPeerStates(ctx, all), (1+len(s.n.otherVoters()))/2
+	if differs, _ := s.firstDifference(answers); differs == math.MaxUint64 {
+		answers = s.askPeerStates(ctx, at)
 	} else {
 		at = all
 	}
-	if _, agree := agreeing(s.mark(at), answers); 1+agree > half {
+	if _, agree := countAgreeing(s.markAt(at), answers); 1+agree > half {
 		return Agrees, last, nil
 	}
 	for _, p := range answers {
-		if last, agree := agreeing(p.state, answers); p.state.Index == at && agree > half {
-			if s.mark(at).parted(p.state) {
+		if last, agree := countAgreeing(p.state, answers); p.state.Index == at && agree > half {
+			if s.markAt(at).divergesFrom(p.state) {
 				return Parted, last, nil
 			}
 			own, err := s.n.log.LastID()
@@ -233,12 +233,12 @@ func (s *states) compare(ctx context.Context) (now Standing, last logstore.Entry
 	return Differs, last, nil
 }
 
-// differing returns the first entry at which an answer differs from this node's state, and the
-// first at which any answer could be compared. Each is math.MaxUint64 if there is none.
-func (s *states) differing(answers []promises) (at, compared uint64) {
+// firstDifference returns the first entry at which an answer differs from this node's state, and
+// the first at which any answer could be compared. Each is math.MaxUint64 if there is none.
+func (s *stateComparer) firstDifference(answers []progress) (at, compared uint64) {
 	at, compared = math.MaxUint64, math.MaxUint64
 	for _, p := range answers {
-		comparable, same := s.mark(p.state.Index).compare(p.state)
+		comparable, same := s.markAt(p.state.Index).compare(p.state)
 		if comparable {
 			compared = min(compared, p.state.Index)
 		}
@@ -249,9 +249,9 @@ func (s *states) differing(answers []promises) (at, compared uint64) {
 	return at, compared
 }
 
-// agreeing counts the answers whose state matches a mark. last is the newest entry that any of
+// countAgreeing counts the answers whose state matches a mark. last is the newest entry that any of
 // these peers has.
-func agreeing(state mark, answers []promises) (last logstore.EntryID, count int) {
+func countAgreeing(state historyMark, answers []progress) (last logstore.EntryID, count int) {
 	for _, p := range answers {
 		if comparable, same := state.compare(p.state); comparable && same {
 			last, count = logstore.Newest(last, logstore.Newest(p.last, p.committed)), count+1
@@ -260,21 +260,21 @@ func agreeing(state mark, answers []promises) (last logstore.EntryID, count int)
 	return last, count
 }
 
-// askStates returns the promises of the voters that answer. Each reports its state as of the given
-// entry, or as of its last entry if it has not got that far.
-func (s *states) askStates(ctx context.Context, index uint64) (answers []promises) {
+// askPeerStates returns the progress of the voters that answer. Each reports its state as of the
+// given entry, or as of its last entry if it has not got that far.
+func (s *stateComparer) askPeerStates(ctx context.Context, index uint64) (answers []progress) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for _, peer := range s.n.others() {
+	for _, peer := range s.n.otherVoters() {
 		asking.Go(func() {
-			mine, err := s.n.makePromises(peer)
+			mine, err := s.n.progressFor(peer)
 			if err != nil {
 				return
 			}
-			mine.state = s.mark(index)
-			if theirs, err := s.n.streams.exchange(ctx, peer, mine); err == nil {
+			mine.state = s.markAt(index)
+			if theirs, err := s.n.streams.exchangeProgress(ctx, peer, mine); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers = append(answers, theirs)
@@ -285,17 +285,17 @@ func (s *states) askStates(ctx context.Context, index uint64) (answers []promise
 	return answers
 }
 
-// fits returns kind Conflict if a peer's state differs from this node's.
-func (s *states) fits(ctx context.Context, peer string) error {
-	mine, err := s.n.makePromises(peer)
+// checkPeerState returns kind Conflict if a peer's state differs from this node's.
+func (s *stateComparer) checkPeerState(ctx context.Context, peer string) error {
+	mine, err := s.n.progressFor(peer)
 	if err != nil {
 		return err
 	}
-	theirs, err := s.n.streams.exchange(ctx, peer, mine)
+	theirs, err := s.n.streams.exchangeProgress(ctx, peer, mine)
 	if err != nil {
 		return err
 	}
-	if comparable, same := s.mark(theirs.state.Index).compare(theirs.state); comparable && !same {
+	if comparable, same := s.markAt(theirs.state.Index).compare(theirs.state); comparable && !same {
 		return lcfs.Errorf("compare states", lcfs.Conflict, "%s has another state", peer)
 	}
 	return nil
@@ -314,20 +314,20 @@ func (n *Node) Leave() error {
 	}
 	err := n.stopRaft() // the node acknowledges nothing any more
 	if err == nil {
-		err = n.states.renounce()
+		err = n.comparer.requireMajorityLog()
 	}
 	return errors.Join(err, n.closeResources())
 }
 
-func (s *states) renounce() error {
-	now, last, err := s.compare(context.Background())
+func (s *stateComparer) requireMajorityLog() error {
+	now, last, err := s.compareWithPeers(context.Background())
 	if err != nil {
 		return err
 	}
 	if now != Parted {
 		return lcfs.Errorf("leave the masters", lcfs.Conflict, "the others do not agree on another state any more")
 	}
-	return s.n.vote.require(last)
+	return s.n.vote.requireEntry(last)
 }
 
 // Forget removes a node's files from dir, except its votes. It can be repeated after a crash. The

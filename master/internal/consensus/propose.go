@@ -49,8 +49,8 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 	case len(cmd) > lcfs.MaxCommand+slack:
 		return refuse(lcfs.Errorf("propose", lcfs.Limit, "a command of %d bytes", len(cmd)).
 			WithRemedy("at most %d", lcfs.MaxCommand))
-	case n.leads() == 0:
-		return refuse(n.notLeading("propose", nil))
+	case n.leadingTerm() == 0:
+		return refuse(n.notLeaderError("propose", nil))
 	case !n.gate.enter():
 		return refuse(lcfs.Errorf("propose", lcfs.Unavailable, "this master is being stopped"))
 	}
@@ -58,7 +58,7 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 		n.gate.leave()
 		return refuse(lcfs.E("propose", lcfs.Unavailable, err))
 	}
-	outcome := n.lone.submit(cmd)
+	outcome := n.singleVoter.submit(cmd)
 	return func() (any, error) {
 		defer n.gate.leave()
 		return outcome()
@@ -77,21 +77,21 @@ func (n *Node) replicateCommand(cmd []byte) (wait func() (any, error)) {
 		case err == nil:
 			return f.Response(), nil
 		case errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress):
-			return nil, n.notLeading("propose", err)
+			return nil, n.notLeaderError("propose", err)
 		default:
 			return nil, lcfs.E("propose", lcfs.Unknown, err)
 		}
 	}
 }
 
-func (n *Node) notLeading(op string, err error) error {
+func (n *Node) notLeaderError(op string, err error) error {
 	e := lcfs.E(op, lcfs.Unavailable, err)
 	e.Server, _, _ = n.Leader()
 	return e
 }
 
-// ask runs f, which waits for an answer from raft, unless the node is closed.
-func (n *Node) ask(op string, f func() error) error {
+// callRaft runs f, which waits for an answer from raft, unless the node is closed.
+func (n *Node) callRaft(op string, f func() error) error {
 	if !n.gate.enter() {
 		return lcfs.Errorf(op, lcfs.Unavailable, "this master is being stopped")
 	}

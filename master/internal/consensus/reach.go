@@ -17,7 +17,7 @@ import (
 
 const (
 	connectTimeout = 3 * time.Second
-	handOverTries  = 3
+	transferTries  = 3
 	electedAfter   = 20 // heartbeats within which the election after a failed transfer is over
 )
 
@@ -35,11 +35,11 @@ func (n *Node) watchReach() {
 		case <-tick.C:
 		}
 		tick.Reset(10 * n.cfg.Heartbeat)
-		if n.leads() == 0 || n.alone() {
+		if n.leadingTerm() == 0 || n.isOnlyVoter() {
 			n.missed.Store(0)
 			continue
 		}
-		reached, heir := n.reached()
+		reached, heir := n.probeReachability()
 		if reached {
 			n.missed.Store(0)
 			ceded = time.Time{}
@@ -56,38 +56,38 @@ func (n *Node) watchReach() {
 		if n.IsReachable() || heir == "" || !ceded.IsZero() && time.Since(ceded) < cedeEvery {
 			continue
 		}
-		if n.handOver(heir) {
+		if n.transferLead(heir) {
 			ceded = time.Now()
 		}
 	}
 }
 
-// handOver transfers the lead to heir, and reports whether this node is rid of it. The transfer may
-// fail, or heir may lose the election and this node win the next one; handOver then repeats the
-// transfer.
-func (n *Node) handOver(heir string) bool {
-	for range handOverTries {
-		term := n.leads()
+// transferLead transfers the lead to heir, and reports whether this node is rid of it. The transfer
+// may fail, or heir may lose the election and this node win the next one; transferLead then repeats
+// the transfer.
+func (n *Node) transferLead(heir string) bool {
+	for range transferTries {
+		term := n.leadingTerm()
 		n.cfg.Log.Warn("another master should lead", "server", heir)
-		if err := n.ask("step down", func() error {
+		if err := n.callRaft("step down", func() error {
 			return n.raft.LeadershipTransferToServer(raft.ServerID(heir), raft.ServerAddress(heir)).Error()
 		}); err != nil {
 			n.cfg.Log.Info("it did not take the lead over", "server", heir, "err", err)
 			term = 0
 		}
-		if !n.await(n.ctx, electedAfter*n.cfg.Heartbeat, func() bool { return n.leads() > term }) {
+		if !n.pollUntil(n.ctx, electedAfter*n.cfg.Heartbeat, func() bool { return n.leadingTerm() > term }) {
 			return true
 		}
 		// raft ignores a transfer to a master whose own election has not timed out yet
-		if n.await(n.ctx, 3*n.cfg.Heartbeat, func() bool { return n.leads() == 0 }) {
+		if n.pollUntil(n.ctx, 3*n.cfg.Heartbeat, func() bool { return n.leadingTerm() == 0 }) {
 			break
 		}
 	}
 	return false
 }
 
-// await reports whether done returns true within a limit, and before ctx ends.
-func (n *Node) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+// pollUntil reports whether done returns true within a limit, and before ctx ends.
+func (n *Node) pollUntil(ctx context.Context, limit time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !done() {
@@ -106,7 +106,7 @@ func (n *Node) await(ctx context.Context, limit time.Duration, done func() bool)
 func (n *Node) Hears(ctx context.Context, id lcfs.ServerID) bool {
 	began := time.Now()
 	return began.Sub(n.lastHeartbeat(id)) < 2*n.cfg.Heartbeat &&
-		n.await(ctx, n.cfg.Heartbeat, func() bool { return n.lastHeartbeat(id).After(began) })
+		n.pollUntil(ctx, n.cfg.Heartbeat, func() bool { return n.lastHeartbeat(id).After(began) })
 }
 
 func (n *Node) lastHeartbeat(id lcfs.ServerID) time.Time {
@@ -122,9 +122,9 @@ func (n *Node) lastHeartbeat(id lcfs.ServerID) time.Time {
 // it.
 func (n *Node) IsReachable() bool { return n.missed.Load() < 2 }
 
-// reached reports whether a majority, this node included, can connect to this node. heir is a
-// master that cannot, but that can connect to a majority.
-func (n *Node) reached() (yes bool, heir string) {
+// probeReachability reports whether a majority, this node included, can connect to this node. heir
+// is a master that cannot, but that can connect to a majority.
+func (n *Node) probeReachability() (yes bool, heir string) {
 	var voters []string
 	for _, m := range n.Members() {
 		if m.Voter {
@@ -141,7 +141,7 @@ func (n *Node) reached() (yes bool, heir string) {
 			continue
 		}
 		asking.Go(func() {
-			connects, err := n.streams.askConnect(ctx, peer, voters)
+			connects, err := n.streams.askReachablePeers(ctx, peer, voters)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -157,11 +157,11 @@ func (n *Node) reached() (yes bool, heir string) {
 	return by > len(voters)/2, heir
 }
 
-// askConnect returns the masters among others that peer can connect to. After the greeting come
-// their number (1 byte) and each name, preceded by its length (1 byte); the answer is 1 byte for
-// each, 1 or 0. An older version closes the connection, and counts as reaching them all.
-func (s *streams) askConnect(ctx context.Context, peer string, others []string) ([]string, error) {
-	c, err := s.greet(ctx, peer, wantConnect)
+// askReachablePeers returns the masters among others that peer can connect to. After the greeting
+// come their number (1 byte) and each name, preceded by its length (1 byte); the answer is 1 byte
+// for each, 1 or 0. An older version closes the connection, and counts as reaching them all.
+func (s *streamLayer) askReachablePeers(ctx context.Context, peer string, others []string) ([]string, error) {
+	c, err := s.dialAndGreet(ctx, peer, wantConnect)
 	if err != nil {
 		return nil, err
 	}
@@ -186,8 +186,8 @@ func (s *streams) askConnect(ctx context.Context, peer string, others []string) 
 	return connects, nil
 }
 
-// connect answers askConnect.
-func (s *streams) connect(c net.Conn) error {
+// serveReachablePeers answers askReachablePeers.
+func (s *streamLayer) serveReachablePeers(c net.Conn) error {
 	if err := c.SetDeadline(time.Now().Add(greetingTimeout)); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *streams) connect(c net.Conn) error {
 		peer := string(name)
 		trying.Go(func() {
 			if peer != s.self {
-				if _, _, err := s.ask(ctx, peer); err != nil {
+				if _, _, err := s.askIndexes(ctx, peer); err != nil {
 					return
 				}
 			}

@@ -28,7 +28,7 @@ func TestVoteAfterConnectionsEnded(t *testing.T) {
 	leader := c.leader(t)
 	candidate := c.follower(leader)
 	voter := c.follower(leader, candidate)
-	eventually(t, "the candidate taking part", candidate.arrival.isOver)
+	eventually(t, "the candidate taking part", candidate.rejoin.isOver)
 	id, address := raft.ServerID(voter.peer), raft.ServerAddress(voter.peer)
 	// the voter has a leader, so it refuses, and nothing changes
 	ask := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
@@ -55,7 +55,7 @@ func TestHandOverIsRepeated(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t)
 	old := c.leader(t)
-	first := old.leads()
+	first := old.leadingTerm()
 	c.lan.set(func() {
 		c.lan.refuses = func(from, to lcfs.ServerID) bool {
 			stands := from != old.cfg.ID && c.nodes[from].raft.State() == raft.Candidate

@@ -103,14 +103,15 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	var tries atomic.Int32
 	c.log = slog.New(counter{slog.DiscardHandler, "restarting election", &tries})
 	c.start(t, "m2", old)
-	eventually(t, "m2 has asked m1", c.nodes["m2"].arrival.isOver) // that is more than half
+	eventually(t, "m2 has asked m1", c.nodes["m2"].rejoin.isOver) // that is more than half
 	c.start(t, "m3", third)
 	eventually(t, "m2 and m3 trying to lead", func() bool {
 		for _, id := range []lcfs.ServerID{"m2", "m3"} {
 			if leads(c.nodes[id])() {
 				t.Fatalf("%s leads without what m1 and m2 have acknowledged", id)
 			}
-			if a := c.nodes[id].arrival; !a.isOver() || time.Now().Before(a.until) { // what may be committed counts
+			if a := c.nodes[id].rejoin; !a.isOver() ||
+				time.Now().Before(a.preferredUntil) { // what may be committed counts
 				tries.Store(0)
 			}
 		}
@@ -131,18 +132,18 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 // older version, which hangs up each time, has answered.
 func TestStoppingMasterHasNotAnswered(t *testing.T) {
 	var l lan
-	s := newStreams(t.Context(), l.listen(t, "m1"), "m1", nil, nil)
+	s := newStreamLayer(t.Context(), l.listen(t, "m1"), "m1", nil, nil)
 	defer s.Close()
 	asked := make(chan struct{})
-	stopping := newStreams(t.Context(), l.listen(t, "m2"), "m2", nil, func(string, promises) (promises, error) {
+	stopping := newStreamLayer(t.Context(), l.listen(t, "m2"), "m2", nil, func(string, progress) (progress, error) {
 		close(asked)
-		return promises{}, lcfs.Errorf("answer a master", lcfs.Interrupted, "it is being stopped")
+		return progress{}, lcfs.Errorf("answer a master", lcfs.Interrupted, "it is being stopped")
 	})
 	go func() {
 		<-asked
 		_ = stopping.Close()
 	}()
-	if p, err := s.exchange(t.Context(), "m2", promises{}); err == nil {
+	if p, err := s.exchangeProgress(t.Context(), "m2", progress{}); err == nil {
 		t.Errorf("one that stops has answered %+v", p)
 	}
 
@@ -159,7 +160,7 @@ func TestStoppingMasterHasNotAnswered(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	if p, err := s.exchange(t.Context(), "m3", promises{}); err != nil || p != (promises{}) {
+	if p, err := s.exchangeProgress(t.Context(), "m3", progress{}); err != nil || p != (progress{}) {
 		t.Errorf("an older one has answered %+v, %v", p, err)
 	}
 }

@@ -32,7 +32,7 @@ func Seed(cfg Config, index, term uint64, write func(io.Writer) error) error {
 	if err := v.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return err
 	}
-	peer := v.peer(cfg.ID)
+	peer := v.peerName(cfg.ID)
 	members := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(peer), Address: raft.ServerAddress(peer)}}}
 	_, addresses := raft.NewInmemTransport("") // used only to encode the addresses
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, term, members, index, addresses)

@@ -13,11 +13,11 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// snapshots wraps raft's own snapshot files, each a directory with a checksum, of which two are
+// snapshotStore wraps raft's own snapshot files, each a directory with a checksum, of which two are
 // kept. The wrapper removes half-written snapshots of an earlier process, sets damaged ones aside,
 // and refuses outdated ones from a leader. It can also make raft start from the index that the
 // state has reached instead of from the last snapshot.
-type snapshots struct {
+type snapshotStore struct {
 	*raft.FileSnapshotStore
 	dir   string
 	apply *applier
@@ -27,7 +27,7 @@ type snapshots struct {
 	install func(index, term uint64, own bool) error
 }
 
-func openSnapshots(cfg *Config, apply *applier) (*snapshots, error) {
+func openSnapshots(cfg *Config, apply *applier) (*snapshotStore, error) {
 	if err := disk.MkdirAll(filepath.Join(cfg.Dir, "snapshots")); err != nil {
 		// raft would create the directory without syncing its parent
 		return nil, lcfs.E("open snapshots", lcfs.KindOf(err), err)
@@ -36,7 +36,7 @@ func openSnapshots(cfg *Config, apply *applier) (*snapshots, error) {
 	if err != nil {
 		return nil, lcfs.E("open snapshots", lcfs.KindOf(err), err)
 	}
-	s := &snapshots{FileSnapshotStore: store, dir: filepath.Join(cfg.Dir, "snapshots"), apply: apply}
+	s := &snapshotStore{FileSnapshotStore: store, dir: filepath.Join(cfg.Dir, "snapshots"), apply: apply}
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, lcfs.E("open snapshots", lcfs.IO, err)
@@ -56,7 +56,7 @@ func openSnapshots(cfg *Config, apply *applier) (*snapshots, error) {
 	return s, nil
 }
 
-func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if s.start != nil {
 		return []*raft.SnapshotMeta{s.start}, nil
 	}
@@ -65,7 +65,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 
 // Create refuses a leader's snapshot that would take back committed entries, or that the state
 // already has. The latter happens when an answer was lost and the leader sends the snapshot twice.
-func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
+func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
 	captured := s.apply.captured.Load()
@@ -86,24 +86,24 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 // does not even remove it.
 type durableSink struct {
 	raft.SnapshotSink
-	s *snapshots
+	s *snapshotStore
 }
 
-func (s durableSink) unfinished() string { return filepath.Join(s.s.dir, s.ID()+".tmp") }
+func (s durableSink) tempDir() string { return filepath.Join(s.s.dir, s.ID()+".tmp") }
 
 func (s durableSink) Close() error {
-	if err := errors.Join(disk.SyncDir(s.unfinished()), s.s.apply.fault.At("consensus.snapshot")); err != nil {
+	if err := errors.Join(disk.SyncDir(s.tempDir()), s.s.apply.fault.At("consensus.snapshot")); err != nil {
 		return errors.Join(err, s.Cancel())
 	}
-	return s.end(s.SnapshotSink.Close)
+	return s.finishOrDiscard(s.SnapshotSink.Close)
 }
 
-func (s durableSink) Cancel() error { return s.end(s.SnapshotSink.Cancel) }
+func (s durableSink) Cancel() error { return s.finishOrDiscard(s.SnapshotSink.Cancel) }
 
-// end calls raft's Close or Cancel. If that fails before the snapshot has its name, end discards
-// the snapshot.
-func (s durableSink) end(call func() error) error {
-	state, err := os.OpenFile(filepath.Join(s.unfinished(), "state.bin"), os.O_WRONLY, 0)
+// finishOrDiscard calls raft's Close or Cancel. If that fails before the snapshot has its name, it
+// discards the snapshot.
+func (s durableSink) finishOrDiscard(call func() error) error {
+	state, err := os.OpenFile(filepath.Join(s.tempDir(), "state.bin"), os.O_WRONLY, 0)
 	if err != nil {
 		return call()
 	}
@@ -114,12 +114,12 @@ func (s durableSink) end(call func() error) error {
 	if _, e := os.Stat(filepath.Join(s.s.dir, s.ID())); !errors.Is(e, os.ErrNotExist) {
 		return err
 	}
-	return errors.Join(err, state.Truncate(0), os.RemoveAll(s.unfinished()))
+	return errors.Join(err, state.Truncate(0), os.RemoveAll(s.tempDir()))
 }
 
-// newest returns index, term and size of the n-th newest snapshot, counted from 0; zeros if there
-// is none.
-func (s *snapshots) newest(n int) (index, term uint64, size int64) {
+// nthNewest returns index, term and size of the n-th newest snapshot, counted from 0; zeros if
+// there is none.
+func (s *snapshotStore) nthNewest(n int) (index, term uint64, size int64) {
 	list, err := s.FileSnapshotStore.List()
 	if err != nil || n >= len(list) {
 		return 0, 0, 0
@@ -127,8 +127,8 @@ func (s *snapshots) newest(n int) (index, term uint64, size int64) {
 	return list[n].Index, list[n].Term, list[n].Size
 }
 
-// restore fills the machine from the newest snapshot that can be read.
-func (s *snapshots) restore() error {
+// restoreNewest fills the machine from the newest snapshot that can be read.
+func (s *snapshotStore) restoreNewest() error {
 	for {
 		list, err := s.FileSnapshotStore.List()
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 //	0  8  "lcfs-rft"
 //	8  1  version, 1
 //	9  1  wanted: 'r' raft's own protocol, 'i' how far the peer is, 'c' which masters it can
-//	      connect to, 'p' promises
+//	      connect to, 'p' progress
 //	10 1  length of the name that follows: the intended peer, with its nonce
 //
 // The answer is 1 byte: 1 for yes, 0 if the name is not this master's. So a master whose directory
@@ -31,51 +31,51 @@ const (
 	wantRaft        = 'r'
 	wantIndex       = 'i'
 	wantConnect     = 'c'
-	wantPromises    = 'p'
+	wantProgress    = 'p'
 	greetingTimeout = 10 * time.Second
 	maxGreetings    = 64 // connections that have not greeted yet
 )
 
-// streams implements raft.StreamLayer over a Stream. A peer's address is its name; the Stream knows
-// its current network address.
-type streams struct {
-	ctx      context.Context // for work done on behalf of peers
-	to       Stream
-	self     string
-	reached  func() (last, applied uint64)
-	promised func(peer string, theirs promises) (promises, error)
-	accepted chan net.Conn
-	greeting chan struct{} // one token for each connection that is greeting
-	done     chan struct{} // closed by Close
-	ended    sync.WaitGroup
+// streamLayer implements raft.StreamLayer over a Stream. A peer's address is its name; the Stream
+// knows its current network address.
+type streamLayer struct {
+	ctx            context.Context // for work done on behalf of peers
+	to             Stream
+	self           string
+	ownIndexes     func() (last, applied uint64)
+	answerProgress func(peer string, theirs progress) (progress, error)
+	accepted       chan net.Conn
+	greeting       chan struct{} // one token for each connection that is greeting
+	done           chan struct{} // closed by Close
+	ended          sync.WaitGroup
 
 	mu    sync.Mutex
-	conns map[*tracked]struct{} // open connections that came in; guarded by mu; nil when closed
+	conns map[*trackedConn]struct{} // open connections that came in; guarded by mu; nil when closed
 }
 
-// tracked is a connection that Close closes.
-type tracked struct {
+// trackedConn is a connection that Close closes.
+type trackedConn struct {
 	net.Conn
-	s *streams
+	s *streamLayer
 }
 
-func (c *tracked) Close() error {
+func (c *trackedConn) Close() error {
 	c.s.mu.Lock()
 	delete(c.s.conns, c)
 	c.s.mu.Unlock()
 	return c.Conn.Close()
 }
 
-func newStreams(ctx context.Context, to Stream, self string, reached func() (last, applied uint64),
-	promised func(string, promises) (promises, error)) *streams {
-	s := &streams{ctx: ctx, to: to, self: self, reached: reached, promised: promised, accepted: make(chan net.Conn),
-		done:     make(chan struct{}),
-		greeting: make(chan struct{}, maxGreetings), conns: map[*tracked]struct{}{}}
-	s.ended.Go(s.run)
+func newStreamLayer(ctx context.Context, to Stream, self string, ownIndexes func() (last, applied uint64),
+	answer func(string, progress) (progress, error)) *streamLayer {
+	s := &streamLayer{ctx: ctx, to: to, self: self, ownIndexes: ownIndexes, answerProgress: answer,
+		accepted: make(chan net.Conn), done: make(chan struct{}),
+		greeting: make(chan struct{}, maxGreetings), conns: map[*trackedConn]struct{}{}}
+	s.ended.Go(s.acceptConns)
 	return s
 }
 
-func (s *streams) run() {
+func (s *streamLayer) acceptConns() {
 	for {
 		conn, err := s.to.Accept()
 		if err != nil {
@@ -86,23 +86,23 @@ func (s *streams) run() {
 				continue
 			}
 		}
-		c := s.track(conn)
+		c := s.trackConn(conn)
 		if c == nil {
 			return
 		}
 		select {
 		case s.greeting <- struct{}{}:
-			s.ended.Go(func() { s.welcome(c) })
+			s.ended.Go(func() { s.serveConn(c) })
 		default:
 			c.Close()
 		}
 	}
 }
 
-// track registers a connection for Close. If streams is closed already, track closes the connection
-// and returns nil.
-func (s *streams) track(conn net.Conn) *tracked {
-	c := &tracked{conn, s}
+// trackConn registers a connection for Close. If the layer is closed already, trackConn closes the
+// connection and returns nil.
+func (s *streamLayer) trackConn(conn net.Conn) *trackedConn {
+	c := &trackedConn{conn, s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
@@ -113,7 +113,7 @@ func (s *streams) track(conn net.Conn) *tracked {
 	return c
 }
 
-func (s *streams) welcome(c *tracked) {
+func (s *streamLayer) serveConn(c *trackedConn) {
 	defer func() { <-s.greeting }()
 	want, err := s.readGreeting(c)
 	if err == nil && want == wantRaft {
@@ -126,15 +126,15 @@ func (s *streams) welcome(c *tracked) {
 	if err == nil { // on an error the peer sees that there is no answer
 		switch want {
 		case wantConnect:
-			_ = s.connect(c)
-		case wantPromises:
-			_ = s.tell(c)
+			_ = s.serveReachablePeers(c)
+		case wantProgress:
+			_ = s.serveProgress(c)
 		}
 	}
 	c.Close()
 }
 
-func (s *streams) readGreeting(c net.Conn) (want byte, err error) {
+func (s *streamLayer) readGreeting(c net.Conn) (want byte, err error) {
 	if err := c.SetDeadline(time.Now().Add(greetingTimeout)); err != nil {
 		return 0, err
 	}
@@ -152,7 +152,7 @@ func (s *streams) readGreeting(c net.Conn) (want byte, err error) {
 	case string(p[:len(greeting)]) != greeting || string(name) != s.self:
 		answer, want = []byte{0}, 0
 	case want == wantIndex:
-		last, applied := s.reached()
+		last, applied := s.ownIndexes()
 		answer = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(answer, last), applied)
 	}
 	if _, err := c.Write(answer); err != nil {
@@ -161,8 +161,8 @@ func (s *streams) readGreeting(c net.Conn) (want byte, err error) {
 	return want, c.SetDeadline(time.Time{})
 }
 
-// greet connects to a peer and says what the connection is for.
-func (s *streams) greet(ctx context.Context, peer string, want byte) (net.Conn, error) {
+// dialAndGreet connects to a peer and says what the connection is for.
+func (s *streamLayer) dialAndGreet(ctx context.Context, peer string, want byte) (net.Conn, error) {
 	id, _, _ := strings.Cut(peer, ".")
 	c, err := s.to.Dial(ctx, lcfs.ServerID(id))
 	if err != nil {
@@ -190,9 +190,10 @@ func (s *streams) greet(ctx context.Context, peer string, want byte) (net.Conn, 
 	return c, nil
 }
 
-// ask returns how far a peer is: the indexes of its last entry and of its last applied entry.
-func (s *streams) ask(ctx context.Context, peer string) (last, applied uint64, err error) {
-	c, err := s.greet(ctx, peer, wantIndex)
+// askIndexes returns how far a peer is: the indexes of its last entry and of its last applied
+// entry.
+func (s *streamLayer) askIndexes(ctx context.Context, peer string) (last, applied uint64, err error) {
+	c, err := s.dialAndGreet(ctx, peer, wantIndex)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -205,10 +206,10 @@ func (s *streams) ask(ctx context.Context, peer string) (last, applied uint64, e
 }
 
 // Dial implements raft.StreamLayer. To reach itself a node needs no network.
-func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if string(address) == s.self {
 		here, there := net.Pipe()
-		c := s.track(there)
+		c := s.trackConn(there)
 		if c == nil {
 			return nil, net.ErrClosed
 		}
@@ -221,7 +222,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	c, err := s.greet(ctx, string(address), wantRaft)
+	c, err := s.dialAndGreet(ctx, string(address), wantRaft)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +230,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 }
 
 // Accept returns the next connection for raft.
-func (s *streams) Accept() (net.Conn, error) {
+func (s *streamLayer) Accept() (net.Conn, error) {
 	select {
 	case c := <-s.accepted:
 		return c, nil
@@ -239,7 +240,7 @@ func (s *streams) Accept() (net.Conn, error) {
 }
 
 // Close ends all connections that came in.
-func (s *streams) Close() error {
+func (s *streamLayer) Close() error {
 	s.mu.Lock()
 	conns := s.conns
 	s.conns = nil
@@ -257,7 +258,7 @@ func (s *streams) Close() error {
 }
 
 // dialOnly is the raft.StreamLayer of a transport that accepts no connections.
-type dialOnly struct{ *streams }
+type dialOnly struct{ *streamLayer }
 
 func (d dialOnly) Accept() (net.Conn, error) {
 	<-d.done
@@ -271,4 +272,4 @@ type peerAddress string
 func (p peerAddress) Network() string { return "lcfs" }
 func (p peerAddress) String() string  { return string(p) }
 
-func (s *streams) Addr() net.Addr { return peerAddress(s.self) }
+func (s *streamLayer) Addr() net.Addr { return peerAddress(s.self) }

@@ -26,9 +26,9 @@ type transport struct {
 	// votes asks for each vote on a new connection. A connection from an earlier election may have
 	// ended since, and raft asks each peer only once in a term.
 	votes    *raft.NetworkTransport
-	streams  *streams
-	arrival  *arrival
-	arrived  chan raft.RPC // the messages that reach raft
+	streams  *streamLayer
+	rejoin   *rejoin
+	admitted chan raft.RPC // the messages that reach raft
 	mu       sync.Mutex
 	rejected map[raft.ServerID]bool      // the peer lacked the preceding entry last time; guarded by mu
 	term     uint64                      // of acked; guarded by mu
@@ -39,34 +39,34 @@ type transport struct {
 // Close implements raft.WithClose.
 func (t *transport) Close() error { return errors.Join(t.votes.Close(), t.NetworkTransport.Close()) }
 
-// Consumer implements raft.Transport: raft gets the messages that the arrival lets through.
-func (t *transport) Consumer() <-chan raft.RPC { return t.arrived }
+// Consumer implements raft.Transport: raft gets the messages that the rejoin lets through.
+func (t *transport) Consumer() <-chan raft.RPC { return t.admitted }
 
 // SetHeartbeatHandler implements raft.Transport.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		select {
-		case <-t.arrival.follows:
-			t.pass(rpc, f)
+		case <-t.rejoin.follows:
+			t.deliverUnlessRefused(rpc, f)
 		case <-t.streams.done:
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 		}
 	})
 }
 
-// admit forwards to raft the messages that the arrival lets through.
-func (t *transport) admit() {
+// forwardMessages forwards to raft the messages that the rejoin lets through.
+func (t *transport) forwardMessages() {
 	select {
-	case <-t.arrival.follows:
+	case <-t.rejoin.follows:
 	case <-t.streams.done:
 		return
 	}
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			t.pass(rpc, func(rpc raft.RPC) {
+			t.deliverUnlessRefused(rpc, func(rpc raft.RPC) {
 				select {
-				case t.arrived <- rpc:
+				case t.admitted <- rpc:
 				case <-t.streams.done:
 				}
 			})
@@ -76,13 +76,13 @@ func (t *transport) admit() {
 	}
 }
 
-// pass gives a message to raft unless the arrival refuses it. Even a lone master gets messages,
-// from masters that are no longer, or not yet, members in its log.
-func (t *transport) pass(rpc raft.RPC, give func(raft.RPC)) {
-	if t.arrival.refuse(rpc) {
+// deliverUnlessRefused gives a message to raft unless the rejoin refuses it. Even a lone master
+// gets messages, from masters that are no longer, or not yet, members in its log.
+func (t *transport) deliverUnlessRefused(rpc raft.RPC, give func(raft.RPC)) {
+	if t.rejoin.refuseMessage(rpc) {
 		return
 	}
-	lone := t.arrival.n.lone
+	lone := t.rejoin.n.singleVoter
 	if err := lone.pause(); err != nil {
 		rpc.Respond(nil, err)
 		return
@@ -94,7 +94,8 @@ func (t *transport) pass(rpc raft.RPC, give func(raft.RPC)) {
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, args *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
-	if ok, term := t.mayStand(args.Term, logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}); !ok {
+	last := logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}
+	if ok, term := t.mayAskForVotes(args.Term, last); !ok {
 		*resp = raft.RequestPreVoteResponse{Term: term + 1}
 		return nil
 	}
@@ -104,29 +105,31 @@ func (t *transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, args *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
-	if ok, term := t.mayStand(args.Term, logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}); !ok {
+	last := logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}
+	if ok, term := t.mayAskForVotes(args.Term, last); !ok {
 		*resp = raft.RequestVoteResponse{Term: term}
 		return nil
 	}
 	return t.votes.RequestVote(id, address, args, resp)
 }
 
-// mayStand reports whether this node may ask for votes. If not, known is the newest term in which
-// it must not vote.
-func (t *transport) mayStand(term uint64, last logstore.EntryID) (yes bool, known uint64) {
+// mayAskForVotes reports whether this node may ask for votes. If not, known is the newest term in
+// which it must not vote.
+func (t *transport) mayAskForVotes(term uint64, last logstore.EntryID) (yes bool, known uint64) {
 	// a parted node's log may be the longer one, and would win
-	if !t.arrival.isOver() || t.arrival.n.Standing() == Parted {
+	if !t.rejoin.isOver() || t.rejoin.n.Standing() == Parted {
 		return false, 0
 	}
-	return t.arrival.mayLead(term, last), t.arrival.votes
+	return t.rejoin.mayLead(term, last), t.rejoin.noVotesUpTo
 }
 
-// silent reports whether this node suppresses its messages as the leader of a term, so that another
-// master is elected. It does so if it has given up that lead, is being closed, or was elected while
-// it found that it has parted. Masters that take none of its entries would still answer its
-// heartbeats; raft would then keep leading, and never answer the calls that Close waits for.
-func (t *transport) silent(term uint64) bool {
-	n := t.arrival.n
+// isSilencedIn reports whether this node suppresses its messages as the leader of a term, so that
+// another master is elected. It does so if it has given up that lead, is being closed, or was
+// elected while it found that it has parted. Masters that take none of its entries would still
+// answer its heartbeats; raft would then keep leading, and never answer the calls that Close waits
+// for.
+func (t *transport) isSilencedIn(term uint64) bool {
+	n := t.rejoin.n
 	return term <= n.ceded.Load() || n.gate.isClosed() || n.Standing() == Parted
 }
 
@@ -136,16 +139,16 @@ func (t *transport) silent(term uint64) bool {
 // to that index as committed, even a tail of its own.
 func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	if t.silent(args.Term) {
+	if t.isSilencedIn(args.Term) {
 		return errCeded
 	}
 	if len(args.Entries) == 0 {
 		args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry)
 		err := t.NetworkTransport.AppendEntries(id, address, args, resp)
 		if err == nil {
-			t.noteAnswer(id)
+			t.noteHeartbeatAnswer(id)
 		}
-		return t.heed(id, resp.Term > args.Term, err)
+		return t.screenLaterTerm(id, resp.Term > args.Term, err)
 	}
 	t.mu.Lock()
 	room := maxAppend
@@ -161,7 +164,7 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	}
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.Entries[len(args.Entries)-1].Index)
 	err := t.NetworkTransport.AppendEntries(id, address, args, resp)
-	err = t.heed(id, resp.Term > args.Term, err)
+	err = t.screenLaterTerm(id, resp.Term > args.Term, err)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rejected[id] = err == nil && !resp.Success
@@ -175,21 +178,22 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	return err
 }
 
-func (t *transport) noteAnswer(peer raft.ServerID) {
+func (t *transport) noteHeartbeatAnswer(peer raft.ServerID) {
 	id, _, _ := strings.Cut(string(peer), ".")
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.answered[lcfs.ServerID(id)] = time.Now()
 }
 
-// heed returns the error of a call. If this node is now the only member, heed also turns an answer
-// with a later term into an error. Raft keeps sending to a removed master for a while and would
-// give up the lead on such an answer, which it must not do while it lags behind the log (lone).
-func (t *transport) heed(from raft.ServerID, laterTerm bool, err error) error {
+// screenLaterTerm returns the error of a call. If this node is now the only member, it also turns
+// an answer with a later term into an error. Raft keeps sending to a removed master for a while and
+// would give up the lead on such an answer, which it must not do while it lags behind the log
+// (singleVoter).
+func (t *transport) screenLaterTerm(from raft.ServerID, laterTerm bool, err error) error {
 	if err != nil || !laterTerm {
 		return err
 	}
-	n := t.arrival.n
+	n := t.rejoin.n
 	select {
 	case <-n.started:
 		if members := n.Members(); len(members) == 1 && members[0].Peer == n.peer {
@@ -200,9 +204,9 @@ func (t *transport) heed(from raft.ServerID, laterTerm bool, err error) error {
 	return nil
 }
 
-// acknowledged returns the newest entry that a peer has acknowledged to this node as the leader of
-// term; the zero value if it has not, or if the node has led in no such term.
-func (t *transport) acknowledged(peer string, term uint64) logstore.EntryID {
+// lastAcknowledged returns the newest entry that a peer has acknowledged to this node as the leader
+// of term; the zero value if it has not, or if the node has led in no such term.
+func (t *transport) lastAcknowledged(peer string, term uint64) logstore.EntryID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term != term {
@@ -215,22 +219,22 @@ func (t *transport) acknowledged(peer string, term uint64) logstore.EntryID {
 // peer's answer to an earlier attempt was lost, and the peer would refuse the same snapshot again.
 func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if t.silent(args.Term) {
+	if t.isSilencedIn(args.Term) {
 		return errCeded
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), greetingTimeout)
 	defer cancel()
-	_, applied, err := t.streams.ask(ctx, string(id))
+	_, applied, err := t.streams.askIndexes(ctx, string(id))
 	if err != nil {
 		return err
 	}
 	if applied >= args.LastLogIndex {
-		if err := t.arrival.n.states.fits(ctx, string(id)); err != nil {
+		if err := t.rejoin.n.comparer.checkPeerState(ctx, string(id)); err != nil {
 			return err
 		}
 		*resp = raft.InstallSnapshotResponse{Term: args.Term, Success: true}
 		return nil
 	}
 	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, data)
-	return t.heed(id, resp.Term > args.Term, err)
+	return t.screenLaterTerm(id, resp.Term > args.Term, err)
 }

@@ -30,7 +30,7 @@ import (
 //	 40  8  term of the last vote
 //	 48  1  length of the name that follows: the candidate that got it
 //	304  8  term and
-//	312  8  index of the entry that a candidate must have; see arrival
+//	312  8  index of the entry that a candidate must have; see rejoin
 //	508  4  CRC-32C of the bytes before
 const (
 	voteMagic    = "lcfs-vot"
@@ -41,8 +41,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// vote implements raft.StableStore for the three keys that raft uses.
-type vote struct {
+// voteFile implements raft.StableStore for the three keys that raft uses.
+type voteFile struct {
 	file  disk.File
 	fatal func(error)
 	fault *fault.Set  // fault point: consensus.vote
@@ -57,11 +57,11 @@ type vote struct {
 	term      uint64
 	votedTerm uint64
 	candidate []byte
-	must      logstore.EntryID
+	required  logstore.EntryID
 }
 
 // openVote opens the vote file. If fresh says that the directory is unused, it creates the file.
-func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, error) {
+func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*voteFile, error) {
 	path := filepath.Join(dir, "vote")
 	f, err := fs.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) && fresh {
@@ -71,7 +71,7 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 		return nil, lcfs.Errorf("open log", lcfs.KindOf(err), "without its record of votes a master must not vote: %w",
 			err).WithRemedy("move the directory %s away and let this master join the others as a new one", dir)
 	}
-	v := &vote{file: f, fatal: fatal}
+	v := &voteFile{file: f, fatal: fatal}
 	found := false
 	for copyNumber := range int64(2) {
 		p := make([]byte, voteCopySize)
@@ -95,12 +95,12 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 }
 
 // createVote writes a new vote file, and gives it its name once it is complete.
-func createVote(fs disk.FS, dir, path string, fatal func(error)) (*vote, error) {
+func createVote(fs disk.FS, dir, path string, fatal func(error)) (*voteFile, error) {
 	f, err := fs.OpenFile(path+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, lcfs.E("create log", lcfs.KindOf(err), err)
 	}
-	v := &vote{file: f, fatal: fatal}
+	v := &voteFile{file: f, fatal: fatal}
 	rand.Read(v.nonce[:])
 	if err = f.Preallocate(voteCopyGap + voteCopySize); err == nil {
 		err = v.save()
@@ -117,7 +117,7 @@ func createVote(fs disk.FS, dir, path string, fatal func(error)) (*vote, error) 
 	return v, nil
 }
 
-func (v *vote) encode() []byte {
+func (v *voteFile) encode() []byte {
 	p := make([]byte, voteCopySize)
 	copy(p, voteMagic)
 	binary.BigEndian.PutUint32(p[8:], voteVersion)
@@ -127,14 +127,14 @@ func (v *vote) encode() []byte {
 	binary.BigEndian.PutUint64(p[40:], v.votedTerm)
 	p[48] = byte(len(v.candidate))
 	copy(p[49:], v.candidate)
-	binary.BigEndian.PutUint64(p[304:], v.must.Term)
-	binary.BigEndian.PutUint64(p[312:], v.must.Index)
+	binary.BigEndian.PutUint64(p[304:], v.required.Term)
+	binary.BigEndian.PutUint64(p[312:], v.required.Index)
 	binary.BigEndian.PutUint32(p[508:], crc32.Checksum(p[:508], castagnoli))
 	return p
 }
 
 // decode reports whether one copy is intact, and loads it if it is newer than v.
-func (v *vote) decode(p []byte) bool {
+func (v *voteFile) decode(p []byte) bool {
 	if len(p) != voteCopySize || string(p[:8]) != voteMagic || binary.BigEndian.Uint32(p[8:]) != voteVersion ||
 		binary.BigEndian.Uint32(p[508:]) != crc32.Checksum(p[:508], castagnoli) {
 		return false
@@ -146,13 +146,13 @@ func (v *vote) decode(p []byte) bool {
 		v.votedTerm = binary.BigEndian.Uint64(p[40:])
 		v.candidate = bytes.Clone(p[49 : 49+int(p[48])])
 		v.next = v.votedTerm
-		v.must = logstore.EntryID{Term: binary.BigEndian.Uint64(p[304:]), Index: binary.BigEndian.Uint64(p[312:])}
+		v.required = logstore.EntryID{Term: binary.BigEndian.Uint64(p[304:]), Index: binary.BigEndian.Uint64(p[312:])}
 	}
 	return true
 }
 
 // save writes and syncs one copy after the other. The caller holds mu, or v is not shared yet.
-func (v *vote) save() error {
+func (v *voteFile) save() error {
 	v.serial++
 	p := v.encode()
 	for copyNumber := range int64(2) {
@@ -169,13 +169,13 @@ func (v *vote) save() error {
 	return nil
 }
 
-// peer returns the name under which raft knows this directory's owner: an emptied directory makes
-// another voter.
-func (v *vote) peer(id lcfs.ServerID) string {
+// peerName returns the name under which raft knows this directory's owner: an emptied directory
+// makes another voter.
+func (v *voteFile) peerName(id lcfs.ServerID) string {
 	return string(id) + "." + hex.EncodeToString(v.nonce[:])
 }
 
-func (v *vote) change(set func()) error {
+func (v *voteFile) updateAndSave(set func()) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.broken != nil {
@@ -193,9 +193,9 @@ func (v *vote) change(set func()) error {
 	return v.broken
 }
 
-// begin resets the term of a node that has never voted, so that raft takes its directory for a new
-// one.
-func (v *vote) begin() error {
+// resetUnusedTerm resets the term of a node that has never voted, so that raft takes its directory
+// for a new one.
+func (v *voteFile) resetUnusedTerm() error {
 	v.mu.Lock()
 	voted := v.votedTerm != 0
 	v.mu.Unlock()
@@ -205,20 +205,20 @@ func (v *vote) begin() error {
 	return v.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// require records the entry that a candidate must have to get this node's vote.
-func (v *vote) require(e logstore.EntryID) error {
+// requireEntry records the entry that a candidate must have to get this node's vote.
+func (v *voteFile) requireEntry(e logstore.EntryID) error {
 	v.mu.Lock()
-	known := v.must == e && v.broken == nil
+	known := v.required == e && v.broken == nil
 	v.mu.Unlock()
 	if known {
 		return nil
 	}
-	return v.change(func() { v.must = e })
+	return v.updateAndSave(func() { v.required = e })
 }
 
 // SetUint64 keeps the term of a vote in memory only. Raft sets the candidate next, and the new term
 // with the old candidate would be a vote for the wrong master.
-func (v *vote) SetUint64(key []byte, value uint64) error {
+func (v *voteFile) SetUint64(key []byte, value uint64) error {
 	if string(key) == "LastVoteTerm" {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -228,10 +228,10 @@ func (v *vote) SetUint64(key []byte, value uint64) error {
 	if old, err := v.GetUint64(key); err != nil || old == value {
 		return err
 	}
-	return v.change(func() { v.term = value })
+	return v.updateAndSave(func() { v.term = value })
 }
 
-func (v *vote) GetUint64(key []byte) (uint64, error) {
+func (v *voteFile) GetUint64(key []byte) (uint64, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch string(key) {
@@ -243,14 +243,14 @@ func (v *vote) GetUint64(key []byte) (uint64, error) {
 	panic("raft asks for an unknown key " + string(key))
 }
 
-func (v *vote) Set(key, value []byte) error {
+func (v *voteFile) Set(key, value []byte) error {
 	if string(key) != "LastVoteCand" || len(value) > 255 {
 		panic("raft sets an unknown key " + string(key))
 	}
-	return v.change(func() { v.votedTerm, v.candidate = v.next, bytes.Clone(value) })
+	return v.updateAndSave(func() { v.votedTerm, v.candidate = v.next, bytes.Clone(value) })
 }
 
-func (v *vote) Get(key []byte) ([]byte, error) {
+func (v *voteFile) Get(key []byte) ([]byte, error) {
 	if string(key) != "LastVoteCand" {
 		panic("raft asks for an unknown key " + string(key))
 	}

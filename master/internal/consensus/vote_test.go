@@ -11,7 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func openTestVote(t *testing.T, d *disk.Mem, fresh bool) (*vote, error) {
+func openTestVote(t *testing.T, d *disk.Mem, fresh bool) (*voteFile, error) {
 	return openVote(d, "d", fresh, func(err error) { t.Errorf("fatal: %v", err) })
 }
 
@@ -45,7 +45,7 @@ func TestVoteIsNeverForgotten(t *testing.T) {
 			t.Fatalf("power cut %d in term %d: term %d", i, terms[i], got.term)
 		}
 	}
-	damage := func(offsets ...int64) (*vote, error) {
+	damage := func(offsets ...int64) (*voteFile, error) {
 		c := d.Crash(nil)
 		f, err := c.OpenFile("d/vote", os.O_RDWR, 0)
 		if err != nil {
@@ -76,7 +76,7 @@ func TestVoteIsWhole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	give := func(v *vote, term uint64, candidate string) error {
+	give := func(v *voteFile, term uint64, candidate string) error {
 		return errors.Join(v.SetUint64([]byte("LastVoteTerm"), term), v.Set([]byte("LastVoteCand"), []byte(candidate)))
 	}
 	if err := errors.Join(give(v, 5, "m3"), v.SetUint64([]byte("LastVoteTerm"), 7)); err != nil {
@@ -106,10 +106,10 @@ func TestVoteIsWhole(t *testing.T) {
 }
 
 func FuzzVote(f *testing.F) {
-	v := &vote{serial: 3, term: 4, votedTerm: 4, candidate: []byte("m1.0011223344556677")}
+	v := &voteFile{serial: 3, term: 4, votedTerm: 4, candidate: []byte("m1.0011223344556677")}
 	f.Add(v.encode())
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if v := new(vote); v.decode(p) && len(v.candidate) > 255 {
+		if v := new(voteFile); v.decode(p) && len(v.candidate) > 255 {
 			t.Error("too long")
 		}
 	})

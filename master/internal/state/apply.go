@@ -16,16 +16,16 @@ type tx struct {
 	page    int    // sweepStep, except in tests
 }
 
-// apply applies one command.
-func (t *tx) apply(index uint64, e entry) *Result {
-	t.begin(index, e.Time)
-	if k, ok := e.Cmd.(*SessionCommand); ok && t.m.sys.initialized() {
-		return t.sessionCommand(k)
+// applyEntry applies one command.
+func (t *tx) applyEntry(index uint64, e entry) *Result {
+	t.beginEntry(index, e.Time)
+	if k, ok := e.Cmd.(*SessionCommand); ok && t.m.totals.isInitialized() {
+		return t.applySessionCommand(k)
 	}
-	return t.applyOrUndo(func() *Result { return t.command(e.Cmd) })
+	return t.applyOrUndo(func() *Result { return t.applyCommand(e.Cmd) })
 }
 
-func (t *tx) begin(index uint64, now int64) {
+func (t *tx) beginEntry(index uint64, now int64) {
 	clear(t.undo) // so that the slice keeps no rows alive
 	t.index, t.now, t.undo, t.freeing = index, now, t.undo[:0], 0
 }
@@ -33,12 +33,12 @@ func (t *tx) begin(index uint64, now int64) {
 // applyOrUndo runs f. If f refuses, applyOrUndo undoes its changes; otherwise it saves the chunks
 // that f has loaded.
 func (t *tx) applyOrUndo(f func() *Result) *Result {
-	undo, before := len(t.undo), t.m.sys
+	undo, before := len(t.undo), t.m.totals
 	r := f()
 	r.Index = t.index
 	if r.Kind == 0 {
 		t.saveLoaded()
-		t.charge(t.m.sys.Kept - before.Kept)
+		t.chargeKeptBytes(t.m.totals.Kept - before.Kept)
 	} else {
 		t.revert(undo, before)
 	}
@@ -50,12 +50,12 @@ func (t *tx) applyOrUndo(f func() *Result) *Result {
 	return r
 }
 
-func (t *tx) command(cmd Command) *Result {
+func (t *tx) applyCommand(cmd Command) *Result {
 	if k, ok := cmd.(*Init); ok {
-		return t.init(k)
+		return t.initCluster(k)
 	}
-	if !t.m.sys.initialized() {
-		return refuse(lcfs.Unavailable, "there is no cluster yet")
+	if !t.m.totals.isInitialized() {
+		return refuseCommand(lcfs.Unavailable, "there is no cluster yet")
 	}
 	switch k := cmd.(type) {
 	case *PutSettings:
@@ -63,7 +63,7 @@ func (t *tx) command(cmd Command) *Result {
 	case *CreateToken:
 		return t.createToken(&k.Token)
 	case *Enrol:
-		return t.enrol(k)
+		return t.enrolMember(k)
 	case *PutServer:
 		return t.putServer(&k.Server)
 	case *BeginSession:
@@ -93,36 +93,36 @@ func (t *tx) command(cmd Command) *Result {
 	case *FreeSnapshot:
 		return t.freeSnapshot(k)
 	case *SetSchedule:
-		t.putRecord(key(tSchedule), &k.Schedule)
+		t.putRecord(tableKey(tSchedule), &k.Schedule)
 		return &Result{}
 	case *SetOption:
 		return t.setOption(k)
 	case *RecordEvents:
 		return t.recordEvents(k)
 	case *Sweep:
-		return sweeper{t}.sweep()
+		return sweeper{t}.runStep()
 	case *PutSecrets:
 		return t.putSecrets(k.Secrets)
 	case *ExpireReservation:
-		return ledger{&t.history}.expire(k)
+		return projectLedger{&t.history}.expireReservation(k)
 	case *CountMetadata:
-		return ledger{&t.history}.countMetadata(t.page)
+		return projectLedger{&t.history}.countMetadata(t.page)
 	}
-	return t.replicaCommand(cmd)
+	return t.applyReplicaCommand(cmd)
 }
 
 func (t *tx) putSecrets(sealed []byte) *Result {
 	c, _ := t.cluster()
 	c.Secrets = sealed
-	t.putRecord(key(tCluster), &c)
+	t.putRecord(tableKey(tCluster), &c)
 	for _, b := range t.backups() { // the members would refuse a master with the old secrets
-		t.lapse(&b)
+		t.endBackupHold(&b)
 	}
 	return &Result{}
 }
 
-// replicaCommand applies the commands that decide which replicas exist.
-func (t *tx) replicaCommand(cmd Command) *Result {
+// applyReplicaCommand applies the commands that decide which replicas exist.
+func (t *tx) applyReplicaCommand(cmd Command) *Result {
 	switch k := cmd.(type) {
 	case *ReportReplica:
 		return t.reportReplica(k)
@@ -135,11 +135,11 @@ func (t *tx) replicaCommand(cmd Command) *Result {
 	case *EraseReplica:
 		return t.eraseReplica(k)
 	case *PlaceReplica:
-		return coder{t}.place(k)
+		return replicaChanger{t}.placeReplica(k)
 	case *TrimReplica:
-		return coder{t}.trim(k)
+		return replicaChanger{t}.trimReplica(k)
 	case *AdoptReplica:
-		return coder{t}.adopt(k)
+		return replicaChanger{t}.adoptReplica(k)
 	case *BeginBackup:
 		return t.beginBackup(k)
 	case *EndBackup:
@@ -147,86 +147,86 @@ func (t *tx) replicaCommand(cmd Command) *Result {
 	case *ReleaseChunks:
 		return t.releaseChunks(k)
 	}
-	return refuse(lcfs.Invalid, "only a session can do this")
+	return refuseCommand(lcfs.Invalid, "only a session can do this")
 }
 
-// refuse returns the result of a command that has no effect.
-func refuse(k lcfs.Kind, why string) *Result { return &Result{Kind: k, Text: why} }
+// refuseCommand returns the result of a command that has no effect.
+func refuseCommand(k lcfs.Kind, why string) *Result { return &Result{Kind: k, Text: why} }
 
-func (t *tx) init(k *Init) *Result {
-	if t.m.sys.initialized() {
-		return refuse(lcfs.Exist, "there is a cluster already")
+func (t *tx) initCluster(k *Init) *Result {
+	if t.m.totals.isInitialized() {
+		return refuseCommand(lcfs.Exist, "there is a cluster already")
 	}
-	if !k.Settings.valid() {
-		return refuse(lcfs.Invalid, outOfRange)
+	if !k.Settings.isValid() {
+		return refuseCommand(lcfs.Invalid, outOfRange)
 	}
-	t.m.sys.NextRange, t.m.sys.NextChunk = 1, 1 // the first range would have the root's number
-	t.putRecord(key(tCluster), &k.Cluster)
+	t.m.totals.NextRange, t.m.totals.NextChunk = 1, 1 // the first range would have the root's number
+	t.putRecord(tableKey(tCluster), &k.Cluster)
 	return &Result{}
 }
 
 var outOfRange = fmt.Sprintf("settings out of range: replicas are 1 to %d, and min-replicas at most as many",
 	lcfs.MaxReplicas)
 
-func (s *Settings) valid() bool {
+func (s *Settings) isValid() bool {
 	return s.MinReplicas >= 1 && s.MinReplicas <= s.Replicas && s.Replicas <= lcfs.MaxReplicas && s.EraseAfter >= 0
 }
 
 func (t *tx) putSettings(s Settings) *Result {
-	if !s.valid() {
-		return refuse(lcfs.Invalid, outOfRange)
+	if !s.isValid() {
+		return refuseCommand(lcfs.Invalid, outOfRange)
 	}
 	c, _ := t.cluster()
 	c.Settings = s
-	t.putRecord(key(tCluster), &c)
+	t.putRecord(tableKey(tCluster), &c)
 	return &Result{}
 }
 
 func (t *tx) createToken(k *Token) *Result {
 	var expired [][]byte
-	t.scan(key(tToken), nil, func(key, val []byte) bool {
-		if old := parsed(key, val, parse[Token]); old.Expiry < t.now {
+	t.scan(tableKey(tToken), nil, func(key, val []byte) bool {
+		if old := mustParse(key, val, parseRecord[Token]); old.Expiry < t.now {
 			expired = append(expired, slices.Clone(key))
 		}
 		return true
 	})
 	t.delAll(expired)
-	t.putRecord(key(tToken, k.Hash[:]), k)
+	t.putRecord(tableKey(tToken, k.Hash[:]), k)
 	return &Result{}
 }
 
-func (t *tx) enrol(k *Enrol) *Result {
-	token := key(tToken, k.Token[:])
-	switch have, ok := row(&t.reader, token, parse[Token]); {
+func (t *tx) enrolMember(k *Enrol) *Result {
+	token := tableKey(tToken, k.Token[:])
+	switch have, ok := readRow(&t.reader, token, parseRecord[Token]); {
 	case !ok:
-		return refuse(lcfs.Unauthenticated, "the token is unknown or has been used")
+		return refuseCommand(lcfs.Unauthenticated, "the token is unknown or has been used")
 	case have.Expiry < t.now:
-		return refuse(lcfs.Unauthenticated, "the token has expired")
+		return refuseCommand(lcfs.Unauthenticated, "the token has expired")
 	case have.Role != k.Server.Role:
-		return refuse(lcfs.Unauthenticated, "the token is for a "+have.Role.String())
+		return refuseCommand(lcfs.Unauthenticated, "the token is for a "+have.Role.String())
 	}
 	t.del(token)
 	if k.Server.Role == lcfs.RoleClient {
 		return &Result{}
 	}
 	if !k.Server.ID.Valid() {
-		return refuse(lcfs.Invalid, "not a name for a server")
+		return refuseCommand(lcfs.Invalid, "not a name for a server")
 	}
 	if old, ok := t.server(k.Server.ID); ok && old.State != ServerLeft {
-		return refuse(lcfs.Exist, "another server has this id")
+		return refuseCommand(lcfs.Exist, "another server has this id")
 	}
 	if t.get(transitionKey(k.Server.ID)) != nil {
-		return refuse(lcfs.Busy, "a server of this name has just left; try again in a minute")
+		return refuseCommand(lcfs.Busy, "a server of this name has just left; try again in a minute")
 	}
 	k.Server.State = ServerEnrolled
-	t.putRecord(key(tServer, []byte(k.Server.ID)), &k.Server)
+	t.putRecord(tableKey(tServer, []byte(k.Server.ID)), &k.Server)
 	return &Result{}
 }
 
 // compareChecksum only logs a difference, because the leader's state may be the wrong one. The
 // masters compare their states with Machine.Sum, and the majority decides.
 func (t *tx) compareChecksum(k *CompareChecksum) *Result {
-	if have := t.m.sys.Mark; have.Index == k.Index && have.Sum != k.Sum {
+	if have := t.m.totals.Mark; have.Index == k.Index && have.Sum != k.Sum {
 		t.m.cfg.Log.Error("this master's state differs from the leader's", "entry", k.Index)
 	}
 	return &Result{}

@@ -28,21 +28,21 @@ type Backup struct {
 }
 
 func (b *Backup) fields(c *codec) {
-	u64(c, &b.Number)
-	u64(c, &b.Began)
-	str(c, &b.Master)
-	c.flag(&b.Automatic)
-	u64(c, &b.Below)
-	c.flag(&b.Saved)
-	c.flag(&b.Lapsed)
+	u64Field(c, &b.Number)
+	u64Field(c, &b.Began)
+	stringField(c, &b.Master)
+	c.boolField(&b.Automatic)
+	u64Field(c, &b.Below)
+	c.boolField(&b.Saved)
+	c.boolField(&b.Lapsed)
 }
 
 // Needs reports whether a restore of the backup may need a chunk for files that have not changed.
 func (b *Backup) Needs(c *Chunk) bool { return !b.Lapsed && c.ID < b.Below && c.Moved > b.Number }
 
-// replaces reports whether b makes an older row useless. Each master's newest automatic backup
+// supersedes reports whether b makes an older row useless. Each master's newest automatic backup
 // counts, since it may be the only one that survives.
-func (b *Backup) replaces(old *Backup) bool {
+func (b *Backup) supersedes(old *Backup) bool {
 	return old.Number < b.Number && old.Automatic == b.Automatic &&
 		(!b.Automatic || old.Master == b.Master || old.Lapsed)
 }
@@ -69,23 +69,23 @@ func (*EndBackup) kind() kind     { return kindEndBackup }
 func (*ReleaseChunks) kind() kind { return kindReleaseChunks }
 
 func (k *BeginBackup) fields(c *codec) {
-	str(c, &k.Master)
-	c.flag(&k.Automatic)
+	stringField(c, &k.Master)
+	c.boolField(&k.Automatic)
 }
 
 func (k *EndBackup) fields(c *codec) {
-	u64(c, &k.Number)
-	c.flag(&k.Saved)
+	u64Field(c, &k.Number)
+	c.boolField(&k.Saved)
 }
 
 func (k *ReleaseChunks) fields(c *codec) {
-	list(c, &k.Chunks, func(id *lcfs.ChunkID) { u64(c, id) })
+	listField(c, &k.Chunks, func(id *lcfs.ChunkID) { u64Field(c, id) })
 }
 
 // Backups returns the rows of all backups, oldest first.
 func (v *View) Backups() []Backup { return v.r.backups() }
 
-func (r *reader) backups() []Backup { return all(r, key(tBackup), parse[Backup]) }
+func (r *reader) backups() []Backup { return readAllRows(r, tableKey(tBackup), parseRecord[Backup]) }
 
 // IsHeld reports whether a stored chunk exists only for backups.
 func (k *Chunk) IsHeld() bool { return k.State == ChunkClosed && k.Live == 0 && k.Kept == 0 }
@@ -97,9 +97,9 @@ type Holds struct {
 }
 
 // Holds returns the present Holds.
-func (v *View) Holds() Holds { return v.r.holds() }
+func (v *View) Holds() Holds { return v.r.backupHolds() }
 
-func (r *reader) holds() Holds { return Holds{r.backups(), r.m.sys.Counters.Live} }
+func (r *reader) backupHolds() Holds { return Holds{r.backups(), r.m.totals.Counters.Live} }
 
 // Keeps reports whether a chunk stays for a backup. The chunk is of no use once its servers have
 // left, or all files are deleted. A stale replica may still have most of its bytes.
@@ -110,8 +110,8 @@ func (h Holds) Keeps(c *Chunk) bool {
 
 // holdOrDoom handles a closed chunk without extents.
 func (cs *chunkSet) holdOrDoom(c *Chunk) {
-	if c.Moved == 0 || !cs.holds().Keeps(c) {
-		cs.doom(c)
+	if c.Moved == 0 || !cs.backupHolds().Keeps(c) {
+		cs.doomChunk(c)
 		return
 	}
 	// The chunk keeps its last rule. No project can lower that any more, so the chunk asks for no
@@ -123,31 +123,31 @@ func (cs *chunkSet) holdOrDoom(c *Chunk) {
 	}
 }
 
-// cutExtent names the file and the chunk of an extent that a commit removes.
-type cutExtent struct {
+// removedExtent names the file and the chunk of an extent that a commit removes.
+type removedExtent struct {
 	ino   lcfs.Ino
 	chunk lcfs.ChunkID
 }
 
-func (cs *chunkSet) noteCut(e cutExtent) {
-	if cs.m.sys.format < backupSys { // no chunk is ForMoves
+func (cs *chunkSet) noteRemovedExtent(e removedExtent) {
+	if cs.m.totals.format < backupFormat { // no chunk is ForMoves
 		return
 	}
 	if cs.cuts == nil {
-		cs.cuts = map[cutExtent]bool{}
+		cs.cuts = map[removedExtent]bool{}
 	}
 	cs.cuts[e] = true
 }
 
-// noteMoves sets Chunk.Moved where a commit has moved bytes out of a chunk. Mounts of all releases
-// put the bytes that they compact, merge or defragment into chunks that are ForMoves. A clone may
-// look the same, and then makes a chunk stay longer.
-func (t *tx) noteMoves(added []meta.FileExtent) {
+// markMovedChunks sets Chunk.Moved where a commit has moved bytes out of a chunk. Mounts of all
+// releases put the bytes that they compact, merge or defragment into chunks that are ForMoves. A
+// clone may look the same, and then makes a chunk stay longer.
+func (t *tx) markMovedChunks(added []meta.FileExtent) {
 	var moved map[lcfs.Ino]bool
 	for i := 0; i < len(added) && len(t.cuts) > 0; i++ {
 		// The rest of an extent that a write has cut is no move.
-		e, to := &added[i], t.load(added[i].Chunk)
-		if to.ForMoves && (to.State == ChunkOpen || !t.cuts[cutExtent{e.Ino, e.Chunk}]) {
+		e, to := &added[i], t.loadChunk(added[i].Chunk)
+		if to.ForMoves && (to.State == ChunkOpen || !t.cuts[removedExtent{e.Ino, e.Chunk}]) {
 			if moved == nil {
 				moved = map[lcfs.Ino]bool{}
 			}
@@ -163,17 +163,17 @@ func (t *tx) noteMoves(added []meta.FileExtent) {
 
 func (t *tx) putBackup(b *Backup) { t.putRecord(idKey(tBackup, b.Number), b) }
 
-// allowHolds raises the format for the rows of this file, and reports whether it could.
-func (t *tx) allowHolds() bool {
-	if t.m.sys.format >= indexedSys {
-		t.m.sys.format = max(t.m.sys.format, backupSys)
+// raiseFormatForHolds raises the format for the rows of this file, and reports whether it could.
+func (t *tx) raiseFormatForHolds() bool {
+	if t.m.totals.format >= indexedFormat {
+		t.m.totals.format = max(t.m.totals.format, backupFormat)
 	}
-	return t.m.sys.format >= backupSys
+	return t.m.totals.format >= backupFormat
 }
 
 func (t *tx) beginBackup(k *BeginBackup) *Result {
-	if !t.allowHolds() {
-		return refuse(lcfs.Busy, "the masters have yet to build their indexes")
+	if !t.raiseFormatForHolds() {
+		return refuseCommand(lcfs.Busy, "the masters have yet to build their indexes")
 	}
 	if rows := t.backups(); len(rows) >= maxBackups {
 		unsaved := slices.IndexFunc(rows, func(b Backup) bool { return !b.Saved })
@@ -184,35 +184,35 @@ func (t *tx) beginBackup(k *BeginBackup) *Result {
 }
 
 func (t *tx) endBackup(k *EndBackup) *Result {
-	b, ok := row(&t.reader, idKey(tBackup, k.Number), parse[Backup])
+	b, ok := readRow(&t.reader, idKey(tBackup, k.Number), parseRecord[Backup])
 	if !ok {
-		return refuse(lcfs.NotFound, "the masters have ended the hold of this backup")
+		return refuseCommand(lcfs.NotFound, "the masters have ended the hold of this backup")
 	}
 	if !k.Saved {
-		t.lapse(&b)
+		t.endBackupHold(&b)
 		return &Result{}
 	}
-	b.Saved, b.Below = true, min(b.Below, lcfs.ChunkID(t.id48(t.m.sys.NextChunk)))
+	b.Saved, b.Below = true, min(b.Below, lcfs.ChunkID(t.withIncarnation(t.m.totals.NextChunk)))
 	t.putBackup(&b)
 	for _, old := range t.backups() {
 		// a backup that is still being written may turn out to be the last one in its place
-		if b.replaces(&old) && (old.Saved || old.Automatic) {
+		if b.supersedes(&old) && (old.Saved || old.Automatic) {
 			t.del(idKey(tBackup, old.Number))
 		}
 	}
 	return &Result{}
 }
 
-// restoreBackups updates the rows in a state that has gone back. The chunks that were held then
-// may be gone by now. A restored backup has its own row, as not yet saved.
-func (t *tx) restoreBackups() {
+// resetBackupsAfterRestore updates the rows in a state that has gone back. The chunks that were
+// held then may be gone by now. A restored backup has its own row, as not yet saved.
+func (t *tx) resetBackupsAfterRestore() {
 	for _, b := range t.backups() {
 		t.endBackup(&EndBackup{Number: b.Number, Saved: !b.Saved})
 	}
 }
 
-// lapse ends the hold of a backup. The row of a saved backup stays, for its time.
-func (t *tx) lapse(b *Backup) {
+// endBackupHold ends the hold of a backup. The row of a saved backup stays, for its time.
+func (t *tx) endBackupHold(b *Backup) {
 	if b.Lapsed = true; b.Saved {
 		t.putBackup(b)
 	} else {
@@ -222,7 +222,7 @@ func (t *tx) lapse(b *Backup) {
 
 func (t *tx) releaseChunks(k *ReleaseChunks) *Result {
 	for _, id := range k.Chunks {
-		t.load(id) // save decides
+		t.loadChunk(id) // save decides
 	}
 	return &Result{}
 }

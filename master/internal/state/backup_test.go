@@ -120,8 +120,8 @@ func TestHeldChunks(t *testing.T) {
 	s.wantHeld("moved, and emptied by a deletion", mixed)
 	s.ok(&TakeSnapshot{Name: "s"})
 	s.store(true, f[4])
-	s.ok(&DropSnapshot{s.m.sys.Latest})
-	s.ok(&FreeSnapshot{s.m.sys.Snapshots})
+	s.ok(&DropSnapshot{s.m.totals.Latest})
+	s.ok(&FreeSnapshot{s.m.totals.Snapshots})
 	s.wantHeld("moved, and emptied by the end of a snapshot", mixed, kept)
 	s.m.View(func(v *View) {
 		if c, _ := v.Chunk(early); c.State != ChunkDoomed {
@@ -199,8 +199,8 @@ func TestHoldsEnd(t *testing.T) {
 func TestFindKeepers(t *testing.T) {
 	s := newShelf(t)
 	take := func() uint64 {
-		s.ok(&TakeSnapshot{Name: string(rune('a' + s.m.sys.Snapshots%26))})
-		return s.m.sys.Latest
+		s.ok(&TakeSnapshot{Name: string(rune('a' + s.m.totals.Snapshots%26))})
+		return s.m.totals.Latest
 	}
 	take()
 	ino := s.newFile()

@@ -10,26 +10,26 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// chunkSet holds the chunks that a command changes in memory. Once the command is accepted, save
-// writes each chunk and updates its indexes, totals and erase orders.
+// chunkSet holds the chunks that a command changes in memory. Once the command is accepted,
+// saveChunk writes each chunk and updates its indexes, totals and erase orders.
 type chunkSet struct {
 	writer
 	now    int64                               // time of the log entry
 	loaded map[lcfs.ChunkID]*Chunk             // by the current command; see tx.applyOrUndo
-	used   lcfs.ChunkID                        // chunk of the extent in the last call of use
-	cuts   map[cutExtent]bool                  // by the current commit; see noteMoves
+	used   lcfs.ChunkID                        // of the extent last given to countLiveBytes
+	cuts   map[removedExtent]bool              // by the current commit; see markMovedChunks
 	fresh  bool                                // the command creates the inode of the next extents
 	lives  map[lcfs.ServerID]*ServerTransition // cache of alive
 }
 
-// id48 joins the incarnation and a counter to a chunk id or an epoch.
-func (r *reader) id48(n uint64) uint64 {
+// withIncarnation joins the incarnation and a counter to a chunk id or an epoch.
+func (r *reader) withIncarnation(n uint64) uint64 {
 	c, _ := r.cluster()
 	return uint64(c.Incarnation)<<48 | n&(1<<48-1)
 }
 
-// load returns a chunk for changing, or nil. All calls in one command return the same pointer.
-func (cs *chunkSet) load(id lcfs.ChunkID) *Chunk {
+// loadChunk returns a chunk for changing, or nil. All calls in one command return the same pointer.
+func (cs *chunkSet) loadChunk(id lcfs.ChunkID) *Chunk {
 	if c := cs.loaded[id]; c != nil {
 		return c
 	}
@@ -41,10 +41,10 @@ func (cs *chunkSet) load(id lcfs.ChunkID) *Chunk {
 	return &c
 }
 
-// placed returns a chunk and its replica on a server, if the replica has this epoch. A report about
-// a replica with another epoch is outdated.
-func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chunk, *Replica) {
-	if c := cs.load(id); c != nil {
+// loadReplicaWithEpoch returns a chunk and its replica on a server, if the replica has this epoch.
+// A report about a replica with another epoch is outdated.
+func (cs *chunkSet) loadReplicaWithEpoch(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chunk, *Replica) {
+	if c := cs.loadChunk(id); c != nil {
 		if r := c.Replica(s); r != nil && r.Epoch == e {
 			return c, r
 		}
@@ -52,19 +52,19 @@ func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chu
 	return nil, nil
 }
 
-// level returns the chunk's margin on the servers that are not dead, plus 1: its index in
+// marginLevel returns the chunk's margin on the servers that are not dead, plus 1: its index in
 // Counters.Chunks. The server flipped, if any, counts as alive if it is dead, and the reverse.
-func (cs *chunkSet) level(c *Chunk, flipped lcfs.ServerID) int {
+func (cs *chunkSet) marginLevel(c *Chunk, flipped lcfs.ServerID) int {
 	margin := c.Margin(func(r *Replica) bool {
-		return r.Has() && cs.alive(r.Server, c.ID) != (r.Server == flipped)
+		return r.Has() && cs.isServerAliveFor(r.Server, c.ID) != (r.Server == flipped)
 	})
 	return min(margin+1, lcfs.MaxReplicas)
 }
 
-// use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent. It returns the
-// chunk, or nil if the chunk does not exist.
-func (cs *chunkSet) use(e *meta.Extent, by int64) *Chunk {
-	c := cs.load(e.Chunk)
+// countLiveBytes adds an extent to the live bytes of its chunk; by = -1 subtracts the extent. It
+// returns the chunk, or nil if the chunk does not exist.
+func (cs *chunkSet) countLiveBytes(e *meta.Extent, by int64) *Chunk {
+	c := cs.loadChunk(e.Chunk)
 	cs.used = e.Chunk
 	if c != nil {
 		c.Live += by * int64(e.Len)
@@ -72,7 +72,7 @@ func (cs *chunkSet) use(e *meta.Extent, by int64) *Chunk {
 	return c
 }
 
-func (cs *chunkSet) close(c *Chunk) {
+func (cs *chunkSet) markClosed(c *Chunk) {
 	if c.State == ChunkOpen {
 		c.State, c.Changed = ChunkClosed, cs.now
 	}
@@ -84,57 +84,57 @@ func (cs *chunkSet) close(c *Chunk) {
 func (cs *chunkSet) saveLoaded() {
 	if len(cs.loaded) < 2 {
 		for _, c := range cs.loaded {
-			cs.save(c)
+			cs.saveChunk(c)
 		}
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(cs.loaded)) {
-		cs.save(cs.loaded[id])
+		cs.saveChunk(cs.loaded[id])
 	}
 }
 
-// save puts a chunk that the command has loaded, and updates everything that depends on it.
-func (cs *chunkSet) save(c *Chunk) {
+// saveChunk puts a chunk that the command has loaded, and updates everything that depends on it.
+func (cs *chunkSet) saveChunk(c *Chunk) {
 	if c.IsHeld() {
 		cs.holdOrDoom(c)
 	}
-	if c.State == ChunkClosed && (c.Synced < c.Length || c.writing()) {
-		cs.endFinalizing(c)
+	if c.State == ChunkClosed && (c.Synced < c.Length || c.hasWritingReplica()) {
+		cs.dropRedoIfFinalized(c)
 	}
 	old, _ := cs.chunk(c.ID)
-	cs.count(&old, -1)
+	cs.addToTotals(&old, -1)
 	// seldom, as chunks mostly grow
 	if c.State != old.State || !slices.Equal(c.Replicas, old.Replicas) || c.Rule() != old.Rule() {
-		cs.countLive(&old, -1)
-		cs.countLive(c, 1)
-		cs.reindex(&old, c)
-		if cs.indexed(c.ID) {
-			cs.reindexHeld(&old, c)
+		cs.countByMargin(&old, -1)
+		cs.countByMargin(c, 1)
+		cs.updateIndexes(&old, c)
+		if cs.isIndexed(c.ID) {
+			cs.reindexReplicas(&old, c)
 		}
 	}
-	if cs.indexed(c.ID) {
-		cs.classify(&old, c)
+	if cs.isIndexed(c.ID) {
+		cs.updateGarbageClass(&old, c)
 	}
 	if c.State == ChunkDoomed && len(c.Replicas) == 0 {
 		cs.del(chunkKey(c.ID))
 		return
 	}
-	cs.count(c, 1)
+	cs.addToTotals(c, 1)
 	cs.putRecord(chunkKey(c.ID), c)
 }
 
-// doom marks a chunk that no file, snapshot or backup needs as DOOMED, and orders its replicas
+// doomChunk marks a chunk that no file, snapshot or backup needs as DOOMED, and orders its replicas
 // erased.
-func (cs *chunkSet) doom(c *Chunk) {
+func (cs *chunkSet) doomChunk(c *Chunk) {
 	c.State, c.Changed = ChunkDoomed, cs.now
 	cs.dropRedo(c, math.MaxUint32)
 	for i := range c.Replicas {
-		cs.erase(c, &c.Replicas[i])
+		cs.orderErase(c, &c.Replicas[i])
 	}
 }
 
-// forget removes the replica of a chunk on a server.
-func (cs *chunkSet) forget(c *Chunk, s lcfs.ServerID) {
+// removeReplica removes the replica of a chunk on a server.
+func (cs *chunkSet) removeReplica(c *Chunk, s lcfs.ServerID) {
 	if c.Replica(s).State == ReplicaErasing {
 		cs.del(serverChunkKey(tErase, s, c.ID))
 	}
@@ -142,14 +142,14 @@ func (cs *chunkSet) forget(c *Chunk, s lcfs.ServerID) {
 	c.dropUnusedCode()
 }
 
-func (cs *chunkSet) erase(c *Chunk, r *Replica) {
+func (cs *chunkSet) orderErase(c *Chunk, r *Replica) {
 	if r.State == ReplicaErasing {
 		return
 	}
 	r.State = ReplicaErasing
 	h, err := seal.ParseHeader(c.Header[:])
 	if err != nil {
-		corrupt(chunkKey(c.ID), err)
+		panicCorruptRow(chunkKey(c.ID), err)
 	}
 	cluster, _ := cs.cluster()
 	cs.putRecord(serverChunkKey(tErase, r.Server, c.ID), &EraseOrder{Server: r.Server, Chunk: c.ID, Salt: h.Salt,
@@ -160,15 +160,15 @@ func (cs *chunkSet) erase(c *Chunk, r *Replica) {
 // Has reports whether the replica should have all committed bytes, as far as the masters know.
 func (r *Replica) Has() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
 
-func (c *Chunk) writing() bool {
+func (c *Chunk) hasWritingReplica() bool {
 	return slices.ContainsFunc(c.Replicas, func(r Replica) bool { return r.State == ReplicaWriting })
 }
 
-// endFinalizing drops the redo of a closed chunk once all live replicas are GOOD. A WRITING replica
-// on a server that is not alive becomes STALE, because its redo is gone. The server's own row
-// decides here, not its ServerTransition: a server that has just come back already holds new
+// dropRedoIfFinalized drops the redo of a closed chunk once all live replicas are GOOD. A WRITING
+// replica on a server that is not alive becomes STALE, because its redo is gone. The server's own
+// row decides here, not its ServerTransition: a server that has just come back already holds new
 // chunks, while the transition has not reached them.
-func (cs *chunkSet) endFinalizing(c *Chunk) {
+func (cs *chunkSet) dropRedoIfFinalized(c *Chunk) {
 	good := false
 	for _, r := range c.Replicas {
 		if s, _ := cs.server(r.Server); s.State != ServerAlive {
@@ -214,42 +214,42 @@ func (cs *chunkSet) dropRedo(c *Chunk, upTo uint32) {
 	}
 }
 
-// redo returns the number of bytes that the masters hold of a chunk: the committed bytes behind the
-// header that are not synced.
-func (c *Chunk) redo() int64 {
+// redoBytes returns the number of bytes that the masters hold of a chunk: the committed bytes
+// behind the header that are not synced.
+func (c *Chunk) redoBytes() int64 {
 	if c.State == ChunkDoomed {
 		return 0
 	}
-	return c.bytes().Redo()
+	return c.byteState().Redo()
 }
 
-// onlyKept returns the bytes of a chunk that only snapshots need. The extents of snapshots may
-// overlap, so the result is capped at the bytes that no file uses.
-func (c *Chunk) onlyKept() int64 { return min(c.Kept, max(0, int64(c.Length)-c.Live)) }
+// snapshotOnlyBytes returns the bytes of a chunk that only snapshots need. The extents of snapshots
+// may overlap, so the result is capped at the bytes that no file uses.
+func (c *Chunk) snapshotOnlyBytes() int64 { return min(c.Kept, max(0, int64(c.Length)-c.Live)) }
 
-func (c *Chunk) bytes() meta.Bytes {
+func (c *Chunk) byteState() meta.Bytes {
 	return meta.Bytes{Length: c.Length, Synced: c.Synced, Root: c.Root}
 }
 
-// count adds a chunk's bytes to the totals; by = -1 subtracts them.
-func (cs *chunkSet) count(c *Chunk, by int64) {
+// addToTotals adds a chunk's bytes to the totals; by = -1 subtracts them.
+func (cs *chunkSet) addToTotals(c *Chunk, by int64) {
 	n := cs.counters()
 	n.Live += by * c.Live
-	n.Redo += by * c.redo()
-	cs.m.sys.Kept += by * c.onlyKept()
+	n.Redo += by * c.redoBytes()
+	cs.m.totals.Kept += by * c.snapshotOnlyBytes()
 }
 
-// reindex updates the indexes tOpen, tUnfin and tHeld.
-func (cs *chunkSet) reindex(old, c *Chunk) {
-	cs.flag(openKey(c.Session, c.ID), old.State == ChunkOpen, c.State == ChunkOpen)
-	cs.flag(idKey(tUnfin, uint64(c.ID)), old.State == ChunkClosed && old.writing(), c.State == ChunkClosed &&
-		c.writing())
+// updateIndexes updates the indexes tOpen, tUnfin and tHeld.
+func (cs *chunkSet) updateIndexes(old, c *Chunk) {
+	cs.setFlagRow(openKey(c.Session, c.ID), old.State == ChunkOpen, c.State == ChunkOpen)
+	cs.setFlagRow(idKey(tUnfin, uint64(c.ID)), old.State == ChunkClosed && old.hasWritingReplica(),
+		c.State == ChunkClosed && c.hasWritingReplica())
 	for _, r := range old.Replicas {
 		if c.Replica(r.Server) == nil {
 			cs.del(serverChunkKey(tHeld, r.Server, c.ID))
 		}
 	}
 	for _, r := range c.Replicas {
-		cs.flag(serverChunkKey(tHeld, r.Server, c.ID), old.Replica(r.Server) != nil, true)
+		cs.setFlagRow(serverChunkKey(tHeld, r.Server, c.ID), old.Replica(r.Server) != nil, true)
 	}
 }

@@ -24,15 +24,15 @@ type codec struct {
 // record is a row or command that lists its fields for a codec.
 type record interface{ fields(c *codec) }
 
-// encode appends the version byte and r's fields to dst.
-func encode(dst []byte, r record) []byte {
+// encodeRecord appends the version byte and r's fields to dst.
+func encodeRecord(dst []byte, r record) []byte {
 	c := codec{out: append(dst, version)}
 	r.fields(&c)
 	return c.out
 }
 
-// decode reads all of b into r. Kinds Corrupt and VersionMismatch.
-func decode(b []byte, r record) error {
+// decodeRecord reads all of b into r. Kinds Corrupt and VersionMismatch.
+func decodeRecord(b []byte, r record) error {
 	const op = "read state row"
 	if len(b) == 0 {
 		return lcfs.Errorf(op, lcfs.Corrupt, "empty %T", r)
@@ -47,16 +47,16 @@ func decode(b []byte, r record) error {
 	return nil
 }
 
-// more reports whether an optional field at the end of a record is present. A writer passes whether
-// the field has a value.
-func (c *codec) more(says bool) bool {
+// hasOptionalField reports whether an optional field at the end of a record is present. A writer
+// passes whether the field has a value.
+func (c *codec) hasOptionalField(says bool) bool {
 	if c.reading {
 		return len(c.in.Rest()) > 0
 	}
 	return says
 }
 
-func u8[T ~uint8](c *codec, p *T) {
+func u8Field[T ~uint8](c *codec, p *T) {
 	if !c.reading {
 		c.out = append(c.out, uint8(*p))
 	} else {
@@ -64,7 +64,7 @@ func u8[T ~uint8](c *codec, p *T) {
 	}
 }
 
-func u16[T ~uint16](c *codec, p *T) {
+func u16Field[T ~uint16](c *codec, p *T) {
 	if !c.reading {
 		c.out = be.AppendUint16(c.out, uint16(*p))
 	} else {
@@ -72,7 +72,7 @@ func u16[T ~uint16](c *codec, p *T) {
 	}
 }
 
-func u32[T ~uint32](c *codec, p *T) {
+func u32Field[T ~uint32](c *codec, p *T) {
 	if !c.reading {
 		c.out = be.AppendUint32(c.out, uint32(*p))
 	} else {
@@ -80,7 +80,7 @@ func u32[T ~uint32](c *codec, p *T) {
 	}
 }
 
-func u64[T ~uint64 | ~int64](c *codec, p *T) {
+func u64Field[T ~uint64 | ~int64](c *codec, p *T) {
 	if !c.reading {
 		c.out = be.AppendUint64(c.out, uint64(*p))
 	} else {
@@ -88,12 +88,12 @@ func u64[T ~uint64 | ~int64](c *codec, p *T) {
 	}
 }
 
-func (c *codec) flag(p *bool) {
+func (c *codec) boolField(p *bool) {
 	var v uint8
 	if *p {
 		v = 1
 	}
-	u8(c, &v)
+	u8Field(c, &v)
 	if c.reading {
 		if *p = v == 1; v > 1 {
 			c.in.Fail()
@@ -101,8 +101,8 @@ func (c *codec) flag(p *bool) {
 	}
 }
 
-// fixed writes or reads a byte array.
-func (c *codec) fixed(p []byte) {
+// arrayField writes or reads a byte array.
+func (c *codec) arrayField(p []byte) {
 	if !c.reading {
 		c.out = append(c.out, p...)
 	} else {
@@ -110,10 +110,10 @@ func (c *codec) fixed(p []byte) {
 	}
 }
 
-// bytes writes or reads a byte string with a u32 length.
-func (c *codec) bytes(p *[]byte) {
+// bytesField writes or reads a byte string with a u32 length.
+func (c *codec) bytesField(p *[]byte) {
 	n := uint32(len(*p))
-	u32(c, &n)
+	u32Field(c, &n)
 	if !c.reading {
 		c.out = append(c.out, *p...)
 	} else if *p = nil; n > 0 {
@@ -121,10 +121,10 @@ func (c *codec) bytes(p *[]byte) {
 	}
 }
 
-// str writes or reads a text with a u16 length. It cuts a text that is longer than maxText.
-func str[T ~string](c *codec, p *T) {
+// stringField writes or reads a text with a u16 length. It cuts a text that is longer than maxText.
+func stringField[T ~string](c *codec, p *T) {
 	n := uint16(min(len(*p), maxText))
-	u16(c, &n)
+	u16Field(c, &n)
 	if !c.reading {
 		c.out = append(c.out, (*p)[:n]...)
 	} else if n > maxText { // no release has written that
@@ -136,8 +136,8 @@ func str[T ~string](c *codec, p *T) {
 
 const maxText = 4096 // bytes of a text in a row; longer ones are cut
 
-// list writes or reads a u32 count and the elements, each at least one byte long.
-func list[T any](c *codec, p *[]T, each func(*T)) {
+// listField writes or reads a u32 count and the elements, each at least one byte long.
+func listField[T any](c *codec, p *[]T, each func(*T)) {
 	if !c.reading {
 		c.out = be.AppendUint32(c.out, uint32(len(*p)))
 	} else if n := c.in.Count(1); n > 0 {

@@ -15,17 +15,17 @@ type entry struct {
 }
 
 func (e *entry) fields(c *codec) {
-	u64(c, &e.Time)
-	command(c, &e.Cmd)
+	u64Field(c, &e.Time)
+	commandField(c, &e.Cmd)
 }
 
-// command writes or reads a command: its kind and its fields.
-func command(c *codec, p *Command) {
+// commandField writes or reads a command: its kind and its fields.
+func commandField(c *codec, p *Command) {
 	var k kind
 	if !c.reading {
 		k = (*p).kind()
 	}
-	u8(c, &k)
+	u8Field(c, &k)
 	if c.reading && !c.in.Failed() {
 		if *p = newCommand(k); *p == nil {
 			c.in.Fail()
@@ -39,55 +39,55 @@ func command(c *codec, p *Command) {
 
 // commands makes an empty command of each kind.
 var commands = [...]func() Command{
-	kindInit:                empty[Init],
-	kindPutSettings:         empty[PutSettings],
-	kindCreateToken:         empty[CreateToken],
-	kindEnrol:               empty[Enrol],
-	kindPutServer:           empty[PutServer],
-	kindBeginSession:        empty[BeginSession],
-	kindSessionCommand:      empty[SessionCommand],
-	kindEndSession:          empty[EndSession],
-	kindOpenChunk:           empty[OpenChunk],
-	kindCloseChunk:          empty[CloseChunk],
-	kindNewRange:            empty[NewRange],
-	kindPutKeyring:          empty[PutKeyring],
-	kindCommit:              empty[Commit],
-	kindReportReplica:       empty[ReportReplica],
-	kindConfirmErase:        empty[ConfirmErase],
-	kindAddReplica:          empty[AddReplica],
-	kindMarkStale:           empty[MarkStale],
-	kindEraseReplica:        empty[EraseReplica],
-	kindFreeOrphan:          empty[FreeOrphan],
-	kindCompareChecksum:     empty[CompareChecksum],
-	kindBeginIncarnation:    empty[BeginIncarnation],
-	kindRaiseClusterVersion: empty[RaiseClusterVersion],
-	kindPutSleepNote:        empty[PutSleepNote],
-	kindLastMount:           empty[LastMount],
-	kindPutSecrets:          empty[PutSecrets],
-	kindTakeSnapshot:        empty[TakeSnapshot],
-	kindDropSnapshot:        empty[DropSnapshot],
-	kindFreeSnapshot:        empty[FreeSnapshot],
-	kindSetSchedule:         empty[SetSchedule],
-	kindSetOption:           empty[SetOption],
-	kindRecordEvents:        empty[RecordEvents],
-	kindSweep:               empty[Sweep],
-	kindFreeOrphans:         empty[FreeOrphans],
-	kindPlaceReplica:        empty[PlaceReplica],
-	kindTrimReplica:         empty[TrimReplica],
-	kindAdoptReplica:        empty[AdoptReplica],
-	kindCreateProject:       empty[CreateProject],
-	kindSetProject:          empty[SetProject],
-	kindDeleteProject:       empty[DeleteProject],
-	kindReserveRoom:         empty[ReserveRoom],
-	kindExpireReservation:   empty[ExpireReservation],
-	kindOverdrawRoom:        empty[OverdrawRoom],
-	kindBeginBackup:         empty[BeginBackup],
-	kindEndBackup:           empty[EndBackup],
-	kindReleaseChunks:       empty[ReleaseChunks],
-	kindCountMetadata:       empty[CountMetadata],
+	kindInit:                emptyCommand[Init],
+	kindPutSettings:         emptyCommand[PutSettings],
+	kindCreateToken:         emptyCommand[CreateToken],
+	kindEnrol:               emptyCommand[Enrol],
+	kindPutServer:           emptyCommand[PutServer],
+	kindBeginSession:        emptyCommand[BeginSession],
+	kindSessionCommand:      emptyCommand[SessionCommand],
+	kindEndSession:          emptyCommand[EndSession],
+	kindOpenChunk:           emptyCommand[OpenChunk],
+	kindCloseChunk:          emptyCommand[CloseChunk],
+	kindNewRange:            emptyCommand[NewRange],
+	kindPutKeyring:          emptyCommand[PutKeyring],
+	kindCommit:              emptyCommand[Commit],
+	kindReportReplica:       emptyCommand[ReportReplica],
+	kindConfirmErase:        emptyCommand[ConfirmErase],
+	kindAddReplica:          emptyCommand[AddReplica],
+	kindMarkStale:           emptyCommand[MarkStale],
+	kindEraseReplica:        emptyCommand[EraseReplica],
+	kindFreeOrphan:          emptyCommand[FreeOrphan],
+	kindCompareChecksum:     emptyCommand[CompareChecksum],
+	kindBeginIncarnation:    emptyCommand[BeginIncarnation],
+	kindRaiseClusterVersion: emptyCommand[RaiseClusterVersion],
+	kindPutSleepNote:        emptyCommand[PutSleepNote],
+	kindLastMount:           emptyCommand[LastMount],
+	kindPutSecrets:          emptyCommand[PutSecrets],
+	kindTakeSnapshot:        emptyCommand[TakeSnapshot],
+	kindDropSnapshot:        emptyCommand[DropSnapshot],
+	kindFreeSnapshot:        emptyCommand[FreeSnapshot],
+	kindSetSchedule:         emptyCommand[SetSchedule],
+	kindSetOption:           emptyCommand[SetOption],
+	kindRecordEvents:        emptyCommand[RecordEvents],
+	kindSweep:               emptyCommand[Sweep],
+	kindFreeOrphans:         emptyCommand[FreeOrphans],
+	kindPlaceReplica:        emptyCommand[PlaceReplica],
+	kindTrimReplica:         emptyCommand[TrimReplica],
+	kindAdoptReplica:        emptyCommand[AdoptReplica],
+	kindCreateProject:       emptyCommand[CreateProject],
+	kindSetProject:          emptyCommand[SetProject],
+	kindDeleteProject:       emptyCommand[DeleteProject],
+	kindReserveRoom:         emptyCommand[ReserveRoom],
+	kindExpireReservation:   emptyCommand[ExpireReservation],
+	kindOverdrawRoom:        emptyCommand[OverdrawRoom],
+	kindBeginBackup:         emptyCommand[BeginBackup],
+	kindEndBackup:           emptyCommand[EndBackup],
+	kindReleaseChunks:       emptyCommand[ReleaseChunks],
+	kindCountMetadata:       emptyCommand[CountMetadata],
 }
 
-func empty[T any, P interface {
+func emptyCommand[T any, P interface {
 	*T
 	Command
 }]() Command {
@@ -113,11 +113,11 @@ func EntryTime(b []byte) int64 {
 // parseEntry parses a log entry. Byte strings in the result share b's memory. A malformed Commit is
 // no error here: it came from a mount, and Apply refuses it.
 func parseEntry(b []byte) (e entry, err error) {
-	if err := decode(b, &e); err != nil {
+	if err := decodeRecord(b, &e); err != nil {
 		return e, err
 	}
 	if m, ok := e.Cmd.(*SessionCommand); ok {
-		if !m.allowed() {
+		if !m.hasAllowedBody() {
 			return e, lcfs.Errorf("read command", lcfs.Corrupt, "a mount sent %T", m.Body)
 		}
 		if k, ok := m.Body.(*Commit); ok {
@@ -129,8 +129,8 @@ func parseEntry(b []byte) (e entry, err error) {
 	return e, nil
 }
 
-// allowed reports whether a session may send m.Body.
-func (m *SessionCommand) allowed() bool {
+// hasAllowedBody reports whether a session may send m.Body.
+func (m *SessionCommand) hasAllowedBody() bool {
 	switch m.Body.(type) {
 	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession, *CreateProject, *SetProject,
 		*DeleteProject, *ReserveRoom, *OverdrawRoom:
@@ -174,141 +174,141 @@ func (*Sweep) kind() kind               { return kindSweep }
 func (*FreeOrphans) kind() kind         { return kindFreeOrphans }
 
 func (k *Enrol) fields(c *codec) {
-	c.fixed(k.Token[:])
+	c.arrayField(k.Token[:])
 	k.Server.fields(c)
 }
 
-func (k *EndSession) fields(c *codec) { c.fixed(k.SID[:]) }
+func (k *EndSession) fields(c *codec) { c.arrayField(k.SID[:]) }
 
 func (k *SessionCommand) fields(c *codec) {
-	c.fixed(k.SID[:])
-	u64(c, &k.Seq)
-	u64(c, &k.Acked)
-	c.fixed(k.Hash[:])
-	list(c, &k.Held, func(n *lcfs.Ino) { u64(c, n) })
+	c.arrayField(k.SID[:])
+	u64Field(c, &k.Seq)
+	u64Field(c, &k.Acked)
+	c.arrayField(k.Hash[:])
+	listField(c, &k.Held, func(n *lcfs.Ino) { u64Field(c, n) })
 	if next := c.in.Rest(); len(next) > 0 && kind(next[0]) == kindSessionCommand {
 		c.in.Fail() // commands do not nest
 		return
 	}
-	command(c, &k.Body)
+	commandField(c, &k.Body)
 }
 
 func (k *Commit) fields(c *codec) {
-	if c.bytes(&k.Rows); c.more(k.After != 0) {
-		if u64(c, &k.After); k.After == 0 { // a command has one encoding
+	if c.bytesField(&k.Rows); c.hasOptionalField(k.After != 0) {
+		if u64Field(c, &k.After); k.After == 0 { // a command has one encoding
 			c.in.Fail()
 		}
 	}
 }
 
 func (k *OpenChunk) fields(c *codec) {
-	u32(c, &k.D)
-	u32(c, &k.E)
-	u8(c, &k.Suite)
-	c.fixed(k.Salt[:])
-	c.fixed(k.VID[:])
-	list(c, &k.Servers, func(s *lcfs.ServerID) { str(c, s) })
-	if !c.more(k.Replicas != 0 || k.ForMoves) {
+	u32Field(c, &k.D)
+	u32Field(c, &k.E)
+	u8Field(c, &k.Suite)
+	c.arrayField(k.Salt[:])
+	c.arrayField(k.VID[:])
+	listField(c, &k.Servers, func(s *lcfs.ServerID) { stringField(c, s) })
+	if !c.hasOptionalField(k.Replicas != 0 || k.ForMoves) {
 		return
 	}
-	u8(c, &k.Replicas)
-	flagged := c.more(k.ForMoves)
+	u8Field(c, &k.Replicas)
+	flagged := c.hasOptionalField(k.ForMoves)
 	if flagged {
-		c.flag(&k.ForMoves)
+		c.boolField(&k.ForMoves)
 	}
 	if !k.ForMoves && (flagged || k.Replicas == 0) { // no writer stores that, and a command has one encoding
 		c.in.Fail()
 	}
 }
 
-func (k *CloseChunk) fields(c *codec) { u64(c, &k.Chunk) }
-func (k *NewRange) fields(c *codec)   { u32(c, &k.Count) }
+func (k *CloseChunk) fields(c *codec) { u64Field(c, &k.Chunk) }
+func (k *NewRange) fields(c *codec)   { u32Field(c, &k.Count) }
 
 func (k *ReportReplica) fields(c *codec) {
 	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
-	u32(c, &k.Length)
-	c.fixed(k.Root[:])
+	u32Field(c, &k.Length)
+	c.arrayField(k.Root[:])
 }
 
 func (k *ConfirmErase) fields(c *codec) { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
 func (k *MarkStale) fields(c *codec)    { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
 
 func (k *AddReplica) fields(c *codec) {
-	u64(c, &k.Chunk)
-	str(c, &k.Server)
+	u64Field(c, &k.Chunk)
+	stringField(c, &k.Server)
 }
 
 func (k *EraseReplica) fields(c *codec) {
 	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
-	list(c, &k.Proven, func(s *lcfs.ServerID) { str(c, s) })
+	listField(c, &k.Proven, func(s *lcfs.ServerID) { stringField(c, s) })
 }
 
 func replicaFields(c *codec, chunk *lcfs.ChunkID, server *lcfs.ServerID, epoch *lcfs.Epoch) {
-	u64(c, chunk)
-	str(c, server)
-	u64(c, epoch)
+	u64Field(c, chunk)
+	stringField(c, server)
+	u64Field(c, epoch)
 }
 
-func (k *FreeOrphan) fields(c *codec) { u64(c, &k.Ino) }
+func (k *FreeOrphan) fields(c *codec) { u64Field(c, &k.Ino) }
 
 func (k *FreeOrphans) fields(c *codec) {
-	list(c, &k.Inos, func(n *lcfs.Ino) { u64(c, n) })
+	listField(c, &k.Inos, func(n *lcfs.Ino) { u64Field(c, n) })
 }
 
 func (k *BeginIncarnation) fields(c *codec) {
-	u16(c, &k.Incarnation)
-	u64(c, &k.Term)
+	u16Field(c, &k.Incarnation)
+	u64Field(c, &k.Term)
 	k.Keyring.fields(c)
 }
 
-func (k *RaiseClusterVersion) fields(c *codec) { u8(c, &k.To) }
+func (k *RaiseClusterVersion) fields(c *codec) { u8Field(c, &k.To) }
 
 func (k *PutSleepNote) fields(c *codec) {
-	c.fixed(k.SID[:])
-	c.bytes(&k.Has)
+	c.arrayField(k.SID[:])
+	c.bytesField(&k.Has)
 }
 
 func (k *LastMount) fields(c *codec) {
-	c.fixed(k.MemberKey[:])
-	str(c, &k.Client)
-	str(c, &k.Host)
-	str(c, &k.MountPoint)
-	u64(c, &k.At)
+	c.arrayField(k.MemberKey[:])
+	stringField(c, &k.Client)
+	stringField(c, &k.Host)
+	stringField(c, &k.MountPoint)
+	u64Field(c, &k.At)
 }
 
-func (k *PutSecrets) fields(c *codec) { c.bytes(&k.Secrets) }
+func (k *PutSecrets) fields(c *codec) { c.bytesField(&k.Secrets) }
 
 func (k *TakeSnapshot) fields(c *codec) {
-	str(c, &k.Name)
-	c.flag(&k.Scheduled)
+	stringField(c, &k.Name)
+	c.boolField(&k.Scheduled)
 }
 
-func (k *DropSnapshot) fields(c *codec) { u64(c, &k.Number) }
-func (k *FreeSnapshot) fields(c *codec) { u64(c, &k.Number) }
+func (k *DropSnapshot) fields(c *codec) { u64Field(c, &k.Number) }
+func (k *FreeSnapshot) fields(c *codec) { u64Field(c, &k.Number) }
 
 func (k *Sweep) fields(*codec) {}
 
 func (k *SetOption) fields(c *codec) {
-	str(c, &k.Name)
-	str(c, &k.Value)
+	stringField(c, &k.Name)
+	stringField(c, &k.Value)
 }
 
 func (k *RecordEvents) fields(c *codec) {
-	list(c, &k.Events, func(e *Event) { e.fields(c) })
-	list(c, &k.Reports, func(t *LastReport) { t.fields(c) })
+	listField(c, &k.Events, func(e *Event) { e.fields(c) })
+	listField(c, &k.Reports, func(t *LastReport) { t.fields(c) })
 	k.Sample.fields(c)
 }
 
 func (r *Result) fields(c *codec) {
-	u16(c, &r.Kind)
-	str(c, &r.Text)
-	u64(c, &r.Index)
-	list(c, &r.Inodes, func(n *lcfs.Ino) { u64(c, n) })
-	u64(c, &r.Chunk)
-	u32(c, &r.Length)
-	u64(c, &r.First)
-	u32(c, &r.Count)
-	c.flag(&r.More)
+	u16Field(c, &r.Kind)
+	stringField(c, &r.Text)
+	u64Field(c, &r.Index)
+	listField(c, &r.Inodes, func(n *lcfs.Ino) { u64Field(c, n) })
+	u64Field(c, &r.Chunk)
+	u32Field(c, &r.Length)
+	u64Field(c, &r.First)
+	u32Field(c, &r.Count)
+	c.boolField(&r.More)
 }
 
 // String names the command for logs.

@@ -312,7 +312,7 @@ type Result struct {
 // the state takes all its times from there. Kind Limit: the command is longer than lcfs.MaxCommand.
 func Encode(now int64, cmd Command) ([]byte, error) {
 	// room for all but a commit's rows, so that the slice grows once
-	b := encode(make([]byte, 0, 256), &entry{Time: now, Cmd: cmd})
+	b := encodeRecord(make([]byte, 0, 256), &entry{Time: now, Cmd: cmd})
 	if len(b) > lcfs.MaxCommand+commandSlack {
 		return nil, lcfs.Errorf("encode command", lcfs.Limit, "%d bytes, at most %d", len(b), lcfs.MaxCommand)
 	}
@@ -329,14 +329,14 @@ func (r *Result) Err() error {
 	}
 	e := &lcfs.Error{Op: "apply", Kind: r.Kind, Chunk: r.Chunk}
 	if r.Text != "" {
-		e.Err = text(r.Text)
+		e.Err = textError(r.Text)
 	}
 	return e
 }
 
-type text string
+type textError string
 
-func (t text) Error() string { return string(t) }
+func (t textError) Error() string { return string(t) }
 
 // BeginIncarnation starts a new incarnation after the masters have gone back to an earlier state,
 // while mounts and chunkservers may have seen a later one. Chunk ids and inode numbers continue far

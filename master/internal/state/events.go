@@ -29,12 +29,12 @@ type Event struct {
 }
 
 func (e *Event) fields(c *codec) {
-	u64(c, &e.Number)
-	u64(c, &e.At)
-	str(c, &e.Kind)
-	str(c, &e.Server)
-	str(c, &e.Object)
-	str(c, &e.Text)
+	u64Field(c, &e.Number)
+	u64Field(c, &e.At)
+	stringField(c, &e.Kind)
+	stringField(c, &e.Server)
+	stringField(c, &e.Object)
+	stringField(c, &e.Text)
 }
 
 // Sample records the cluster's activity and fill level for one minute. Package events defines the
@@ -45,8 +45,8 @@ type Sample struct {
 }
 
 func (s *Sample) fields(c *codec) {
-	u64(c, &s.At)
-	list(c, &s.Values, func(v *uint64) { u64(c, v) })
+	u64Field(c, &s.At)
+	listField(c, &s.Values, func(v *uint64) { u64Field(c, v) })
 }
 
 // LastReport is the value that the last event about a subject reported. With it, the next leader
@@ -54,14 +54,16 @@ func (s *Sample) fields(c *codec) {
 type LastReport struct{ Subject, Value string }
 
 func (t *LastReport) fields(c *codec) {
-	str(c, &t.Subject)
-	str(c, &t.Value)
+	stringField(c, &t.Subject)
+	stringField(c, &t.Value)
 }
 
-func eventKey(number uint64) []byte { return be.AppendUint32(key(tEvent), uint32(number%MaxEvents)) }
+func eventKey(number uint64) []byte {
+	return be.AppendUint32(tableKey(tEvent), uint32(number%MaxEvents))
+}
 
 func sampleKey(at int64) []byte {
-	return be.AppendUint32(key(tSample), uint32(at/int64(SampleEvery)%MaxSamples))
+	return be.AppendUint32(tableKey(tSample), uint32(at/int64(SampleEvery)%MaxSamples))
 }
 
 // recordEvents stores events, their LastReports and a sample.
@@ -73,10 +75,10 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 			e.Number = last
 			t.putRecord(eventKey(last), &e)
 		}
-		t.putNumber(key(tLastEvent), last)
+		t.putNumber(tableKey(tLastEvent), last)
 	}
 	for _, told := range k.Reports {
-		if row := key(tTold, []byte(told.Subject)); told.Value == "" {
+		if row := tableKey(tTold, []byte(told.Subject)); told.Value == "" {
 			t.del(row)
 		} else {
 			t.putRecord(row, &told)
@@ -88,7 +90,7 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 	return &Result{}
 }
 
-func (r *reader) lastEvent() uint64 { return r.number(key(tLastEvent)) }
+func (r *reader) lastEvent() uint64 { return r.readNumber(tableKey(tLastEvent)) }
 
 // Events returns at most limit events with numbers above after, oldest first.
 func (v *View) Events(after uint64, limit int) (events []Event) {
@@ -98,7 +100,7 @@ func (v *View) Events(after uint64, limit int) (events []Event) {
 	}
 	for after < last && len(events) < min(limit, MaxList) {
 		after++
-		if e, ok := row(v.r, eventKey(after), parse[Event]); ok {
+		if e, ok := readRow(v.r, eventKey(after), parseRecord[Event]); ok {
 			events = append(events, e)
 		}
 	}
@@ -111,7 +113,7 @@ func (v *View) LastEvent() uint64 { return v.r.lastEvent() }
 // LastReports returns the values of all LastReports, by subject.
 func (v *View) LastReports() map[string]string {
 	values := map[string]string{}
-	for _, t := range all(v.r, key(tTold), parse[LastReport]) {
+	for _, t := range readAllRows(v.r, tableKey(tTold), parseRecord[LastReport]) {
 		values[t.Subject] = t.Value
 	}
 	return values
@@ -119,13 +121,13 @@ func (v *View) LastReports() map[string]string {
 
 // LastReport returns the value of a subject's LastReport, or "".
 func (v *View) LastReport(subject string) string {
-	t, _ := row(v.r, key(tTold, []byte(subject)), parse[LastReport])
+	t, _ := readRow(v.r, tableKey(tTold, []byte(subject)), parseRecord[LastReport])
 	return t.Value
 }
 
 // Samples returns the samples taken at since or later, oldest first.
 func (v *View) Samples(since time.Time) []Sample {
-	samples := slices.DeleteFunc(all(v.r, key(tSample), parse[Sample]),
+	samples := slices.DeleteFunc(readAllRows(v.r, tableKey(tSample), parseRecord[Sample]),
 		func(s Sample) bool { return s.At < since.UnixNano() })
 	slices.SortFunc(samples, func(a, b Sample) int { return cmp.Compare(a.At, b.At) })
 	return samples
@@ -134,12 +136,12 @@ func (v *View) Samples(since time.Time) []Sample {
 // setOption stores an option. An empty value deletes the row, which restores the default.
 func (t *tx) setOption(k *SetOption) *Result {
 	if k.Name == "" || len(k.Name) > maxText || len(k.Value) > maxText {
-		return refuse(lcfs.Invalid, "not an option")
+		return refuseCommand(lcfs.Invalid, "not an option")
 	}
 	if k.Value == "" {
-		t.del(key(tOption, []byte(k.Name)))
+		t.del(tableKey(tOption, []byte(k.Name)))
 	} else {
-		t.putRecord(key(tOption, []byte(k.Name)), k)
+		t.putRecord(tableKey(tOption, []byte(k.Name)), k)
 	}
 	return &Result{}
 }
@@ -147,7 +149,7 @@ func (t *tx) setOption(k *SetOption) *Result {
 // Options returns the values of all options whose names begin with prefix, by name.
 func (v *View) Options(prefix string) map[string]string {
 	values := map[string]string{}
-	for _, o := range all(v.r, key(tOption, []byte(prefix)), parse[SetOption]) {
+	for _, o := range readAllRows(v.r, tableKey(tOption, []byte(prefix)), parseRecord[SetOption]) {
 		values[o.Name] = o.Value
 	}
 	return values
@@ -155,7 +157,7 @@ func (v *View) Options(prefix string) map[string]string {
 
 // Option returns the value that SetOption has stored under a name, or "".
 func (v *View) Option(name string) string {
-	o, _ := row(v.r, key(tOption, []byte(name)), parse[SetOption])
+	o, _ := readRow(v.r, tableKey(tOption, []byte(name)), parseRecord[SetOption])
 	return o.Value
 }
 

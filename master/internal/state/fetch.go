@@ -9,26 +9,26 @@ import (
 // one under Machine.mu, so a cache miss would block all readers. Apply therefore prefetches the
 // rows of a batch in parallel and without the lock. Prefetching affects only speed.
 
-// fetch prefetches the rows that the commands will read.
-func (m *Machine) fetch(entries []readEntry) {
-	m.fetchAll(func() (keys [][]byte) {
+// prefetchFor prefetches the rows that the commands will read.
+func (m *Machine) prefetchFor(entries []parsedEntry) {
+	m.prefetchRows(func() (keys [][]byte) {
 		for i := range entries {
-			keys = appendReads(keys, entries[i].Cmd)
+			keys = appendKeysOfCommand(keys, entries[i].Cmd)
 		}
-		return m.appendPast(keys)
+		return m.appendOldRowKeys(keys)
 	})
 }
 
-// appendPast appends the keys of the notes and old rows that a change of these rows reads.
-func (m *Machine) appendPast(keys [][]byte) [][]byte {
+// appendOldRowKeys appends the keys of the notes and old rows that a change of these rows reads.
+func (m *Machine) appendOldRowKeys(keys [][]byte) [][]byte {
 	m.mu.RLock()
-	latest := m.sys.Latest
+	latest := m.totals.Latest
 	m.mu.RUnlock()
 	if latest == 0 {
 		return keys
 	}
 	for _, key := range keys {
-		if ofVolume(key) {
+		if isVolumeKey(key) {
 			keys = append(keys, notesKey(key), oldRowKey(latest, key))
 		}
 	}
@@ -37,7 +37,7 @@ func (m *Machine) appendPast(keys [][]byte) [][]byte {
 
 // PrefetchInodes prefetches the records of inodes that may lie far apart in the store.
 func (m *Machine) PrefetchInodes(inos []lcfs.Ino) {
-	m.fetchAll(func() [][]byte {
+	m.prefetchRows(func() [][]byte {
 		keys := make([][]byte, len(inos))
 		for i, ino := range inos {
 			keys[i] = meta.Inodes.Key(ino)
@@ -46,26 +46,26 @@ func (m *Machine) PrefetchInodes(inos []lcfs.Ino) {
 	})
 }
 
-// fetchAll prefetches rows, unless the whole store fits into memory.
-func (m *Machine) fetchAll(rows func() [][]byte) {
+// prefetchRows prefetches rows, unless the whole store fits into memory.
+func (m *Machine) prefetchRows(rows func() [][]byte) {
 	m.mu.RLock()
 	s := m.store
 	m.mu.RUnlock()
-	if s.Size() <= memory()/2 {
+	if s.Size() <= availableMemory()/2 {
 		return
 	}
 	s.PrefetchPages(rows())
 }
 
-// appendReads appends the keys of the rows that a command names.
-func appendReads(keys [][]byte, cmd Command) [][]byte {
+// appendKeysOfCommand appends the keys of the rows that a command names.
+func appendKeysOfCommand(keys [][]byte, cmd Command) [][]byte {
 	chunk := func(id lcfs.ChunkID) { keys = append(keys, chunkKey(id)) }
 	switch k := cmd.(type) {
 	case *SessionCommand:
-		return appendReads(keys, k.Body)
+		return appendKeysOfCommand(keys, k.Body)
 	case *Commit:
 		if k.parsed != nil {
-			return appendCommit(keys, k.parsed)
+			return appendKeysOfCommit(keys, k.parsed)
 		}
 	case *CloseChunk:
 		chunk(k.Chunk)
@@ -89,7 +89,7 @@ func appendReads(keys [][]byte, cmd Command) [][]byte {
 	return keys
 }
 
-func appendCommit(keys [][]byte, c *meta.Commit) [][]byte {
+func appendKeysOfCommit(keys [][]byte, c *meta.Commit) [][]byte {
 	for i := range c.Chunks {
 		keys = append(keys, chunkKey(c.Chunks[i].Chunk))
 	}

@@ -9,7 +9,7 @@ import (
 // ChunksInClass returns the chunks of a class above after. The result is complete once IsIndexed is
 // true.
 func (v *View) ChunksInClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
-	return v.chunks(key(tClass, []byte{byte(k)}), classKey(k, after+1), limit)
+	return v.chunksFromIndex(tableKey(tClass, []byte{byte(k)}), classKey(k, after+1), limit)
 }
 
 // WindowsUsingChunk returns the windows of files that have bytes in a chunk, starting behind after.
@@ -17,7 +17,7 @@ func (v *View) ChunksInClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
 func (v *View) WindowsUsingChunk(id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
-			windows = append(windows, Window{lcfs.Ino(lastID(k[:len(k)-4])), be.Uint32(k[len(k)-4:])})
+			windows = append(windows, Window{lcfs.Ino(idAtEndOfKey(k[:len(k)-4])), be.Uint32(k[len(k)-4:])})
 		}
 		return len(windows) < min(limit, MaxList)
 	})
@@ -33,10 +33,10 @@ type Window struct {
 // HeldRanges returns a server's HeldRange for each range above after in which it has replicas. The
 // result is complete once HeldRangesKnown is true.
 func (v *View) HeldRanges(s lcfs.ServerID, after uint64, limit int) (ranges []HeldRange) {
-	v.r.scan(onServer(tRangeSum, s), nextKey(rangeKey(s, after)), func(k, val []byte) bool {
+	v.r.scan(serverPrefix(tRangeSum, s), nextKey(rangeKey(s, after)), func(k, val []byte) bool {
 		if len(ranges) < min(limit, MaxList) {
-			h := parsed(k, val, parse[HeldRange])
-			h.Range = lastID(k)
+			h := mustParse(k, val, parseRecord[HeldRange])
+			h.Range = idAtEndOfKey(k)
 			ranges = append(ranges, h)
 		}
 		return len(ranges) < min(limit, MaxList)
@@ -46,14 +46,14 @@ func (v *View) HeldRanges(s lcfs.ServerID, after uint64, limit int) (ranges []He
 
 // HeldRangesKnown reports whether HeldRanges and ChunksInClass cover all chunks.
 func (v *View) HeldRangesKnown() bool {
-	return v.r.m.sys.format >= indexedSys && v.r.m.sys.Indexed == math.MaxUint64
+	return v.r.m.totals.format >= indexedFormat && v.r.m.totals.Indexed == math.MaxUint64
 }
 
 // IsIndexed reports whether all chunks and extents have their rows in the indexes.
-func (v *View) IsIndexed() bool { return v.HeldRangesKnown() && v.r.m.sys.UsesTo == allExtents }
+func (v *View) IsIndexed() bool { return v.HeldRangesKnown() && v.r.m.totals.UsesTo == allExtents }
 
 // NeedsSweep reports whether Sweep has work to do now. Building indexes pauses while the disk is
 // full, because all their rows would have to stay in memory.
 func (v *View) NeedsSweep() bool {
-	return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.IsFull()
+	return v.r.m.totals.Transitions > 0 || v.r.hasSweepWork() && !v.r.m.IsFull()
 }

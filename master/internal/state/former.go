@@ -7,22 +7,22 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// former is the project in which snapshots have an inode that has moved since. It is an old row of
-// a key that never has a current row, so it passes on and ends like other old rows. The top of a
-// moved project has one, too: it marks the moment at which the outer project changed.
-type former struct{ Project lcfs.ProjectID }
+// formerProjectRow is the project in which snapshots have an inode that has moved since. It is an
+// old row of a key that never has a current row, so it passes on and ends like other old rows. The
+// top of a moved project has one, too: it marks the moment at which the outer project changed.
+type formerProjectRow struct{ Project lcfs.ProjectID }
 
-func (f *former) fields(c *codec) { u64(c, &f.Project) }
+func (f *formerProjectRow) fields(c *codec) { u64Field(c, &f.Project) }
 
-// noteMove records that an inode, or the project of which it is the top, leaves its place. The
-// existing snapshots need to know that only if one of them lacks either project.
-func (h *history) noteMove(ino lcfs.Ino, from, to lcfs.ProjectID) {
-	k, latest := tFormer.Key(ino), h.m.sys.Latest
-	notes := h.notes(k)
-	if latest > newest(notes) && slices.ContainsFunc(h.snapshots(), func(s Snapshot) bool {
+// saveFormerProject records that an inode, or the project of which it is the top, leaves its place.
+// The existing snapshots need to know that only if one of them lacks either project.
+func (h *history) saveFormerProject(ino lcfs.Ino, from, to lcfs.ProjectID) {
+	k, latest := tFormer.Key(ino), h.m.totals.Latest
+	notes := h.snapshotsWithOldRow(k)
+	if latest > newestNote(notes) && slices.ContainsFunc(h.snapshots(), func(s Snapshot) bool {
 		return h.get(omissionKey(s.Number, from)) != nil || h.get(omissionKey(s.Number, to)) != nil
 	}) {
-		h.putRecord(oldRowKey(latest, k), &former{from})
+		h.putRecord(oldRowKey(latest, k), &formerProjectRow{from})
 		h.putNotes(k, append(notes, latest))
 	}
 }
@@ -34,14 +34,15 @@ func (r *reader) formerProject(s uint64, ino lcfs.Ino, moves []uint64) (id lcfs.
 	if at == len(moves) {
 		return 0, false
 	}
-	f, ok := row(r, oldRowKey(moves[at], tFormer.Key(ino)), parse[former])
+	f, ok := readRow(r, oldRowKey(moves[at], tFormer.Key(ino)), parseRecord[formerProjectRow])
 	return f.Project, ok
 }
 
-// forgetMoves deletes the former projects of an inode that has gone, unless a snapshot has it.
-func (h *history) forgetMoves(ino lcfs.Ino) {
+// deleteFormerProjects deletes the former projects of an inode that has gone, unless a snapshot has
+// it.
+func (h *history) deleteFormerProjects(ino lcfs.Ino) {
 	k := tFormer.Key(ino)
-	if notes := h.notes(k); len(notes) > 0 && !h.knows(ino) {
+	if notes := h.snapshotsWithOldRow(k); len(notes) > 0 && !h.hasCurrentOrOldInode(ino) {
 		for _, n := range notes {
 			h.del(oldRowKey(n, k))
 		}
@@ -49,8 +50,8 @@ func (h *history) forgetMoves(ino lcfs.Ino) {
 	}
 }
 
-// knows reports whether an inode has a record, or an old one.
-func (r *reader) knows(ino lcfs.Ino) bool {
+// hasCurrentOrOldInode reports whether an inode has a record, or an old one.
+func (r *reader) hasCurrentOrOldInode(ino lcfs.Ino) bool {
 	k := meta.Inodes.Key(ino)
-	return r.now(k) != nil || r.now(notesKey(k)) != nil
+	return r.getCurrent(k) != nil || r.getCurrent(notesKey(k)) != nil
 }

@@ -2,16 +2,16 @@ package state
 
 import "lcfs/pkg/lcfs"
 
-// commitLiving applies a Commit. If only changes of freed inodes are in its way, it applies the
-// Commit without them.
-func (t *tx) commitLiving(k *SessionCommand, b *Commit) *Result {
-	r := t.commit(k, b)
+// commitSkippingFreed applies a Commit. If only changes of freed inodes are in its way, it applies
+// the Commit without them.
+func (t *tx) commitSkippingFreed(k *SessionCommand, b *Commit) *Result {
+	r := t.applyCommit(k, b)
 	if r.Kind != lcfs.Conflict || t.clusterVersion() < Release5 {
 		return r
 	}
 	if rest, freed := b.parsed.WithoutFreed(volume{&t.history, k.SID}); freed != nil {
 		rest.Chunks = nil // they have taken effect
-		if again := t.commit(k, &Commit{parsed: rest}); again.Kind == 0 {
+		if again := t.applyCommit(k, &Commit{parsed: rest}); again.Kind == 0 {
 			again.Inodes = freed
 			return again
 		}

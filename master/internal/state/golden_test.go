@@ -33,9 +33,9 @@ func TestGolden(t *testing.T) {
 		&chunk,
 		&EraseOrder{Server: "cs1", Chunk: 1, Salt: lcfs.Salt{2}, Epoch: 3, After: 4},
 		&Orphan{Ino: 1, Since: 2, Held: lcfs.SessionID{3}},
-		&recorded{Hash: [16]byte{1}, Result: Result{Kind: lcfs.Conflict, Text: "a", Index: 2, Inodes: []lcfs.Ino{3},
+		&recordedResult{Hash: [16]byte{1}, Result: Result{Kind: lcfs.Conflict, Text: "a", Index: 2, Inodes: []lcfs.Ino{3},
 			Chunk: 4, Length: 5, First: 6, Count: 7, More: true}},
-		&sys{Applied: 1, NextRange: 2, NextChunk: 3, Sum: 4, Mark: StateChecksum{5, 6},
+		&totals{Applied: 1, NextRange: 2, NextChunk: 3, Sum: 4, Mark: StateChecksum{5, 6},
 			Counters: Counters{Inodes: 7, Redo: 8}},
 		&entry{Time: 1, Cmd: &Enrol{Token: [32]byte{2}, Server: server}},
 		&entry{Time: 1, Cmd: &SessionCommand{SID: lcfs.SessionID{2}, Seq: 3, Acked: 2, Hash: [16]byte{4},
@@ -61,14 +61,14 @@ func TestGolden(t *testing.T) {
 		&ServerTransition{Server: "cs1", At: 1, Was: true, Left: true},
 		&HeldRange{Good: 1, Other: 2, Sum: 3},
 		&entry{Time: 1, Cmd: &FreeOrphans{Inos: []lcfs.Ino{2, 3}}},
-		&sys{Applied: 1, format: indexedSys, Indexed: 2, UsesTo: meta.ExtentKey{Ino: 3, Off: 4}, Transitions: 5},
+		&totals{Applied: 1, format: indexedFormat, Indexed: 2, UsesTo: meta.ExtentKey{Ino: 3, Off: 4}, Transitions: 5},
 		&coded,
 		&entry{Time: 1, Cmd: &PlaceReplica{Chunk: 1, Server: "cs1", Shard: 2, Code: code, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
 	}, slices.Concat(projectRecords(), backupRecords(), metadataRecords())...) {
-		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
+		fmt.Fprintf(&out, "%T %x\n", r, encodeRecord(nil, r))
 	}
 	path := filepath.Join("testdata", "rows.golden")
 	if *update {
@@ -92,7 +92,7 @@ func projectRecords() []record {
 	reservation := Reservation{Project: 2, Session: lcfs.SessionID{3}, Held: pair(4), Renewed: 6}
 	ofSession := func(body Command) *entry { return &entry{Time: 1, Cmd: &SessionCommand{Body: body}} }
 	return []record{
-		&sys{Applied: 1, format: projectSys, Projects: 2},
+		&totals{Applied: 1, format: projectFormat, Projects: 2},
 		&Project{ID: 1, Outer: 2, Top: 3, Label: "a", Created: 4, Creator: [32]byte{5}, Domain: 6, Deleted: true,
 			Quota: pair(7), Own: Rules{Replicas: 9, NoSnapshots: true}, Used: pair(10), Reserved: pair(12)},
 		&reservation,
@@ -130,7 +130,7 @@ func backupRecords() []record {
 // metadataRecords returns the rows and the command that count the metadata of projects.
 func metadataRecords() []record {
 	return []record{
-		&sys{Applied: 1, format: metadataSys, Projects: 2, Counted: "d"},
+		&totals{Applied: 1, format: metadataFormat, Projects: 2, Counted: "d"},
 		&Project{ID: 1, Metadata: 2},
 		&entry{Time: 1, Cmd: &CountMetadata{}},
 	}

@@ -35,14 +35,14 @@ func dentryOf(parent lcfs.Ino, name string, ino lcfs.Ino, kind uint32) meta.Dent
 		Tag: []byte("tag")}
 }
 
-// allRows calls f for each row of the state as it is, the sys row included.
+// allRows calls f for each row of the state as it is, the totals row included.
 func allRows(m *Machine, f func(key, val []byte)) {
 	s, err := m.Snapshot()
 	if err != nil {
 		panic(err)
 	}
 	defer s.Release()
-	merge(s.(*stateSnapshot).gens, s.(*stateSnapshot).base, nil, func(key, val []byte, _ bool) bool {
+	scanOverlayAndStore(s.(*stateSnapshot).gens, s.(*stateSnapshot).base, nil, func(key, val []byte, _ bool) bool {
 		f(key, val)
 		return true
 	})
@@ -69,70 +69,70 @@ func dump(m *Machine) map[string]string {
 
 func describeRow(key, val []byte) string {
 	switch table(key[0]) {
-	case tSys:
-		s := parsed(key, val, parseSys)
+	case tTotals:
+		s := mustParse(key, val, parseTotals)
 		n := s.Counters
 		return fmt.Sprintf("totals inodes=%d orphans=%d chunks=%v live=%d redo=%d sessions=%d",
 			n.Inodes, n.Orphans, n.Chunks[:4], n.Live, n.Redo, n.Sessions)
 	case tCluster:
-		c := parsed(key, val, parse[Cluster])
+		c := mustParse(key, val, parseRecord[Cluster])
 		return fmt.Sprintf("cluster %+v", c.Settings)
 	case tBegan:
-		return fmt.Sprint("began ", lastID(val))
+		return fmt.Sprint("began ", idAtEndOfKey(val))
 	case meta.Inodes:
-		n := parsed(key, val, meta.ParseInode)
+		n := mustParse(key, val, meta.ParseInode)
 		return strings.TrimSuffix(fmt.Sprintf("inode %d v%d links=%d project=%d", n.Ino, n.V, n.Nlink, n.Quota),
 			" project=0")
 	case meta.Dentries:
-		d := parsed(key, val, meta.ParseDentry)
+		d := mustParse(key, val, meta.ParseDentry)
 		return fmt.Sprintf("name %d/%s of %d", d.Parent, d.Name, d.Ino)
 	case meta.Extents:
-		e := parsed(key, val, meta.ParseExtent)
+		e := mustParse(key, val, meta.ParseExtent)
 		return fmt.Sprintf("extent %d %d+%d in %s", be.Uint64(key[5:]), e.Off, e.Len, chunkName(e.Chunk))
 	case meta.Windows:
-		w := parsed(key, val, meta.ParseWindow)
+		w := mustParse(key, val, meta.ParseWindow)
 		return fmt.Sprintf("window %d %d", w.Ino, w.Index)
 	case meta.Xattrs:
-		x := parsed(key, val, meta.ParseXattr)
+		x := mustParse(key, val, meta.ParseXattr)
 		return fmt.Sprintf("attr %d %s", x.Ino, x.Name)
 	case tOrphan:
-		o := parsed(key, val, parse[Orphan])
+		o := mustParse(key, val, parseRecord[Orphan])
 		return fmt.Sprintf("orphan %d held=%v", o.Ino, o.Held != lcfs.SessionID{})
 	case tRedo:
 		return fmt.Sprintf("redo %s %d+%d", chunkName(lcfs.ChunkID(be.Uint64(key[1:]))), be.Uint32(key[9:]), len(val)-1)
 	case tChunk:
-		return describeChunk(parsed(key, val, parse[Chunk]))
+		return describeChunk(mustParse(key, val, parseRecord[Chunk]))
 	case tErase:
-		e := parsed(key, val, parse[EraseOrder])
+		e := mustParse(key, val, parseRecord[EraseOrder])
 		return fmt.Sprintf("erase %s on %s after %d", chunkName(e.Chunk), e.Server, e.After)
 	case tServer:
-		s := parsed(key, val, parse[Server])
+		s := mustParse(key, val, parseRecord[Server])
 		return fmt.Sprintf("server %s %s boot=%d", s.ID, s.State, s.Boot)
 	case tSession:
-		s := parsed(key, val, parse[Session])
+		s := mustParse(key, val, parseRecord[Session])
 		return fmt.Sprintf("session %c acked=%d", s.SID[0], s.Acked)
 	case tEnded:
 		return fmt.Sprintf("ended %c", key[1])
 	case tSleep:
-		return fmt.Sprintf("asleep %c has=%s", key[1], parsed(key, val, parse[PutSleepNote]).Has)
+		return fmt.Sprintf("asleep %c has=%s", key[1], mustParse(key, val, parseRecord[PutSleepNote]).Has)
 	case tLastMount:
-		v := parsed(key, val, parse[LastMount])
+		v := mustParse(key, val, parseRecord[LastMount])
 		return fmt.Sprintf("visit %c %s %s:%s at=%d", v.MemberKey[0], v.Client, v.Host, v.MountPoint, v.At)
 	case tClusterVersion:
 		return fmt.Sprint("version ", val[1])
 	case tResult:
-		r := parsed(key, val, parse[recorded])
+		r := mustParse(key, val, parseRecord[recordedResult])
 		return fmt.Sprintf("answer %c %d: %s", key[1], be.Uint64(key[17:]), describe(&r.Result))
 	case tRange:
 		return fmt.Sprintf("range %d of %c", be.Uint64(key[1:]), val[1])
 	case tToken:
 		return fmt.Sprintf("token %c", key[1])
 	case tKeyring:
-		return fmt.Sprintf("keyring %d", parsed(key, val, parse[Keyring]).Serial)
+		return fmt.Sprintf("keyring %d", mustParse(key, val, parseRecord[Keyring]).Serial)
 	case tProject:
-		return describeProject(parsed(key, val, parse[Project]))
+		return describeProject(mustParse(key, val, parseRecord[Project]))
 	case tReservation:
-		return describeReservation(parsed(key, val, parse[Reservation]))
+		return describeReservation(mustParse(key, val, parseRecord[Reservation]))
 	}
 	return ""
 }

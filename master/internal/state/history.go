@@ -11,58 +11,58 @@ import (
 // history changes the rows of the volume (package meta), and saves their old values for snapshots.
 type history struct {
 	chunkSet
-	// caches newestReader for the current command
-	users map[part]uint64
+	// caches newestSnapshotWithKey for the current command
+	users map[inodePart]uint64
 }
 
 func newHistory(m *Machine) history {
 	return history{chunkSet: chunkSet{writer: writer{reader: reader{m: m}}, loaded: map[lcfs.ChunkID]*Chunk{},
 		lives: map[lcfs.ServerID]*ServerTransition{}},
-		users: map[part]uint64{}}
+		users: map[inodePart]uint64{}}
 }
 
-// replace overwrites a row of the volume. The value gone deletes the row.
-func (h *history) replace(key, val []byte) {
-	if h.m.sys.Snapshots == 0 {
+// replaceRow overwrites a row of the volume. The value gone deletes the row.
+func (h *history) replaceRow(key, val []byte) {
+	if h.m.totals.Snapshots == 0 {
 		h.put(key, val)
 		return
 	}
-	notes := h.notes(key)
-	if latest := h.m.sys.Latest; latest > newest(notes) {
-		notes = h.keep(latest, key, val, notes)
+	notes := h.snapshotsWithOldRow(key)
+	if latest := h.m.totals.Latest; latest > newestNote(notes) {
+		notes = h.saveBeforeChange(latest, key, val, notes)
 	}
 	h.put(key, val)
 	if len(val) == 0 && len(notes) > 0 {
-		h.settle(key, notes)
+		h.pruneAndPutNotes(key, notes)
 	}
-	if len(val) == 0 && table(key[0]) == meta.Inodes && h.m.sys.format >= projectSys {
-		h.forgetMoves(inodeIn(key))
-	}
-}
-
-// keepUnchanged saves a row as if it were about to change.
-func (h *history) keepUnchanged(key []byte) {
-	if notes, latest := h.notes(key), h.m.sys.Latest; latest > newest(notes) {
-		h.keep(latest, key, nil, notes)
+	if len(val) == 0 && table(key[0]) == meta.Inodes && h.m.totals.format >= projectFormat {
+		h.deleteFormerProjects(inodeOfKey(key))
 	}
 }
 
-// keep saves a key's current row for the newest snapshot that can reach it, unless that snapshot
-// has an old row already. val is the new row. keep returns the key's notes.
-func (h *history) keep(latest uint64, key, val []byte, notes []uint64) []uint64 {
-	p := partOf(key)
+// saveRowForSnapshots saves a row as if it were about to change.
+func (h *history) saveRowForSnapshots(key []byte) {
+	if notes, latest := h.snapshotsWithOldRow(key), h.m.totals.Latest; latest > newestNote(notes) {
+		h.saveBeforeChange(latest, key, nil, notes)
+	}
+}
+
+// saveBeforeChange saves a key's current row for the newest snapshot that can reach it, unless that
+// snapshot has an old row already. val is the new row. The result is the key's notes.
+func (h *history) saveBeforeChange(latest uint64, key, val []byte, notes []uint64) []uint64 {
+	p := inodePartOf(key)
 	user, known := h.users[p]
 	if table(key[0]) == meta.Inodes {
-		user = h.skipLacking(latest, p, val)
+		user = h.newestSnapshotWithPart(latest, p, val)
 	} else if !known {
-		user = h.newestReader(latest, key)
+		user = h.newestSnapshotWithKey(latest, key)
 		h.users[p] = user
 	}
-	if newest(notes) >= user {
+	if newestNote(notes) >= user {
 		return notes
 	}
 	old := h.get(key)
-	if table(key[0]) == meta.Inodes && old != nil && !isNamed(key, old) {
+	if table(key[0]) == meta.Inodes && old != nil && !inodeHasName(key, old) {
 		old = nil // an inode without a name cannot be found in the snapshot
 	}
 	h.saveOldRow(user, key, old)
@@ -71,24 +71,24 @@ func (h *history) keep(latest uint64, key, val []byte, notes []uint64) []uint64 
 	return notes
 }
 
-// newest returns the last of a key's notes, or 0.
-func newest(notes []uint64) uint64 {
+// newestNote returns the last of a key's notes, or 0.
+func newestNote(notes []uint64) uint64 {
 	if len(notes) == 0 {
 		return 0
 	}
 	return notes[len(notes)-1]
 }
 
-// newestReader returns the newest snapshot up to s that can reach a key, or 0.
-func (h *history) newestReader(s uint64, key []byte) uint64 {
-	p := partOf(key)
+// newestSnapshotWithKey returns the newest snapshot up to s that can reach a key, or 0.
+func (h *history) newestSnapshotWithKey(s uint64, key []byte) uint64 {
+	p := inodePartOf(key)
 	if table(key[0]) == tFormer { // the snapshots that lack the inode need this row, too
-		if !h.knows(p.ino) {
+		if !h.hasCurrentOrOldInode(p.ino) {
 			return 0
 		}
 		return s
 	}
-	if s = h.skipLacking(s, p, nil); s == 0 || table(key[0]) == meta.Inodes {
+	if s = h.newestSnapshotWithPart(s, p, nil); s == 0 || table(key[0]) == meta.Inodes {
 		return s
 	}
 	return h.newestSnapshotWithName(s, p.ino)
@@ -99,12 +99,12 @@ func (h *history) newestReader(s uint64, key []byte) uint64 {
 // so the snapshot before the removal is in the record's notes.
 func (h *history) newestSnapshotWithName(s uint64, ino lcfs.Ino) uint64 {
 	key := meta.Inodes.Key(ino)
-	notes := h.notes(key)
-	if row := h.noted(s, key, notes); row != nil && isNamed(key, row) {
+	notes := h.snapshotsWithOldRow(key)
+	if row := h.getAtSnapshotWithNotes(s, key, notes); row != nil && inodeHasName(key, row) {
 		return s
 	}
 	for _, n := range slices.Backward(notes) {
-		if n < s && !isNothing(h.get(oldRowKey(n, key))) {
+		if n < s && !isAbsentRow(h.get(oldRowKey(n, key))) {
 			return n
 		}
 	}
@@ -117,30 +117,31 @@ func (h *history) saveOldRow(s uint64, key, val []byte) {
 		val = present
 	}
 	h.put(oldRowKey(s, key), val)
-	h.keptBytes(s, key, val, 1)
+	h.countKeptBytes(s, key, val, 1)
 }
 
-// keptBytes adds an old extent of snapshot s to its chunk's Kept; by = -1 subtracts the extent.
-func (h *history) keptBytes(s uint64, key, val []byte, by int64) {
-	if table(key[0]) != meta.Extents || isNothing(val) {
+// countKeptBytes adds an old extent of snapshot s to its chunk's Kept; by = -1 subtracts the
+// extent.
+func (h *history) countKeptBytes(s uint64, key, val []byte, by int64) {
+	if table(key[0]) != meta.Extents || isAbsentRow(val) {
 		return
 	}
-	e := parsed(key, val, meta.ParseExtent)
-	if c := h.load(e.Chunk); c != nil {
+	e := mustParse(key, val, meta.ParseExtent)
+	if c := h.loadChunk(e.Chunk); c != nil {
 		c.Kept += by * int64(e.Len)
-		stakes{&h.chunkSet}.keep(s, key, &e, by)
+		stakes{&h.chunkSet}.countSnapshotExtent(s, key, &e, by)
 	}
 }
 
-func isNamed(key, row []byte) bool { return parsed(key, row, meta.ParseInode).Nlink > 0 }
+func inodeHasName(key, row []byte) bool { return mustParse(key, row, meta.ParseInode).Nlink > 0 }
 
-// settle writes the notes of a key after a change. If the key has no row now, settle deletes the
-// trailing old rows that say "no row". So a row that comes and goes between two snapshots leaves
-// nothing behind.
-func (h *history) settle(key []byte, notes []uint64) {
+// pruneAndPutNotes writes the notes of a key after a change. If the key has no row now, it deletes
+// the trailing old rows that say "no row". So a row that comes and goes between two snapshots
+// leaves nothing behind.
+func (h *history) pruneAndPutNotes(key []byte, notes []uint64) {
 	for ; len(notes) > 0; notes = notes[:len(notes)-1] {
 		last := oldRowKey(notes[len(notes)-1], key)
-		if !isNothing(h.get(last)) || h.get(key) != nil {
+		if !isAbsentRow(h.get(last)) || h.get(key) != nil {
 			break
 		}
 		h.del(last)
@@ -162,9 +163,9 @@ func (h *history) putNotes(key []byte, notes []uint64) {
 	h.put(row, val)
 }
 
-// free passes at most limit old rows of snapshot s on to the previous snapshot, before, and deletes
-// those that no older snapshot needs. It reports whether s has more old rows.
-func (h *history) free(s, before uint64, limit int) (more bool) {
+// freeOldRows passes at most limit old rows of snapshot s on to the previous snapshot, before, and
+// deletes those that no older snapshot needs. It reports whether s has more old rows.
+func (h *history) freeOldRows(s, before uint64, limit int) (more bool) {
 	prefix := idKey(tOldRow, s)
 	type row struct{ key, val []byte }
 	var rows []row
@@ -175,25 +176,25 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 		return !more
 	})
 	for _, r := range rows {
-		notes := h.notes(r.key)
+		notes := h.snapshotsWithOldRow(r.key)
 		at := slices.Index(notes, s)
-		heir := h.newestReader(before, r.key)
+		heir := h.newestSnapshotWithKey(before, r.key)
 		h.del(oldRowKey(s, r.key))
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {
 			notes[at] = heir
 			h.put(oldRowKey(heir, r.key), r.val)
-			stakes{&h.chunkSet}.passOn(s, heir, r.key)
+			stakes{&h.chunkSet}.passOldRowOn(s, heir, r.key)
 		} else {
 			notes = slices.Delete(notes, at, at+1)
-			h.keptBytes(s, r.key, r.val, -1)
+			h.countKeptBytes(s, r.key, r.val, -1)
 		}
-		h.settle(r.key, notes)
+		h.pruneAndPutNotes(r.key, notes)
 	}
 	return more
 }
 
-// ofVolume reports whether a key is in a table of package meta.
-func ofVolume(key []byte) bool {
+// isVolumeKey reports whether a key is in a table of package meta.
+func isVolumeKey(key []byte) bool {
 	switch table(key[0]) {
 	case meta.Inodes, meta.Dentries, meta.Extents, meta.Windows, meta.Xattrs:
 		return true
@@ -201,8 +202,8 @@ func ofVolume(key []byte) bool {
 	return false
 }
 
-// inodeIn returns the inode that owns a row of the volume. A directory owns its names.
-func inodeIn(key []byte) lcfs.Ino { return lcfs.Ino(be.Uint64(key[5:])) }
+// inodeOfKey returns the inode that owns a row of the volume. A directory owns its names.
+func inodeOfKey(key []byte) lcfs.Ino { return lcfs.Ino(be.Uint64(key[5:])) }
 
 func oldRowKey(s uint64, key []byte) []byte {
 	return append(be.AppendUint64(append(make([]byte, 0, 9+len(key)), byte(tOldRow)), s), key...)
@@ -212,11 +213,11 @@ func notesKey(key []byte) []byte {
 	return append(append(make([]byte, 0, 1+len(key)), byte(tNotes)), key...)
 }
 
-// isNothing reports whether an old row says that the key had no row.
-func isNothing(val []byte) bool { return bytes.Equal(val, present) }
+// isAbsentRow reports whether an old row says that the key had no row.
+func isAbsentRow(val []byte) bool { return bytes.Equal(val, present) }
 
-// notes returns the snapshots that have an old row for a key, in ascending order.
-func (r *reader) notes(key []byte) (list []uint64) {
+// snapshotsWithOldRow returns the snapshots that have an old row for a key, in ascending order.
+func (r *reader) snapshotsWithOldRow(key []byte) (list []uint64) {
 	val := r.get(notesKey(key))
 	if val == nil {
 		return nil
@@ -228,31 +229,33 @@ func (r *reader) notes(key []byte) (list []uint64) {
 	return list
 }
 
-// at returns a row of the volume as of a snapshot, or nil.
-func (r *reader) at(s uint64, key []byte) []byte { return r.noted(s, key, r.notes(key)) }
+// getAtSnapshot returns a row of the volume as of a snapshot, or nil.
+func (r *reader) getAtSnapshot(s uint64, key []byte) []byte {
+	return r.getAtSnapshotWithNotes(s, key, r.snapshotsWithOldRow(key))
+}
 
-// noted is at for a caller that has the key's notes.
-func (r *reader) noted(s uint64, key []byte, notes []uint64) []byte {
+// getAtSnapshotWithNotes is getAtSnapshot for a caller that has the key's notes.
+func (r *reader) getAtSnapshotWithNotes(s uint64, key []byte, notes []uint64) []byte {
 	for _, n := range notes {
 		if n >= s {
-			if val := r.now(oldRowKey(n, key)); !isNothing(val) {
+			if val := r.getCurrent(oldRowKey(n, key)); !isAbsentRow(val) {
 				return val
 			}
 			return nil
 		}
 	}
-	return r.now(key)
+	return r.getCurrent(key)
 }
 
-// changedSince lists the inodes with old rows for the snapshots from..to-1; to = 0 means no upper
+// changedInodes lists the inodes with old rows for the snapshots from..to-1; to = 0 means no upper
 // limit. It examines at most MaxList rows behind after. Continue at next, which is nil at the end.
-func (r *reader) changedSince(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte) {
+func (r *reader) changedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte) {
 	begin := idKey(tOldRow, from)
 	if len(after) > 0 {
-		begin = nextKey(key(tOldRow, after))
+		begin = nextKey(tableKey(tOldRow, after))
 	}
 	looked := 0
-	r.scan(key(tOldRow), begin, func(key, _ []byte) bool {
+	r.scan(tableKey(tOldRow), begin, func(key, _ []byte) bool {
 		if to != 0 && be.Uint64(key[1:]) >= to {
 			next = nil
 			return false
@@ -262,7 +265,7 @@ func (r *reader) changedSince(from, to uint64, after []byte) (inos []lcfs.Ino, n
 		}
 		looked++
 		next = append(next[:0], key[1:]...)
-		if ino := inodeIn(key[9:]); len(inos) == 0 || inos[len(inos)-1] != ino {
+		if ino := inodeOfKey(key[9:]); len(inos) == 0 || inos[len(inos)-1] != ino {
 			inos = append(inos, ino)
 		}
 		return true
@@ -275,13 +278,13 @@ func (r *reader) changedSince(from, to uint64, after []byte) (inos []lcfs.Ino, n
 
 const oldRowPage = 1024 // changed rows that a scan of a snapshot takes at a time
 
-// scanAt scans the rows of the volume as of a snapshot: old rows replace the current ones.
-func (r *reader) scanAt(s uint64, prefix, from []byte, f func(key, val []byte) bool) {
+// scanAtSnapshot scans the rows of the volume as of a snapshot: old rows replace the current ones.
+func (r *reader) scanAtSnapshot(s uint64, prefix, from []byte, f func(key, val []byte) bool) {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
 	for goOn := true; goOn; {
-		last := r.scanPage(s, prefix, from, func(key, val []byte) bool {
+		last := r.scanPageAtSnapshot(s, prefix, from, func(key, val []byte) bool {
 			goOn = f(key, val)
 			return goOn
 		})
@@ -292,23 +295,23 @@ func (r *reader) scanAt(s uint64, prefix, from []byte, f func(key, val []byte) b
 	}
 }
 
-// scanPage is scanAt up to the next oldRowPage changed keys. f may see no row at all, because newer
-// rows are not in the snapshot. Continue behind last, which is nil at the end.
-func (r *reader) scanPage(s uint64, prefix, from []byte, f func(key, val []byte) bool) (last []byte) {
-	if r.hides(prefix) {
+// scanPageAtSnapshot is scanAtSnapshot up to the next oldRowPage changed keys. f may see no row at
+// all, because newer rows are not in the snapshot. Continue behind last, which is nil at the end.
+func (r *reader) scanPageAtSnapshot(s uint64, prefix, from []byte, f func(key, val []byte) bool) (last []byte) {
+	if r.isHiddenInSnapshot(prefix) {
 		return nil
 	}
-	changed, last := r.changed(prefix, from)
+	changed, last := r.keysWithOldRows(prefix, from)
 	goOn := true
 	before := func(key []byte) { // calls f for the changed keys below key; nil: for all
 		for goOn && len(changed) > 0 && (key == nil || bytes.Compare(changed[0], key) < 0) {
-			if val := r.at(s, changed[0]); val != nil {
+			if val := r.getAtSnapshot(s, changed[0]); val != nil {
 				goOn = f(changed[0], val)
 			}
 			changed = changed[1:]
 		}
 	}
-	r.scanNow(prefix, from, func(key, val []byte) bool {
+	r.scanCurrent(prefix, from, func(key, val []byte) bool {
 		if last != nil && bytes.Compare(key, last) > 0 {
 			return false
 		}
@@ -324,9 +327,10 @@ func (r *reader) scanPage(s uint64, prefix, from []byte, f func(key, val []byte)
 	return last
 }
 
-// changed returns the next keys that have notes. If more follow, last is the last key returned.
-func (r *reader) changed(prefix, from []byte) (keys [][]byte, last []byte) {
-	r.scanNow(notesKey(prefix), notesKey(from), func(key, _ []byte) bool {
+// keysWithOldRows returns the next keys that have notes. If more follow, last is the last key
+// returned.
+func (r *reader) keysWithOldRows(prefix, from []byte) (keys [][]byte, last []byte) {
+	r.scanCurrent(notesKey(prefix), notesKey(from), func(key, _ []byte) bool {
 		if len(keys) == oldRowPage {
 			last = keys[len(keys)-1]
 			return false

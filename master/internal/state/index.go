@@ -24,13 +24,13 @@ const (
 // WorthIt is the least garbage, in bytes, that puts a chunk into ClassHalfDead or ClassPartlyDead.
 const WorthIt = 1 << 20
 
-// indexed reports whether the chunk has its rows in the indexes of this file.
-func (cs *chunkSet) indexed(id lcfs.ChunkID) bool {
-	return cs.m.sys.format >= indexedSys && id <= cs.m.sys.Indexed
+// isIndexed reports whether the chunk has its rows in the indexes of this file.
+func (cs *chunkSet) isIndexed(id lcfs.ChunkID) bool {
+	return cs.m.totals.format >= indexedFormat && id <= cs.m.totals.Indexed
 }
 
-// dead returns the class of a chunk by its share of garbage, or 0.
-func (c *Chunk) dead() Class {
+// garbageClass returns the class of a chunk by its share of garbage, or 0.
+func (c *Chunk) garbageClass() Class {
 	if c.IsHeld() {
 		return ClassHeld
 	}
@@ -51,7 +51,7 @@ func (c *Chunk) dead() Class {
 // Dead returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
 func (c *Chunk) Dead() int64 { return int64(c.Length) - c.Live - c.Kept }
 
-func (c *Chunk) uneven() bool {
+func (c *Chunk) hasCopyingOrStaleReplica() bool {
 	if c.State == ChunkDoomed {
 		return false
 	}
@@ -64,12 +64,12 @@ func (c *Chunk) uneven() bool {
 }
 
 func classKey(k Class, id lcfs.ChunkID) []byte {
-	return be.AppendUint64(key(tClass, []byte{byte(k)}), uint64(id))
+	return be.AppendUint64(tableKey(tClass, []byte{byte(k)}), uint64(id))
 }
 
-// classify updates the chunk's class of garbage.
-func (cs *chunkSet) classify(old, c *Chunk) {
-	if was, is := old.dead(), c.dead(); was != is {
+// updateGarbageClass updates the chunk's class of garbage.
+func (cs *chunkSet) updateGarbageClass(old, c *Chunk) {
+	if was, is := old.garbageClass(), c.garbageClass(); was != is {
 		if was != 0 {
 			cs.del(classKey(was, c.ID))
 		}
@@ -79,13 +79,13 @@ func (cs *chunkSet) classify(old, c *Chunk) {
 	}
 }
 
-// countLive adds a chunk to the counter and the class for its margin. by = -1 removes the chunk
+// countByMargin adds a chunk to the counter and the class for its margin. by = -1 removes the chunk
 // from both.
-func (cs *chunkSet) countLive(c *Chunk, by int) {
+func (cs *chunkSet) countByMargin(c *Chunk, by int) {
 	if c.State == 0 || c.State == ChunkDoomed {
 		return
 	}
-	cs.countAt(c, cs.level(c, ""), by)
+	cs.countAtLevel(c, cs.marginLevel(c, ""), by)
 }
 
 // HeldRange summarizes the replicas that the state expects on one server, for one range of chunk
@@ -98,17 +98,19 @@ type HeldRange struct {
 }
 
 func (h *HeldRange) fields(c *codec) {
-	u32(c, &h.Good)
-	u32(c, &h.Other)
-	u64(c, &h.Sum)
+	u32Field(c, &h.Good)
+	u32Field(c, &h.Other)
+	u64Field(c, &h.Sum)
 }
 
-func rangeKey(s lcfs.ServerID, r uint64) []byte { return be.AppendUint64(onServer(tRangeSum, s), r) }
+func rangeKey(s lcfs.ServerID, r uint64) []byte {
+	return be.AppendUint64(serverPrefix(tRangeSum, s), r)
+}
 
-// hold adds a replica to its server's HeldRange and tOpenOn. by = -1 removes the replica.
-func (cs *chunkSet) hold(c *Chunk, r *Replica, by int) {
+// indexReplica adds a replica to its server's HeldRange and tOpenOn. by = -1 removes the replica.
+func (cs *chunkSet) indexReplica(c *Chunk, r *Replica, by int) {
 	k := rangeKey(r.Server, meta.RangeOf(c.ID))
-	h, _ := row(&cs.reader, k, parse[HeldRange])
+	h, _ := readRow(&cs.reader, k, parseRecord[HeldRange])
 	if r.State == ReplicaGood && c.State == ChunkClosed {
 		h.Good += uint32(by)
 		h.Sum += uint64(by) * meta.ShardSum(meta.ReplicaSum(c.ID, r.Epoch, c.Length, c.Root), uint8(r.Shard))
@@ -121,37 +123,37 @@ func (cs *chunkSet) hold(c *Chunk, r *Replica, by int) {
 		cs.putRecord(k, &h)
 	}
 	if c.State == ChunkOpen {
-		cs.flag(serverChunkKey(tOpenOn, r.Server, c.ID), by < 0, by > 0)
+		cs.setFlagRow(serverChunkKey(tOpenOn, r.Server, c.ID), by < 0, by > 0)
 	}
 }
 
-// reindexHeld calls hold for the replicas that a command has changed.
-func (cs *chunkSet) reindexHeld(old, c *Chunk) {
+// reindexReplicas calls indexReplica for the replicas that a command has changed.
+func (cs *chunkSet) reindexReplicas(old, c *Chunk) {
 	same := old.State == c.State
 	for i := range old.Replicas {
 		r := &old.Replicas[i]
 		if now := c.Replica(r.Server); !same || now == nil || *now != *r {
-			cs.hold(old, r, -1)
+			cs.indexReplica(old, r, -1)
 		}
 	}
 	for i := range c.Replicas {
 		r := &c.Replicas[i]
 		if before := old.Replica(r.Server); !same || before == nil || *before != *r {
-			cs.hold(c, r, 1)
+			cs.indexReplica(c, r, 1)
 		}
 	}
-	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
-	cs.flag(classKey(ClassCoded, c.ID),
+	cs.setFlagRow(classKey(ClassUneven, c.ID), old.hasCopyingOrStaleReplica(), c.hasCopyingOrStaleReplica())
+	cs.setFlagRow(classKey(ClassCoded, c.ID),
 		old.Coded() && old.State == ChunkClosed, c.Coded() && c.State == ChunkClosed)
 }
 
 // indexChunk writes the index rows of a chunk that has none yet.
 func (cs *chunkSet) indexChunk(c *Chunk) {
 	none := &Chunk{ID: c.ID}
-	cs.reindexHeld(none, c)
-	cs.classify(none, c)
+	cs.reindexReplicas(none, c)
+	cs.updateGarbageClass(none, c)
 	if c.State != ChunkDoomed {
-		cs.put(classKey(LevelClass(c.Rule(), cs.level(c, "")), c.ID), present)
+		cs.put(classKey(LevelClass(c.Rule(), cs.marginLevel(c, "")), c.ID), present)
 	}
 }
 
@@ -160,12 +162,13 @@ func usesKey(chunk lcfs.ChunkID, ino lcfs.Ino, window uint32) []byte {
 	return be.AppendUint32(be.AppendUint64(idKey(tUses, uint64(chunk)), uint64(ino)), window)
 }
 
-// noteUse counts an extent, given by its key, among its window's extents in a chunk. by = -1
+// indexExtent counts an extent, given by its key, among its window's extents in a chunk. by = -1
 // removes the extent from the count.
-func (cs *chunkSet) noteUse(key []byte, chunk lcfs.ChunkID, by int) {
-	sys := &cs.m.sys
+func (cs *chunkSet) indexExtent(key []byte, chunk lcfs.ChunkID, by int) {
+	totals := &cs.m.totals
 	at := extentKeyOf(key)
-	if sys.format < indexedSys || at.Ino > sys.UsesTo.Ino || at.Ino == sys.UsesTo.Ino && at.Off > sys.UsesTo.Off {
+	if totals.format < indexedFormat || at.Ino > totals.UsesTo.Ino ||
+		at.Ino == totals.UsesTo.Ino && at.Off > totals.UsesTo.Off {
 		return
 	}
 	k := usesKey(chunk, at.Ino, uint32(at.Off/lcfs.WindowSize))

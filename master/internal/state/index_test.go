@@ -13,14 +13,14 @@ import (
 
 // indexRows are the rows of index.go and sweep.go, to compare with what follows from the others.
 type indexRows struct {
-	sys   sys
-	have  map[string]string
-	uses  map[string]uint32
-	turns map[lcfs.ServerID]ServerTransition
+	totals totals
+	have   map[string]string
+	uses   map[string]uint32
+	turns  map[lcfs.ServerID]ServerTransition
 }
 
 func newIndexRows(m *Machine) *indexRows {
-	return &indexRows{sys: m.sys, have: map[string]string{}, uses: map[string]uint32{},
+	return &indexRows{totals: m.totals, have: map[string]string{}, uses: map[string]uint32{},
 		turns: map[lcfs.ServerID]ServerTransition{}}
 }
 
@@ -29,12 +29,12 @@ func (x *indexRows) add(key, val []byte) {
 	case tClass, tUses, tRangeSum, tOpenOn:
 		x.have[string(key)] = fmt.Sprintf("%x", val)
 	case tTransition:
-		u := parsed(key, val, parse[ServerTransition])
+		u := mustParse(key, val, parseRecord[ServerTransition])
 		x.turns[u.Server] = u
 	case meta.Extents:
-		at := meta.ExtentKey{Ino: lcfs.Ino(lastID(key[:len(key)-8])), Off: int64(lastID(key))}
-		if at.Ino < x.sys.UsesTo.Ino || at.Ino == x.sys.UsesTo.Ino && at.Off <= x.sys.UsesTo.Off {
-			e := parsed(key, val, meta.ParseExtent)
+		at := meta.ExtentKey{Ino: lcfs.Ino(idAtEndOfKey(key[:len(key)-8])), Off: int64(idAtEndOfKey(key))}
+		if at.Ino < x.totals.UsesTo.Ino || at.Ino == x.totals.UsesTo.Ino && at.Off <= x.totals.UsesTo.Off {
+			e := mustParse(key, val, meta.ParseExtent)
 			x.uses[string(usesKey(e.Chunk, at.Ino, uint32(at.Off/lcfs.WindowSize)))]++
 		}
 	}
@@ -83,20 +83,20 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 	flag := func(key []byte) { want[string(key)] = fmt.Sprintf("%x", present) }
 	for i := range chunks {
 		c := &chunks[i]
-		checkCode(t, c, x.sys.format)
-		if x.sys.format < indexedSys || c.ID > x.sys.Indexed {
+		checkCode(t, c, x.totals.format)
+		if x.totals.format < indexedFormat || c.ID > x.totals.Indexed {
 			continue
 		}
 		if c.State != ChunkDoomed {
 			flag(classKey(LevelClass(c.Rule(), x.live(c, alive)), c.ID))
 		}
-		if c.uneven() {
+		if c.hasCopyingOrStaleReplica() {
 			flag(classKey(ClassUneven, c.ID))
 		}
 		if c.Coded() && c.State != ChunkDoomed {
 			flag(classKey(ClassCoded, c.ID))
 		}
-		if d := c.dead(); d != 0 {
+		if d := c.garbageClass(); d != 0 {
 			flag(classKey(d, c.ID))
 		}
 		for _, r := range c.Replicas {
@@ -116,7 +116,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 		}
 	}
 	for k, h := range held {
-		want[k] = fmt.Sprintf("%x", encode(nil, h))
+		want[k] = fmt.Sprintf("%x", encodeRecord(nil, h))
 	}
 	if !maps.Equal(want, x.have) {
 		for k, v := range want {
@@ -130,7 +130,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 			}
 		}
 	}
-	if int(x.sys.Transitions) != len(x.turns) {
-		t.Errorf("%d servers whose change is being told, %d counted", len(x.turns), x.sys.Transitions)
+	if int(x.totals.Transitions) != len(x.turns) {
+		t.Errorf("%d servers whose change is being told, %d counted", len(x.turns), x.totals.Transitions)
 	}
 }

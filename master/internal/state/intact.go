@@ -30,9 +30,9 @@ import (
 
 const intactSuffix = ".closed"
 
-// stamp returns the content of an intact mark: the file's inode number, with its size and ctime if
-// the file is closed, or with the kernel's boot id if it is open.
-func stamp(path string, open bool) ([]byte, error) {
+// intactMarkContent returns the content of an intact mark: the file's inode number, with its size
+// and ctime if the file is closed, or with the kernel's boot id if it is open.
+func intactMarkContent(path string, open bool) ([]byte, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(path, &s); err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func stamp(path string, open bool) ([]byte, error) {
 
 // writeIntactMark records that the file is undamaged, and whether it is open or closed in order.
 func writeIntactMark(path string, open bool) error {
-	s, err := stamp(path, open)
+	s, err := intactMarkContent(path, open)
 	if err != nil {
 		return err
 	}
@@ -62,8 +62,8 @@ func takeIntactMark(path string) (bool, error) {
 	if err := removeIntactMark(path); err != nil {
 		return false, err
 	}
-	closed, _ := stamp(path, false)
-	open, _ := stamp(path, true)
+	closed, _ := intactMarkContent(path, false)
+	open, _ := intactMarkContent(path, true)
 	return err == nil && (string(note) == string(closed) || string(note) == string(open)), nil
 }
 

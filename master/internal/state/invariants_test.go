@@ -23,25 +23,25 @@ func checkState(t testing.TB, m *Machine) {
 	allRows(m, func(key, val []byte) {
 		switch table(key[0]) {
 		case meta.Dentries:
-			d := parsed(key, val, meta.ParseDentry)
+			d := mustParse(key, val, meta.ParseDentry)
 			if links[d.Ino]++; d.Type == meta.TypeDir>>12 {
 				subdirs[d.Parent]++
 			}
 		case meta.Inodes:
-			inodes = append(inodes, parsed(key, val, meta.ParseInode))
+			inodes = append(inodes, mustParse(key, val, meta.ParseInode))
 		case meta.Extents:
-			e := parsed(key, val, meta.ParseExtent)
+			e := mustParse(key, val, meta.ParseExtent)
 			live[e.Chunk] += int64(e.Len)
 			want.Live += int64(e.Len)
 		case tChunk:
-			chunks = append(chunks, parsed(key, val, parse[Chunk]))
+			chunks = append(chunks, mustParse(key, val, parseRecord[Chunk]))
 		case tRedo:
 			redo[lcfs.ChunkID(be.Uint64(key[1:]))] += int64(len(val) - 1)
 			want.Redo += int64(len(val) - 1)
 		case tOrphan:
-			orphans[parsed(key, val, parse[Orphan]).Ino] = true
+			orphans[mustParse(key, val, parseRecord[Orphan]).Ino] = true
 		case tServer:
-			s := parsed(key, val, parse[Server])
+			s := mustParse(key, val, parseRecord[Server])
 			servers[s.ID] = s.State == ServerAlive
 		case tSession:
 			want.Sessions++
@@ -54,11 +54,11 @@ func checkState(t testing.TB, m *Machine) {
 	checkLinks(t, inodes, orphans, links, subdirs)
 	want.Inodes, want.Orphans = uint64(len(inodes)), uint64(len(orphans))
 	for _, c := range chunks {
-		if c.Live != live[c.ID] || c.redo() != redo[c.ID] || c.Kept != past.kept[c.ID] {
+		if c.Live != live[c.ID] || c.redoBytes() != redo[c.ID] || c.Kept != past.kept[c.ID] {
 			t.Errorf("%s has %d live bytes, %d kept and %d of redo", describeChunk(c), live[c.ID], past.kept[c.ID],
 				redo[c.ID])
 		}
-		past.only += c.onlyKept()
+		past.only += c.snapshotOnlyBytes()
 		delete(past.kept, c.ID)
 		delete(live, c.ID)
 		delete(redo, c.ID)
@@ -83,7 +83,8 @@ func checkTotals(t testing.TB, m *Machine, want Counters) {
 		if got := v.Counters(); got != want {
 			t.Errorf("totals %+v, want %+v", got, want)
 		}
-		if kept, rows := v.Servers(), all(v.r, key(tServer), parse[Server]); !slices.Equal(kept, rows) {
+		if kept, rows := v.Servers(), readAllRows(v.r, tableKey(tServer),
+			parseRecord[Server]); !slices.Equal(kept, rows) {
 			t.Errorf("servers %+v, want %+v", kept, rows)
 		}
 	})
@@ -118,7 +119,7 @@ func indexOf(c *Chunk) (keys [][]byte) {
 	if c.State == ChunkOpen {
 		keys = append(keys, openKey(c.Session, c.ID))
 	}
-	if c.State == ChunkClosed && c.writing() {
+	if c.State == ChunkClosed && c.hasWritingReplica() {
 		keys = append(keys, idKey(tUnfin, uint64(c.ID)))
 	}
 	for _, r := range c.Replicas {

@@ -14,10 +14,10 @@ func (v *View) FindKeepingSnapshots(saved uint64, chunks map[lcfs.ChunkID]bool, 
 	found map[uint64]bool) (next []byte) {
 	var keys [][]byte
 	looked := 0
-	v.r.scan(oldRowKey(saved, key(meta.Extents)), from, func(k, val []byte) bool {
+	v.r.scan(oldRowKey(saved, tableKey(meta.Extents)), from, func(k, val []byte) bool {
 		if looked++; looked > MaxList {
 			next = slices.Clone(k)
-		} else if !isNothing(val) && chunks[parsed(k, val, meta.ParseExtent).Chunk] {
+		} else if !isAbsentRow(val) && chunks[mustParse(k, val, meta.ParseExtent).Chunk] {
 			keys = append(keys, slices.Clone(k[len(oldRowKey(saved, nil)):]))
 		}
 		return next == nil
@@ -25,12 +25,13 @@ func (v *View) FindKeepingSnapshots(saved uint64, chunks map[lcfs.ChunkID]bool, 
 	snapshots := v.Snapshots()
 	for _, k := range keys {
 		// An old row serves the snapshots back to the previous one that has its own.
-		notes, previous := v.r.notes(k), uint64(0)
+		notes, previous := v.r.snapshotsWithOldRow(k), uint64(0)
 		if at := slices.Index(notes, saved); at > 0 {
 			previous = notes[at-1]
 		}
 		for _, s := range snapshots {
-			if s.Number > previous && s.Number <= saved && !found[s.Number] && v.hasNamed(s.Number, inodeIn(k)) {
+			if s.Number > previous && s.Number <= saved && !found[s.Number] &&
+				v.hasNameInSnapshot(s.Number, inodeOfKey(k)) {
 				found[s.Number] = true
 			}
 		}
@@ -38,8 +39,8 @@ func (v *View) FindKeepingSnapshots(saved uint64, chunks map[lcfs.ChunkID]bool, 
 	return next
 }
 
-// hasNamed reports whether an inode has a name in a snapshot that is not dropped.
-func (v *View) hasNamed(snapshot uint64, ino lcfs.Ino) bool {
+// hasNameInSnapshot reports whether an inode has a name in a snapshot that is not dropped.
+func (v *View) hasNameInSnapshot(snapshot uint64, ino lcfs.Ino) bool {
 	past, ok := v.At(snapshot)
 	if !ok {
 		return false

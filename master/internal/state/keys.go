@@ -10,7 +10,7 @@ import (
 type table = meta.Table
 
 const (
-	tSys        table = 'S' // → sys
+	tTotals     table = 'S' // → totals
 	tCluster    table = 'C' // → Cluster
 	tOrphan     table = 'o' // volume, ino → Orphan
 	tKeyring    table = 'k' // volume → Keyring
@@ -70,8 +70,8 @@ const (
 // present is the value of a row whose key is its whole content.
 var present = []byte{version}
 
-// key joins a table's letter and big-endian fields.
-func key(t table, parts ...[]byte) []byte {
+// tableKey joins a table's letter and big-endian fields.
+func tableKey(t table, parts ...[]byte) []byte {
 	k := append(make([]byte, 0, 48), byte(t))
 	for _, p := range parts {
 		k = append(k, p...)
@@ -79,35 +79,35 @@ func key(t table, parts ...[]byte) []byte {
 	return k
 }
 
-func idKey(t table, id uint64) []byte { return be.AppendUint64(key(t), id) }
+func idKey(t table, id uint64) []byte { return be.AppendUint64(tableKey(t), id) }
 
 func chunkKey(id lcfs.ChunkID) []byte { return idKey(tChunk, uint64(id)) }
 func redoKey(id lcfs.ChunkID, off uint32) []byte {
 	return be.AppendUint32(idKey(tRedo, uint64(id)), off)
 }
 func openKey(s lcfs.SessionID, id lcfs.ChunkID) []byte {
-	return be.AppendUint64(key(tOpen, s[:]), uint64(id))
+	return be.AppendUint64(tableKey(tOpen, s[:]), uint64(id))
 }
 
-// onServer returns the prefix of a server's rows in a table. Server ids have no zero byte, so no
-// prefix begins with another one.
-func onServer(t table, s lcfs.ServerID) []byte { return key(t, []byte(s), []byte{0}) }
+// serverPrefix returns the prefix of a server's rows in a table. Server ids have no zero byte, so
+// no prefix begins with another one.
+func serverPrefix(t table, s lcfs.ServerID) []byte { return tableKey(t, []byte(s), []byte{0}) }
 
 func serverChunkKey(t table, s lcfs.ServerID, id lcfs.ChunkID) []byte {
-	return be.AppendUint64(onServer(t, s), uint64(id))
+	return be.AppendUint64(serverPrefix(t, s), uint64(id))
 }
 
 func resultKey(s lcfs.SessionID, seq uint64) []byte {
-	return be.AppendUint64(key(tResult, s[:]), seq)
+	return be.AppendUint64(tableKey(tResult, s[:]), seq)
 }
 
 // nextKey returns the smallest key that is larger than k.
 func nextKey(k []byte) []byte { return append(k[:len(k):len(k)], 0) }
 
-// lastID reads the u64 at the end of a key.
-func lastID(k []byte) uint64 { return be.Uint64(k[len(k)-8:]) }
+// idAtEndOfKey reads the u64 at the end of a key.
+func idAtEndOfKey(k []byte) uint64 { return be.Uint64(k[len(k)-8:]) }
 
 // extentKeyOf is the inverse of meta.ExtentKey.Key.
 func extentKeyOf(k []byte) meta.ExtentKey {
-	return meta.ExtentKey{Ino: lcfs.Ino(lastID(k[:len(k)-8])), Off: int64(lastID(k))}
+	return meta.ExtentKey{Ino: lcfs.Ino(idAtEndOfKey(k[:len(k)-8])), Off: int64(idAtEndOfKey(k))}
 }

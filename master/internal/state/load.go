@@ -19,9 +19,9 @@ type Loader struct{ t *tx }
 func (m *Machine) Load(now int64, f func(l *Loader)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wait()
+	m.waitForFlush()
 	defer m.tx.release()
-	m.tx.begin(m.sys.Applied, now)
+	m.tx.beginEntry(m.totals.Applied, now)
 	f(&Loader{m.tx})
 	m.kept = math.MaxUint64 // so that the overlay is written although Applied is the same
 	m.flushSoon()
@@ -29,7 +29,7 @@ func (m *Machine) Load(now int64, f func(l *Loader)) {
 
 // Do applies a command as if it were in the last log entry.
 func (l *Loader) Do(cmd Command) *Result {
-	return l.t.apply(l.t.m.sys.Applied, entry{Time: l.t.now, Cmd: cmd})
+	return l.t.applyEntry(l.t.m.totals.Applied, entry{Time: l.t.now, Cmd: cmd})
 }
 
 // Chunk opens a chunk for a session, lets f change its row, and returns its id. It panics if the
@@ -50,7 +50,7 @@ func (l *Loader) Chunk(sid lcfs.SessionID, open *OpenChunk, f func(c *Chunk)) lc
 
 // NewRange gives a session inode numbers.
 func (l *Loader) NewRange(sid lcfs.SessionID, count uint32) *Result {
-	return l.t.applyOrUndo(func() *Result { return l.t.newRange(sid, count) })
+	return l.t.applyOrUndo(func() *Result { return l.t.allocateInodeRange(sid, count) })
 }
 
 // LoadFiles adds the rows of new inodes. It writes them straight into a new file, and so takes far
@@ -67,7 +67,7 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	if err != nil {
 		return err
 	}
-	old, stop := iter.Pull2(m.stored)
+	old, stop := iter.Pull2(m.iterateStoredRows)
 	defer stop()
 	oldKey, oldVal, more := old()
 	below := func(next []byte) (err error) { // puts the old rows before next; nil: all
@@ -95,11 +95,11 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	if err := b.Finish(); err != nil {
 		return err
 	}
-	return m.swap()
+	return m.swapInRestoredStore()
 }
 
-// stored lists the rows of the store.
-func (m *Machine) stored(yield func(key, val []byte) bool) {
+// iterateStoredRows lists the rows of the store.
+func (m *Machine) iterateStoredRows(yield func(key, val []byte) bool) {
 	v, err := m.store.Read()
 	if err != nil {
 		panic(err)

@@ -41,8 +41,9 @@ const (
 	maxAge    = 30 * time.Second // of the overlay's oldest row; then Apply waits
 )
 
-// sys holds the state's totals and positions. Each frozen generation stores them as the row tSys.
-type sys struct {
+// totals holds the state's totals and positions. Each frozen generation stores them as the row
+// tTotals.
+type totals struct {
 	Applied   uint64
 	NextRange uint64 // number of the next inode range
 	NextChunk uint64 // counter of the next chunk id; 0 before Init
@@ -51,20 +52,20 @@ type sys struct {
 	Counters  Counters
 	format    uint8 // version of the row
 
-	// From format snapshotSys on.
+	// From format snapshotFormat on.
 	Latest    uint64 // the newest snapshot that is not dropped; 0: none
 	Snapshots uint64 // the greatest snapshot number so far
 	Kept      int64  // bytes in chunks that only snapshots have
 
-	// From format indexedSys on.
+	// From format indexedFormat on.
 	Indexed     lcfs.ChunkID   // chunks up to this one are in the indexes of index.go
 	UsesTo      meta.ExtentKey // extents up to this one are counted in tUses
 	Transitions uint64         // rows in tTransition
 
-	// From format projectSys on.
+	// From format projectFormat on.
 	Projects uint64 // rows in tProject
 
-	// From format metadataSys on.
+	// From format metadataFormat on.
 	Counted string // the metadata of projects includes the volume's rows up to this key
 }
 
@@ -75,63 +76,64 @@ type StateChecksum struct{ Index, Sum uint64 }
 const markEvery = 4096
 
 func (k *StateChecksum) fields(c *codec) {
-	u64(c, &k.Index)
-	u64(c, &k.Sum)
+	u64Field(c, &k.Index)
+	u64Field(c, &k.Sum)
 }
 
-func (s *sys) initialized() bool { return s.NextChunk > 0 }
+func (s *totals) isInitialized() bool { return s.NextChunk > 0 }
 
-func (s *sys) fields(c *codec) {
-	u64(c, &s.Applied)
-	u64(c, &s.NextRange)
-	u64(c, &s.NextChunk)
-	u64(c, &s.Sum)
+func (s *totals) fields(c *codec) {
+	u64Field(c, &s.Applied)
+	u64Field(c, &s.NextRange)
+	u64Field(c, &s.NextChunk)
+	u64Field(c, &s.Sum)
 	s.Mark.fields(c)
 	s.Counters.fields(c)
-	if s.format >= snapshotSys {
-		u64(c, &s.Latest)
-		u64(c, &s.Snapshots)
-		u64(c, &s.Kept)
+	if s.format >= snapshotFormat {
+		u64Field(c, &s.Latest)
+		u64Field(c, &s.Snapshots)
+		u64Field(c, &s.Kept)
 	}
-	if s.format >= indexedSys {
-		u64(c, &s.Indexed)
-		u64(c, &s.UsesTo.Ino)
-		u64(c, &s.UsesTo.Off)
-		u64(c, &s.Transitions)
+	if s.format >= indexedFormat {
+		u64Field(c, &s.Indexed)
+		u64Field(c, &s.UsesTo.Ino)
+		u64Field(c, &s.UsesTo.Off)
+		u64Field(c, &s.Transitions)
 	}
-	if s.format >= projectSys {
-		u64(c, &s.Projects)
+	if s.format >= projectFormat {
+		u64Field(c, &s.Projects)
 	}
-	if s.format >= metadataSys {
-		str(c, &s.Counted)
+	if s.format >= metadataFormat {
+		stringField(c, &s.Counted)
 	}
 }
 
-// Formats of the row tSys after the first. An older master would leave rows that it does not know
-// unchanged, also while it leads; the format keeps it from opening such a state. Released masters
-// leave all these formats behind, and a replay of the log passes through them (docs/FORMATS.md).
+// Formats of the row tTotals after the first. An older master would leave rows that it does not
+// know unchanged, also while it leads; the format keeps it from opening such a state. Released
+// masters leave all these formats behind, and a replay of the log passes through them
+// (docs/FORMATS.md).
 const (
-	versionedSys = 2 // the row tClusterVersion exists
-	snapshotSys  = 3 // a snapshot exists or has existed
-	indexedSys   = 4 // the indexes of index.go exist or are being built
-	codedSys     = 5 // a chunk has or has had a shard
-	projectSys   = 6 // a project exists or has existed
-	backupSys    = 7 // a backup has had a row, or a chunk has been ForMoves
-	metadataSys  = 8 // the metadata of projects is counted, or is being counted
+	versionedFormat = 2 // the row tClusterVersion exists
+	snapshotFormat  = 3 // a snapshot exists or has existed
+	indexedFormat   = 4 // the indexes of index.go exist or are being built
+	codedFormat     = 5 // a chunk has or has had a shard
+	projectFormat   = 6 // a project exists or has existed
+	backupFormat    = 7 // a backup has had a row, or a chunk has been ForMoves
+	metadataFormat  = 8 // the metadata of projects is counted, or is being counted
 )
 
-func (s *sys) encode() []byte {
-	b := encode(nil, s)
+func (s *totals) encode() []byte {
+	b := encodeRecord(nil, s)
 	b[0] = max(b[0], s.format)
 	return b
 }
 
-func parseSys(b []byte) (s sys, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= metadataSys {
+func parseTotals(b []byte) (s totals, err error) {
+	if len(b) > 0 && b[0] > version && b[0] <= metadataFormat {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}
-	err = decode(b, &s)
+	err = decodeRecord(b, &s)
 	return s, err
 }
 
@@ -154,13 +156,13 @@ type Machine struct {
 	flushed *sync.Cond // on mu: flushes has risen
 	store   store      // guarded by mu
 	// guarded by mu: over the store, oldest first; all but the last are frozen
-	gens    []*generation
-	flushes int           // guarded by mu
-	sys     sys           // guarded by mu
-	kept    uint64        // guarded by mu: Applied as of the last frozen generation or the store
-	recent  recentWindows // guarded by mu
-	sums    sums          // guarded by mu
-	written written       // guarded by mu
+	gens      []*generation
+	flushes   int             // guarded by mu
+	totals    totals          // guarded by mu
+	kept      uint64          // guarded by mu: Applied as of the last frozen generation or the store
+	recent    recentWindows   // guarded by mu
+	checksums recentChecksums // guarded by mu
+	written   bytesWritten    // guarded by mu
 }
 
 var _ consensus.Machine = (*Machine)(nil)
@@ -190,10 +192,10 @@ func Open(cfg Config) (*Machine, error) {
 	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1)}
 	m.flushed = sync.NewCond(&m.mu)
 	m.tx = &tx{history: newHistory(m), step: freeStep, page: sweepStep}
-	if err := m.use(s); err != nil {
+	if err := m.useStore(s); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	m.running.Go(m.write)
+	m.running.Go(m.runFlusher)
 	if intact {
 		m.running.Go(func() { m.verifyRows(s) })
 	} else {
@@ -213,23 +215,23 @@ func Remove(dir string) error {
 	return disk.SyncDir(dir)
 }
 
-// use replaces the store, and drops the overlay.
-func (m *Machine) use(s store) error {
+// useStore replaces the store, and drops the overlay.
+func (m *Machine) useStore(s store) error {
 	v, err := s.Read()
 	if err != nil {
 		return lcfs.E("open state", lcfs.IO, err)
 	}
 	defer v.Release()
-	var next sys
-	if row := v.Get(key(tSys)); row != nil {
-		if next, err = parseSys(row); err != nil {
+	var next totals
+	if row := v.Get(tableKey(tTotals)); row != nil {
+		if next, err = parseTotals(row); err != nil {
 			return lcfs.E("open state", lcfs.Other, err)
 		}
 	}
-	m.store, m.sys, m.kept = s, next, next.Applied
+	m.store, m.totals, m.kept = s, next, next.Applied
 	m.gens = []*generation{newGeneration()}
-	m.sums = sums{}
-	m.sums.note(StateChecksum{next.Applied, next.Sum})
+	m.checksums = recentChecksums{}
+	m.checksums.add(StateChecksum{next.Applied, next.Sum})
 	m.flushes++
 	m.servers.Store(nil)
 	return nil
@@ -252,7 +254,7 @@ func (m *Machine) Close() error {
 func (m *Machine) AppliedIndex() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.sys.Applied
+	return m.totals.Applied
 }
 
 // View calls f with the current state. f must be quick, must not block, and must not call View.
@@ -268,11 +270,11 @@ func (m *Machine) View(f func(v *View)) {
 // skipped and return nil.
 func (m *Machine) Apply(entries []consensus.Entry) []any {
 	results := make([]any, len(entries))
-	commands := make([]readEntry, len(entries))
+	commands := make([]parsedEntry, len(entries))
 	for i := range entries {
 		commands[i].entry, commands[i].err = parseEntry(entries[i].Data)
 	}
-	m.fetch(commands)
+	m.prefetchFor(commands)
 	defer m.tx.release()
 	for i := range entries {
 		results[i] = m.applyOne(entries[i].Index, &commands[i])
@@ -280,36 +282,36 @@ func (m *Machine) Apply(entries []consensus.Entry) []any {
 	return results
 }
 
-type readEntry struct {
+type parsedEntry struct {
 	entry
 	err error
 }
 
-func (m *Machine) applyOne(index uint64, e *readEntry) any {
+func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 	if e.err != nil {
 		m.fatal(lcfs.Errorf("apply", lcfs.KindOf(e.err), "log entry %d: %w", index, e.err).
 			WithRemedy("a newer lcfs may know it"))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if index <= m.sys.Applied {
+	if index <= m.totals.Applied {
 		return nil
 	}
-	m.wait()
-	r := m.tx.apply(index, e.entry)
-	if index/markEvery != m.sys.Applied/markEvery {
-		m.sys.Mark = StateChecksum{index, m.sys.Sum}
+	m.waitForFlush()
+	r := m.tx.applyEntry(index, e.entry)
+	if index/markEvery != m.totals.Applied/markEvery {
+		m.totals.Mark = StateChecksum{index, m.totals.Sum}
 	}
-	m.sys.Applied = index
-	m.sums.note(StateChecksum{index, m.sys.Sum})
+	m.totals.Applied = index
+	m.checksums.add(StateChecksum{index, m.totals.Sum})
 	m.flushSoon()
 	return r
 }
 
-// flushSoon freezes the newest generation if it is full, and wakes write.
+// flushSoon freezes the newest generation if it is full, and wakes runFlusher.
 func (m *Machine) flushSoon() {
 	if g := m.gens[len(m.gens)-1]; len(g.nodes) >= flushRows || g.size >= flushSize {
-		m.freeze()
+		m.freezeGeneration()
 		select {
 		case m.wake <- struct{}{}:
 		default:
@@ -327,9 +329,9 @@ func overlayLimit(memory int64) (rows, size int) {
 	return int(min(400_000, max(2*flushRows, memory>>13))), int(min(256<<20, max(flushSize, memory>>4)))
 }
 
-// wait blocks Apply while the store does not keep up.
-func (m *Machine) wait() {
-	mostRows, mostSize := overlayLimit(memory())
+// waitForFlush blocks Apply while the store does not keep up.
+func (m *Machine) waitForFlush() {
+	mostRows, mostSize := overlayLimit(availableMemory())
 	for {
 		rows, size := 0, 0
 		for _, g := range m.gens {
@@ -354,8 +356,8 @@ func (m *Machine) fatal(err error) {
 	panic(err)
 }
 
-// write flushes the overlay every second, and whenever a generation is full, until Close.
-func (m *Machine) write() {
+// runFlusher flushes the overlay every second, and whenever a generation is full, until Close.
+func (m *Machine) runFlusher() {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
 	for {
@@ -375,13 +377,13 @@ func (m *Machine) write() {
 	}
 }
 
-// freeze begins a new generation and returns the older ones, which can now be read without mu. The
-// caller holds mu.
-func (m *Machine) freeze() []*generation {
+// freezeGeneration begins a new generation and returns the older ones, which can now be read
+// without mu. The caller holds mu.
+func (m *Machine) freezeGeneration() []*generation {
 	g := m.gens[len(m.gens)-1]
-	if m.sys.Applied != m.kept {
-		m.kept = m.sys.Applied
-		g.node(key(tSys)).val = m.sys.encode()
+	if m.totals.Applied != m.kept {
+		m.kept = m.totals.Applied
+		g.findOrAddNode(tableKey(tTotals)).val = m.totals.encode()
 		m.gens = append(m.gens[:len(m.gens):len(m.gens)], newGeneration())
 	} else { // the generation is empty
 		g.since = time.Now()
@@ -399,7 +401,7 @@ func (m *Machine) flush() error {
 		return err
 	}
 	m.mu.Lock()
-	m.freeze()
+	m.freezeGeneration()
 	m.mu.Unlock()
 	return m.writeFrozen()
 }
@@ -410,10 +412,10 @@ func (m *Machine) writeFrozen() error {
 	full, s := m.gens[:len(m.gens)-1], m.store
 	m.mu.Unlock()
 	for _, g := range full {
-		m.fetchAll(g.keys)
+		m.prefetchRows(g.keys)
 		err := m.cfg.Fault.At("state.checkpoint")
 		if err == nil {
-			err = s.Write(g.write)
+			err = s.Write(g.writeTo)
 		}
 		if err == nil {
 			err = m.cfg.Fault.At("state.checkpointed")
@@ -430,8 +432,8 @@ func (m *Machine) writeFrozen() error {
 	return nil
 }
 
-// write puts all rows of a frozen generation, in order.
-func (g *generation) write(b boltstore.Batch) error {
+// writeTo puts all rows of a frozen generation, in order.
+func (g *generation) writeTo(b boltstore.Batch) error {
 	for n := g.head.next[0]; n != nil; n = n.next[0] {
 		var err error
 		switch {

@@ -32,7 +32,7 @@ func TestSnapshot(t *testing.T) {
 		w.step()
 	}
 	w.m.mu.Lock()
-	w.m.freeze()
+	w.m.freezeGeneration()
 	w.m.mu.Unlock()
 	for range 100 {
 		w.step()
@@ -198,7 +198,7 @@ func TestFullDisk(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	w.m.View(func(v *View) {
-		if v.r.m.sys.Transitions == 0 && v.NeedsSweep() {
+		if v.r.m.totals.Transitions == 0 && v.NeedsSweep() {
 			t.Error("indexes are made, for which there is no room")
 		}
 	})
@@ -274,11 +274,11 @@ func TestOlderMaster(t *testing.T) {
 	older := func() error { // how the first version reads the row
 		var row []byte
 		allRows(m, func(key, val []byte) {
-			if key[0] == byte(tSys) {
+			if key[0] == byte(tTotals) {
 				row = bytes.Clone(val)
 			}
 		})
-		return decode(row, &sys{})
+		return decodeRecord(row, &totals{})
 	}
 	if err := older(); err != nil {
 		t.Errorf("before that it can: %v", err)
@@ -329,7 +329,7 @@ func TestSums(t *testing.T) {
 		t.Error("another state has the same sum")
 	}
 	for i := last; i < last+keptSums; i++ {
-		m.sums.note(StateChecksum{i, i})
+		m.checksums.add(StateChecksum{i, i})
 	}
 	if at, sum := m.Sum(last - 1); at != 0 || sum != 0 {
 		t.Errorf("an old sum is still %d, of entry %d", sum, at)
@@ -489,7 +489,7 @@ func FuzzEntry(f *testing.F) {
 		f.Add(b)
 	}
 	for _, r := range projectRecords() {
-		f.Add(encode(nil, r))
+		f.Add(encodeRecord(nil, r))
 	}
 	tooLong := be.AppendUint16([]byte{version, 9: byte(kindTakeSnapshot)}, maxText+1)
 	f.Add(append(tooLong, make([]byte, maxText+2)...))
@@ -501,7 +501,7 @@ func FuzzEntry(f *testing.F) {
 			}
 			return
 		}
-		if again := encode(nil, &e); !bytes.Equal(again, b) {
+		if again := encodeRecord(nil, &e); !bytes.Equal(again, b) {
 			t.Fatalf("two encodings: %x and %x", b, again)
 		}
 	})
@@ -523,7 +523,7 @@ func FuzzSnapshot(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := openSnapshot(bytes.NewReader(b))
 		for key := []byte{0}; err == nil && key != nil; {
-			key, _, err = r.next()
+			key, _, err = r.nextRow()
 		}
 		var known *lcfs.Error
 		if err != nil && !errors.As(err, &known) {

@@ -28,15 +28,15 @@ var volumeTables = []table{meta.Dentries, meta.Extents, meta.Inodes, meta.Window
 
 // NeedsMetadataCount reports whether a CountMetadata has work to do.
 func (v *View) NeedsMetadataCount() bool {
-	return v.HasProjects() && v.r.m.sys.Counted != allRowsCounted && !v.r.m.IsFull()
+	return v.HasProjects() && v.r.m.totals.Counted != allRowsCounted && !v.r.m.IsFull()
 }
 
 // Allowance returns the bytes of metadata that a project may have, or 0 if it has no limit.
 func (v *View) Allowance(p *Project) int64 {
-	if v.r.m.sys.Counted == "" {
+	if v.r.m.totals.Counted == "" {
 		return 0
 	}
-	return p.allowance()
+	return p.metadataAllowance()
 }
 
 // MetadataLeft returns by how much the metadata of the inodes with a number may grow. Without any
@@ -51,21 +51,21 @@ func (v *View) MetadataLeft(id lcfs.ProjectID) int64 {
 	return left
 }
 
-func (p *Project) allowance() int64 { return allowance.Of(p.Quota, p.Used) }
+func (p *Project) metadataAllowance() int64 { return allowance.Of(p.Quota, p.Used) }
 
-// countUpTo records that the totals include the rows up to a key.
-func (s *sys) countUpTo(key string) { s.format, s.Counted = max(s.format, metadataSys), key }
+// setCountedUpTo records that the totals include the rows up to a key.
+func (s *totals) setCountedUpTo(key string) { s.format, s.Counted = max(s.format, metadataFormat), key }
 
-func (l ledger) countMetadata(page int) *Result {
-	sys := &l.m.sys
-	if sys.Projects == 0 { // the next CreateProject completes the count
+func (l projectLedger) countMetadata(page int) *Result {
+	totals := &l.m.totals
+	if totals.Projects == 0 { // the next CreateProject completes the count
 		return &Result{}
 	}
-	costs, from := map[lcfs.Ino]int64{}, nextKey([]byte(sys.Counted))
+	costs, from := map[lcfs.Ino]int64{}, nextKey([]byte(totals.Counted))
 	for _, t := range volumeTables {
 		l.scan(t.All(), from, func(key, _ []byte) bool {
-			sys.countUpTo(string(key))
-			costs[inodeIn(key)] += l.costOf(key)
+			totals.setCountedUpTo(string(key))
+			costs[inodeOfKey(key)] += l.metadataCostOf(key)
 			page--
 			return page > 0
 		})
@@ -75,20 +75,20 @@ func (l ledger) countMetadata(page int) *Result {
 	}
 	growth := map[lcfs.ProjectID]int64{}
 	for ino, cost := range costs {
-		n, _ := row(&l.reader, meta.Inodes.Key(ino), meta.ParseInode)
+		n, _ := readRow(&l.reader, meta.Inodes.Key(ino), meta.ParseInode)
 		growth[n.Project()] += cost
 	}
 	l.addMetadata(growth)
 	if page > 0 {
-		sys.countUpTo(allRowsCounted)
+		totals.setCountedUpTo(allRowsCounted)
 	}
 	return &Result{More: page == 0}
 }
 
-// costOf returns the cost of a row that exists, or 0 if the count has not reached its key.
-func (r *reader) costOf(key []byte) int64 {
+// metadataCostOf returns the cost of a row that exists, or 0 if the count has not reached its key.
+func (r *reader) metadataCostOf(key []byte) int64 {
 	const head = 1 + 4 + 8 // table, volume and inode
-	if string(key) > r.m.sys.Counted {
+	if string(key) > r.m.totals.Counted {
 		return 0
 	}
 	switch table(key[0]) {
@@ -101,82 +101,83 @@ func (r *reader) costOf(key []byte) int64 {
 	case meta.Windows:
 		return allowance.Window
 	}
-	x, _ := row(r, key, meta.ParseXattr)
+	x, _ := readRow(r, key, meta.ParseXattr)
 	return allowance.Xattr(len(x.Name), len(x.Value))
 }
 
 // addMetadata changes the totals of projects and of the projects around them.
-func (l ledger) addMetadata(growth map[lcfs.ProjectID]int64) {
+func (l projectLedger) addMetadata(growth map[lcfs.ProjectID]int64) {
 	for _, id := range slices.Sorted(maps.Keys(growth)) {
 		if growth[id] == 0 {
 			continue
 		}
-		for _, p := range l.chain(id) {
+		for _, p := range l.projectChain(id) {
 			p.Metadata += growth[id]
 			l.putProject(&p)
 		}
 	}
 }
 
-// meter is a volume that sums, for each inode, the costs of the rows that a Commit adds and
+// metadataMeter is a volume that sums, for each inode, the costs of the rows that a Commit adds and
 // deletes. It leaves out the inodes' records.
-type meter struct {
+type metadataMeter struct {
 	volume
 	grown map[lcfs.Ino]int64
 }
 
 // Put replaces a row. A Commit puts no name or extent in the place of another.
-func (m meter) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
+func (m metadataMeter) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
 	t := table(key[0])
 	if (t == meta.Windows || t == meta.Xattrs) && m.get(key) != nil {
-		m.grown[inodeIn(key)] -= m.costOf(key)
+		m.grown[inodeOfKey(key)] -= m.metadataCostOf(key)
 	}
 	if m.volume.Put(key, row); t != meta.Inodes {
-		m.grown[inodeIn(key)] += m.costOf(key)
+		m.grown[inodeOfKey(key)] += m.metadataCostOf(key)
 	}
 }
 
 // Delete removes a row that exists.
-func (m meter) Delete(key []byte) {
-	m.grown[inodeIn(key)] -= m.costOf(key)
+func (m metadataMeter) Delete(key []byte) {
+	m.grown[inodeOfKey(key)] -= m.metadataCostOf(key)
 	m.volume.Delete(key)
 }
 
 // chargeMetadata adds the growth that a meter has summed, and the new inodes, to their projects.
-func (l ledger) chargeMetadata(changes []meta.Change, grown map[lcfs.Ino]int64) {
+func (l projectLedger) chargeMetadata(changes []meta.Change, grown map[lcfs.Ino]int64) {
 	growth := map[lcfs.ProjectID]int64{}
 	for i := range changes {
 		if n := &changes[i]; n.Project() != 0 {
 			if growth[n.Project()] += grown[n.Ino]; n.Old.V == 0 {
-				growth[n.Project()] += l.costOf(meta.Inodes.Key(n.Ino))
+				growth[n.Project()] += l.metadataCostOf(meta.Inodes.Key(n.Ino))
 			}
 		}
 	}
 	l.addMetadata(growth)
 }
 
-// weighFile returns the cost of an inode that is no directory, given the keys of its extents. ok is
-// false if the Commit moves too many other rows.
-func (m *mover) weighFile(ino lcfs.Ino, extents [][]byte) (cost int64, ok bool) {
-	if m.m.sys.Counted == "" {
+// metadataCostOfFile returns the cost of an inode that is no directory, given the keys of its
+// extents. ok is false if the Commit moves too many other rows.
+func (m *mover) metadataCostOfFile(ino lcfs.Ino, extents [][]byte) (cost int64, ok bool) {
+	if m.m.totals.Counted == "" {
 		return 0, true
 	}
-	others := slices.Concat(m.keys(meta.Windows.Key(ino), m.others+1), m.keys(meta.Xattrs.Key(ino), m.others+1))
+	others := slices.Concat(m.keysWithPrefix(meta.Windows.Key(ino), m.others+1),
+		m.keysWithPrefix(meta.Xattrs.Key(ino), m.others+1))
 	if m.others -= len(others); m.others < 0 {
 		return 0, false
 	}
 	for _, key := range slices.Concat(extents, others, [][]byte{meta.Inodes.Key(ino)}) {
-		cost += m.costOf(key)
+		cost += m.metadataCostOf(key)
 	}
 	return cost, true
 }
 
 // transferMetadata takes metadata from one project and its outer ones to another.
 func (m *mover) transferMetadata(from, to lcfs.ProjectID, cost int64) {
-	for _, p := range m.chain(to) {
+	for _, p := range m.projectChain(to) {
 		m.metadataGains[p.ID] += cost
 	}
-	for _, p := range m.chain(from) {
+	for _, p := range m.projectChain(from) {
 		m.metadataGains[p.ID] -= cost
 	}
 	m.addMetadata(map[lcfs.ProjectID]int64{from: -cost, to: cost})

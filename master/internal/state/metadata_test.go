@@ -15,15 +15,15 @@ func weighRows(r *reader, upTo string) map[lcfs.Ino]int64 {
 		meta.Inodes:   func(_, _ []byte) int { return 256 },
 		meta.Extents:  func(_, _ []byte) int { return 128 },
 		meta.Windows:  func(_, _ []byte) int { return 128 },
-		meta.Dentries: func(key, val []byte) int { return 96 + 2*len(parsed(key, val, meta.ParseDentry).Name) },
+		meta.Dentries: func(key, val []byte) int { return 96 + 2*len(mustParse(key, val, meta.ParseDentry).Name) },
 		meta.Xattrs: func(key, val []byte) int {
-			x := parsed(key, val, meta.ParseXattr)
+			x := mustParse(key, val, meta.ParseXattr)
 			return 32 + 2*len(x.Name) + len(x.Value)
 		},
 	} {
-		r.scan(key(t), nil, func(key, val []byte) bool {
+		r.scan(tableKey(t), nil, func(key, val []byte) bool {
 			if string(key) <= upTo {
-				costs[inodeIn(key)] += int64(cost(key, val))
+				costs[inodeOfKey(key)] += int64(cost(key, val))
 			}
 			return true
 		})

@@ -15,9 +15,9 @@ const maxMovedExtents = 1 << 14
 // move is a rename that takes a file, or a whole project, into the project of a directory.
 type move struct{ n, dir *meta.Change }
 
-// findCrossers returns the inodes that a Commit marks with meta.Crossing, if the mark counts.
-func (r *reader) findCrossers(c *meta.Commit) map[lcfs.Ino]bool {
-	if r.m.sys.Projects == 0 {
+// findBorderCrossers returns the inodes that a Commit marks with meta.Crossing, if the mark counts.
+func (r *reader) findBorderCrossers(c *meta.Commit) map[lcfs.Ino]bool {
+	if r.m.totals.Projects == 0 {
 		return nil
 	}
 	if marked := c.Crossers(); marked != nil && r.clusterVersion() >= Release5 {
@@ -26,9 +26,9 @@ func (r *reader) findCrossers(c *meta.Commit) map[lcfs.Ino]bool {
 	return nil
 }
 
-// movable reports whether a Commit that gives n a name may take n into another project: n had one
-// name and keeps one, and is no directory but the top of a project.
-func (l ledger) movable(n *meta.Change) bool {
+// mayChangeProject reports whether a Commit that gives n a name may take n into another project: n
+// had one name and keeps one, and is no directory but the top of a project.
+func (l projectLedger) mayChangeProject(n *meta.Change) bool {
 	if !n.IsDir() {
 		return n.Old.Nlink == 1 && n.Nlink == 1
 	}
@@ -36,27 +36,27 @@ func (l ledger) movable(n *meta.Change) bool {
 	return p.Top == n.Ino && !p.Deleted && n.Old.Nlink > 0
 }
 
-// chargeStrays charges the growth that the mount has accepted while its file was in another
-// project. The session's reservation here is meant for other bytes, so that growth takes free room,
-// and may overdraw the quota. Beyond that it is growth like any other.
-func (l ledger) chargeStrays(changes []meta.Change, crossers map[lcfs.Ino]bool) {
+// chargeGrowthOfMovedFiles charges the growth that the mount has accepted while its file was in
+// another project. The session's reservation here is meant for other bytes, so that growth takes
+// free room, and may overdraw the quota. Beyond that it is growth like any other.
+func (l projectLedger) chargeGrowthOfMovedFiles(changes []meta.Change, crossers map[lcfs.Ino]bool) {
 	for i := range changes {
 		n := &changes[i]
 		if !crossers[n.Ino] || n.Grown <= 0 {
 			continue
 		}
-		chain := l.chain(n.Project())
+		chain := l.projectChain(n.Project())
 		if !slices.ContainsFunc(chain, func(p Project) bool {
-			return p.excess(p.Used.Add(p.Reserved).Add(lcfs.Amount{Bytes: n.Grown})).Bytes > lcfs.MaxOverdraft
+			return p.excessOverQuota(p.Used.Add(p.Reserved).Add(lcfs.Amount{Bytes: n.Grown})).Bytes > lcfs.MaxOverdraft
 		}) {
-			l.count(chain, lcfs.Amount{Bytes: n.Grown}, lcfs.Amount{})
+			l.addUsage(chain, lcfs.Amount{Bytes: n.Grown}, lcfs.Amount{})
 			n.Grown = 0
 		}
 	}
 }
 
-// excess returns by how much a total exceeds the project's quota.
-func (p *Project) excess(total lcfs.Amount) (over lcfs.Amount) {
+// excessOverQuota returns by how much a total exceeds the project's quota.
+func (p *Project) excessOverQuota(total lcfs.Amount) (over lcfs.Amount) {
 	if p.Quota.Bytes > 0 {
 		over.Bytes = total.Bytes - p.Quota.Bytes
 	}
@@ -68,7 +68,7 @@ func (p *Project) excess(total lcfs.Amount) (over lcfs.Amount) {
 
 // mover carries out the moves of a Commit whose rows are written and charged.
 type mover struct {
-	ledger
+	projectLedger
 	volume volume
 	left   int                            // of maxMovedExtents
 	others int                            // like left, for windows and attributes
@@ -83,7 +83,7 @@ func applyMoves(v volume, moves []move) *Result {
 	if len(moves) == 0 {
 		return nil
 	}
-	m := &mover{ledger: ledger{v.history}, volume: v, left: maxMovedExtents, others: maxMovedExtents,
+	m := &mover{projectLedger: projectLedger{v.history}, volume: v, left: maxMovedExtents, others: maxMovedExtents,
 		gains: map[lcfs.ProjectID]lcfs.Amount{}, metadataGains: map[lcfs.ProjectID]int64{}}
 	for _, k := range moves {
 		apply, to := m.moveFile, k.dir.Project()
@@ -91,13 +91,13 @@ func applyMoves(v volume, moves []move) *Result {
 			to = 0
 		}
 		if k.n.IsDir() {
-			apply, to = m.moveProject, m.ruling(to)
+			apply, to = m.moveProject, m.rulingProject(to)
 		}
 		if r := apply(k.n, to); r != nil {
 			return r
 		}
 	}
-	return m.checkGains()
+	return m.checkRoomForMoves()
 }
 
 // moveFile gives an inode that is no directory another number.
@@ -107,30 +107,31 @@ func (m *mover) moveFile(n *meta.Change, to lcfs.ProjectID) *Result {
 		return nil
 	}
 	prefix := meta.Extents.Key(n.Ino)
-	keys := m.keys(prefix, m.left+1)
-	cost, ok := m.weighFile(n.Ino, keys)
-	if m.left -= len(keys); m.left < 0 || !m.spendOnOldRows(prefix) || !ok {
+	keys := m.keysWithPrefix(prefix, m.left+1)
+	cost, ok := m.metadataCostOfFile(n.Ino, keys)
+	if m.left -= len(keys); m.left < 0 || !m.chargeOldRowsToBudget(prefix) || !ok {
 		return &Result{Kind: lcfs.CrossDomain, Text: "the file has too many extents", Inodes: []lcfs.Ino{n.Ino}}
 	}
 	s, used := stakes{&m.chunkSet}, lcfs.Amount{Files: 1}
 	for _, k := range keys {
-		e := parsed(k, m.get(k), meta.ParseExtent)
-		m.keepUnchanged(k)
-		s.add(from, &e, -1)
-		s.add(to, &e, 1)
+		e := mustParse(k, m.get(k), meta.ParseExtent)
+		m.saveRowForSnapshots(k)
+		s.countExtent(from, &e, -1)
+		s.countExtent(to, &e, 1)
 		used.Bytes += int64(e.Len)
 	}
-	s.leaveBehind(n.Ino)
-	m.noteMove(n.Ino, from, to)
+	s.pinSnapshotExtents(n.Ino)
+	m.saveFormerProject(n.Ino, from, to)
 	n.Quota = lcfs.Ino(to)
 	m.volume.Put(meta.Inodes.Key(n.Ino), n.Inode)
 	m.transferMetadata(from, to, cost)
-	m.transfer(from, to, used, lcfs.Amount{})
+	m.transferUsage(from, to, used, lcfs.Amount{})
 	return nil
 }
 
-// spendOnOldRows counts the old rows under a prefix against left, and reports whether they fit.
-func (m *mover) spendOnOldRows(prefix []byte) bool {
+// chargeOldRowsToBudget counts the old rows under a prefix against left, and reports whether they
+// fit.
+func (m *mover) chargeOldRowsToBudget(prefix []byte) bool {
 	m.scan(notesKey(prefix), nil, func(_, notes []byte) bool {
 		m.left -= len(notes) / 8
 		return m.left >= 0
@@ -142,30 +143,31 @@ func (m *mover) spendOnOldRows(prefix []byte) bool {
 // numbers, and its sessions their reservations.
 func (m *mover) moveProject(top *meta.Change, to lcfs.ProjectID) *Result {
 	p, _ := m.project(top.Project())
-	from, around := p.Outer, m.chain(to)
+	from, around := p.Outer, m.projectChain(to)
 	switch {
-	case m.ruling(from) == to:
+	case m.rulingProject(from) == to:
 		return nil
 	case slices.ContainsFunc(around, func(outer Project) bool { return outer.ID == p.ID }):
-		return refuse(lcfs.Invalid, "the project would lie in itself")
-	case len(around)+m.height(p.ID) > lcfs.MaxProjectDepth:
-		return refuse(lcfs.TooManyLinks, "too many projects would lie inside one another")
+		return refuseCommand(lcfs.Invalid, "the project would lie in itself")
+	case len(around)+m.nestingHeight(p.ID) > lcfs.MaxProjectDepth:
+		return refuseCommand(lcfs.TooManyLinks, "too many projects would lie inside one another")
 	}
-	m.noteMove(top.Ino, p.ID, to)
+	m.saveFormerProject(top.Ino, p.ID, to)
 	p.Outer = to
 	m.putProject(&p)
 	if p.Own.Replicas == 0 {
-		stakes{&m.chunkSet}.beginChange(&p)
+		stakes{&m.chunkSet}.beginRuleChange(&p)
 	}
 	m.transferMetadata(from, to, p.Metadata)
-	m.transfer(from, to, p.Used, p.Reserved)
+	m.transferUsage(from, to, p.Used, p.Reserved)
 	return nil
 }
 
-// height returns how many projects lie inside one another from a project on, which counts as one.
-func (m *mover) height(id lcfs.ProjectID) (height int) {
+// nestingHeight returns how many projects lie inside one another from a project on, which counts as
+// one.
+func (m *mover) nestingHeight(id lcfs.ProjectID) (height int) {
 	inner := map[lcfs.ProjectID][]lcfs.ProjectID{}
-	for _, p := range all(&m.reader, key(tProject), parse[Project]) {
+	for _, p := range readAllRows(&m.reader, tableKey(tProject), parseRecord[Project]) {
 		inner[p.Outer] = append(inner[p.Outer], p.ID)
 	}
 	for level := []lcfs.ProjectID{id}; len(level) > 0; height++ {
@@ -178,31 +180,31 @@ func (m *mover) height(id lcfs.ProjectID) (height int) {
 	return height
 }
 
-// transfer takes use and reserved room from one project and its outer ones to another.
-func (m *mover) transfer(from, to lcfs.ProjectID, used, reserved lcfs.Amount) {
+// transferUsage takes use and reserved room from one project and its outer ones to another.
+func (m *mover) transferUsage(from, to lcfs.ProjectID, used, reserved lcfs.Amount) {
 	both := used.Add(reserved)
-	for _, p := range m.chain(to) {
+	for _, p := range m.projectChain(to) {
 		m.gains[p.ID] = m.gains[p.ID].Add(both)
 	}
-	for _, p := range m.chain(from) {
+	for _, p := range m.projectChain(from) {
 		m.gains[p.ID] = m.gains[p.ID].Sub(both)
 	}
-	m.count(m.chain(to), used, reserved)
-	m.count(m.chain(from), lcfs.Amount{}, lcfs.Amount{}.Sub(reserved))
-	m.free(from, used)
+	m.addUsage(m.projectChain(to), used, reserved)
+	m.addUsage(m.projectChain(from), lcfs.Amount{}, lcfs.Amount{}.Sub(reserved))
+	m.subtractUsage(from, used)
 }
 
-// checkGains refuses the moves if a project has too little free room for them. They take nothing
-// from a reservation: the mount may have promised that room to its programs.
-func (m *mover) checkGains() (refusal *Result) {
+// checkRoomForMoves refuses the moves if a project has too little free room for them. They take
+// nothing from a reservation: the mount may have promised that room to its programs.
+func (m *mover) checkRoomForMoves() (refusal *Result) {
 	for _, id := range slices.Sorted(maps.Keys(m.gains)) {
 		p, _ := m.project(id)
 		gain := m.gains[id].Max(lcfs.Amount{})
-		exhausted := m.metadataGains[id] > 0 && p.allowance() > 0 && p.Metadata > p.allowance()
-		if gain.Min(p.excess(p.Used)) != (lcfs.Amount{}) || exhausted {
+		exhausted := m.metadataGains[id] > 0 && p.metadataAllowance() > 0 && p.Metadata > p.metadataAllowance()
+		if gain.Min(p.excessOverQuota(p.Used)) != (lcfs.Amount{}) || exhausted {
 			return &Result{Kind: lcfs.Quota, Text: "project " + id.String() + " is full", Full: id}
 		}
-		if gain.Min(p.excess(p.Used.Add(p.Reserved))) != (lcfs.Amount{}) {
+		if gain.Min(p.excessOverQuota(p.Used.Add(p.Reserved))) != (lcfs.Amount{}) {
 			refusal = &Result{Kind: lcfs.Busy, Text: "the room of project " + id.String() + " is reserved", Full: id}
 		}
 	}

@@ -146,7 +146,7 @@ func TestMoveChangesReplicas(t *testing.T) {
 	w.ok(&TakeSnapshot{Name: "s"})
 	w.renames(file, 1, 0)
 	w.wants(id, 3, "a snapshot has the file in its old project")
-	w.dropSnapshot(w.m.sys.Latest)
+	w.dropSnapshot(w.m.totals.Latest)
 	w.wants(id, 1, "the snapshot is gone")
 
 	w.renames(file, 4, 0)

@@ -11,7 +11,7 @@ func TestNumbersEnd(t *testing.T) {
 	m, index := formatted(t)
 	defer m.Close()
 	m.mu.Lock()
-	m.sys.NextChunk, m.sys.NextRange = 1<<lcfs.GroupBits, 1<<lcfs.GroupBits/RangeUnit-1
+	m.totals.NextChunk, m.totals.NextRange = 1<<lcfs.GroupBits, 1<<lcfs.GroupBits/RangeUnit-1
 	m.mu.Unlock()
 	for i, c := range []struct {
 		cmd  Command

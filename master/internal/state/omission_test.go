@@ -21,13 +21,13 @@ type lackWorkload struct {
 
 // fullCopy is the volume at the moment of a snapshot.
 type fullCopy struct {
-	rows    map[part]string // of the inodes that the snapshot must have
-	lacking map[part]bool   // of all other inodes with a name
+	rows    map[inodePart]string // of the inodes that the snapshot must have
+	lacking map[inodePart]bool   // of all other inodes with a name
 	numbers map[lcfs.Ino]lcfs.ProjectID
 }
 
 // readPart describes all rows of a part of an inode, and returns the inodes behind its names.
-func readPart(v *View, p part) (text string, below []lcfs.Ino) {
+func readPart(v *View, p inodePart) (text string, below []lcfs.Ino) {
 	if p.names {
 		names, _ := v.List(p.ino, nil, MaxList)
 		for _, d := range names {
@@ -54,7 +54,7 @@ func readPart(v *View, p part) (text string, below []lcfs.Ino) {
 // takeSnapshot decides by the place in the tree what the snapshot lacks, where the state decides by
 // numbers.
 func (w *lackWorkload) takeSnapshot() {
-	c := &fullCopy{rows: map[part]string{}, lacking: map[part]bool{}, numbers: maps.Clone(w.born)}
+	c := &fullCopy{rows: map[inodePart]string{}, lacking: map[inodePart]bool{}, numbers: maps.Clone(w.born)}
 	w.m.View(func(v *View) {
 		off := map[lcfs.Ino]bool{}
 		projects, _ := v.Projects(0, MaxList)
@@ -63,7 +63,7 @@ func (w *lackWorkload) takeSnapshot() {
 		}
 		var walk func(ino lcfs.Ino, lacks bool)
 		walk = func(ino lcfs.Ino, lacks bool) {
-			for _, p := range []part{{ino, false}, {ino, true}} {
+			for _, p := range []inodePart{{ino, false}, {ino, true}} {
 				text, below := readPart(v, p)
 				if lacks = lacks || p.names && off[ino]; lacks {
 					c.lacking[p] = true
@@ -78,7 +78,7 @@ func (w *lackWorkload) takeSnapshot() {
 		walk(lcfs.RootIno, false)
 	})
 	w.ok(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
-	w.copies[w.m.sys.Latest] = c
+	w.copies[w.m.totals.Latest] = c
 }
 
 func (w *lackWorkload) project(ino lcfs.Ino) (id lcfs.ProjectID) {
@@ -234,8 +234,8 @@ func (w *lackWorkload) check() {
 		for n, c := range w.copies {
 			past, _ := v.At(n)
 			for ino := range w.born {
-				w.checkPart(past, c, part{ino, false})
-				w.checkPart(past, c, part{ino, true})
+				w.checkPart(past, c, inodePart{ino, false})
+				w.checkPart(past, c, inodePart{ino, true})
 			}
 			for later := range w.copies {
 				if later > n && later%3 == 0 {
@@ -243,12 +243,12 @@ func (w *lackWorkload) check() {
 				}
 			}
 		}
-		v.r.scan(key(tOldRow), nil, func(key, _ []byte) bool {
-			n, p := be.Uint64(key[1:]), partOf(key[9:])
+		v.r.scan(tableKey(tOldRow), nil, func(key, _ []byte) bool {
+			n, p := be.Uint64(key[1:]), inodePartOf(key[9:])
 			if w.copies[n] == nil || table(key[9]) == tFormer {
 				return true
 			}
-			if _, lacks := v.r.omission(n, w.copies[n].numbers[p.ino], p); lacks {
+			if _, lacks := v.r.findOmission(n, w.copies[n].numbers[p.ino], p); lacks {
 				w.t.Errorf("row %q is saved for snapshot %d, which lacks it", key[9:], n)
 			}
 			return true
@@ -259,19 +259,19 @@ func (w *lackWorkload) check() {
 	}
 }
 
-func (w *lackWorkload) checkPart(past *View, c *fullCopy, p part) {
+func (w *lackWorkload) checkPart(past *View, c *fullCopy, p inodePart) {
 	got, _ := readPart(past, p)
 	want, has := c.rows[p]
 	_, exists := w.nodes[p.ino]
-	_, visible := c.rows[part{ino: p.ino}]
+	_, visible := c.rows[inodePart{ino: p.ino}]
 	n, _ := past.Inode(p.ino)
-	switch lacks := past.lacks(p); {
+	switch lacks := past.snapshotOmits(p); {
 	case has && (lacks || got != want):
-		w.t.Errorf("snapshot %d has of %v (lacks: %v)\n%q, want\n%q", past.r.past, p, lacks, got, want)
+		w.t.Errorf("snapshot %d has of %v (lacks: %v)\n%q, want\n%q", past.r.snapshotNumber, p, lacks, got, want)
 	case c.lacking[p] && (got != "" || !lacks && (exists || visible)):
-		w.t.Errorf("snapshot %d must lack %v (lacks: %v), and has %q", past.r.past, p, lacks, got)
-	case !visible && n.Nlink > 0 || past.r.partial && n.V == 0 && got != "":
-		w.t.Errorf("snapshot %d has inode %d, which had no name then", past.r.past, p.ino)
+		w.t.Errorf("snapshot %d must lack %v (lacks: %v), and has %q", past.r.snapshotNumber, p, lacks, got)
+	case !visible && n.Nlink > 0 || past.r.omitsProjects && n.V == 0 && got != "":
+		w.t.Errorf("snapshot %d has inode %d, which had no name then", past.r.snapshotNumber, p.ino)
 	}
 }
 
@@ -280,7 +280,7 @@ func (w *lackWorkload) checkChanges(v *View, from, to uint64) {
 	a, b := w.copies[from], w.copies[to]
 	inos, _, _ := v.ChangedInodes(from, to, nil)
 	for ino := range w.born {
-		own, names := part{ino, false}, part{ino, true}
+		own, names := inodePart{ino, false}, inodePart{ino, true}
 		differs := a.rows[own] != b.rows[own] || a.lacking[names] || b.lacking[names]
 		if listed := slices.Contains(inos, ino); a.rows[own] != "" && b.rows[own] != "" && differs && !listed {
 			w.t.Errorf("inode %d is not listed between %d and %d", ino, from, to)

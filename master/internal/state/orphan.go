@@ -13,33 +13,33 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 	}
 	var freed lcfs.Amount
 	var cost int64
-	if t.m.sys.Projects > 0 {
-		n, _ := row(&t.reader, meta.Inodes.Key(ino), meta.ParseInode)
+	if t.m.totals.Projects > 0 {
+		n, _ := readRow(&t.reader, meta.Inodes.Key(ino), meta.ParseInode)
 		defer func() {
-			ledger{&t.history}.addMetadata(map[lcfs.ProjectID]int64{n.Project(): -cost})
-			ledger{&t.history}.free(n.Project(), freed)
+			projectLedger{&t.history}.addMetadata(map[lcfs.ProjectID]int64{n.Project(): -cost})
+			projectLedger{&t.history}.subtractUsage(n.Project(), freed)
 		}()
 	}
 	left := FreeStep - 2 // for the inode itself
 	for _, table := range []table{meta.Extents, meta.Xattrs, meta.Windows} {
-		keys := t.keys(table.Key(ino), left)
+		keys := t.keysWithPrefix(table.Key(ino), left)
 		for _, k := range keys {
 			if table == meta.Extents {
-				e := parsed(k, t.get(k), meta.ParseExtent)
-				t.use(&e, -1)
-				stakes{&t.chunkSet}.cut(k)
-				t.noteUse(k, e.Chunk, -1)
+				e := mustParse(k, t.get(k), meta.ParseExtent)
+				t.countLiveBytes(&e, -1)
+				stakes{&t.chunkSet}.subtractExtent(k)
+				t.indexExtent(k, e.Chunk, -1)
 				freed.Bytes += int64(e.Len)
 			}
-			cost += t.costOf(k)
-			t.replace(k, gone)
+			cost += t.metadataCostOf(k)
+			t.replaceRow(k, gone)
 		}
 		if left -= len(keys); left == 0 {
 			return &Result{More: true}
 		}
 	}
-	cost += t.costOf(meta.Inodes.Key(ino))
-	t.replace(meta.Inodes.Key(ino), gone)
+	cost += t.metadataCostOf(meta.Inodes.Key(ino))
+	t.replaceRow(meta.Inodes.Key(ino), gone)
 	t.del(orphan)
 	freed.Files = 1
 	n := t.counters()

@@ -35,13 +35,13 @@ func newGeneration() *generation {
 		since: time.Now()}
 }
 
-// node finds or makes the row for key.
-func (g *generation) node(key []byte) *node {
+// findOrAddNode finds or makes the row for key.
+func (g *generation) findOrAddNode(key []byte) *node {
 	if n := g.nodes[string(key)]; n != nil {
 		return n
 	}
 	var path [maxHeight]*node
-	g.below(key, &path)
+	g.lastNodeBelow(key, &path)
 	g.seed ^= g.seed << 13 // xorshift; a quarter of the nodes is on each next level
 	g.seed ^= g.seed >> 17
 	g.seed ^= g.seed << 5
@@ -60,9 +60,9 @@ func (g *generation) node(key []byte) *node {
 	return n
 }
 
-// below returns the last node with a smaller key, or the head. If path is not nil, below stores
-// that node of each level there.
-func (g *generation) below(key []byte, path *[maxHeight]*node) *node {
+// lastNodeBelow returns the last node with a smaller key, or the head. If path is not nil, it
+// stores that node of each level there.
+func (g *generation) lastNodeBelow(key []byte, path *[maxHeight]*node) *node {
 	n := &g.head
 	for i := g.height - 1; i >= 0; i-- {
 		for next := n.next[i]; next != nil && next.key < string(key); next = n.next[i] {
@@ -76,7 +76,7 @@ func (g *generation) below(key []byte, path *[maxHeight]*node) *node {
 }
 
 // seek returns the first node whose key is not smaller, or nil.
-func (g *generation) seek(key []byte) *node { return g.below(key, nil).next[0] }
+func (g *generation) seek(key []byte) *node { return g.lastNodeBelow(key, nil).next[0] }
 
 // keys returns the keys of a frozen generation.
 func (g *generation) keys() [][]byte {

@@ -34,31 +34,31 @@ type Rules struct {
 	NoSnapshots bool  // also holds for all inner projects
 }
 
-func amount(c *codec, a *lcfs.Amount) {
-	u64(c, &a.Bytes)
-	u64(c, &a.Files)
+func amountField(c *codec, a *lcfs.Amount) {
+	u64Field(c, &a.Bytes)
+	u64Field(c, &a.Files)
 }
 
 func (r *Rules) fields(c *codec) {
-	u8(c, &r.Replicas)
-	c.flag(&r.NoSnapshots)
+	u8Field(c, &r.Replicas)
+	c.boolField(&r.NoSnapshots)
 }
 
 func (p *Project) fields(c *codec) {
-	u64(c, &p.ID)
-	u64(c, &p.Outer)
-	u64(c, &p.Top)
-	str(c, &p.Label)
-	u64(c, &p.Created)
-	c.fixed(p.Creator[:])
-	u32(c, &p.Domain)
-	c.flag(&p.Deleted)
-	amount(c, &p.Quota)
+	u64Field(c, &p.ID)
+	u64Field(c, &p.Outer)
+	u64Field(c, &p.Top)
+	stringField(c, &p.Label)
+	u64Field(c, &p.Created)
+	c.arrayField(p.Creator[:])
+	u32Field(c, &p.Domain)
+	c.boolField(&p.Deleted)
+	amountField(c, &p.Quota)
 	p.Own.fields(c)
-	amount(c, &p.Used)
-	amount(c, &p.Reserved)
-	if c.more(p.Metadata != 0) {
-		u64(c, &p.Metadata)
+	amountField(c, &p.Used)
+	amountField(c, &p.Reserved)
+	if c.hasOptionalField(p.Metadata != 0) {
+		u64Field(c, &p.Metadata)
 	}
 }
 
@@ -100,31 +100,31 @@ func (*SetProject) kind() kind    { return kindSetProject }
 func (*DeleteProject) kind() kind { return kindDeleteProject }
 
 func (k *CreateProject) fields(c *codec) {
-	u64(c, &k.ID)
-	c.fixed(k.Creator[:])
+	u64Field(c, &k.ID)
+	c.arrayField(k.Creator[:])
 }
 
 func (k *SetProject) fields(c *codec) {
-	u64(c, &k.ID)
-	u8(c, &k.Parts)
-	amount(c, &k.Quota)
+	u64Field(c, &k.ID)
+	u8Field(c, &k.Parts)
+	amountField(c, &k.Quota)
 	k.Rules.fields(c)
-	str(c, &k.Label)
+	stringField(c, &k.Label)
 }
 
-func (k *DeleteProject) fields(c *codec) { u64(c, &k.ID) }
+func (k *DeleteProject) fields(c *codec) { u64Field(c, &k.ID) }
 
 func projectKey(id lcfs.ProjectID) []byte { return idKey(tProject, uint64(id)) }
 
 // HasProjects reports whether any project has a row.
-func (v *View) HasProjects() bool { return v.r.m.sys.Projects > 0 }
+func (v *View) HasProjects() bool { return v.r.m.totals.Projects > 0 }
 
 // CountProjects returns the number of projects with a row.
-func (v *View) CountProjects() int { return int(v.r.m.sys.Projects) }
+func (v *View) CountProjects() int { return int(v.r.m.totals.Projects) }
 
 // CountProjectsOf returns how many of these projects a key has created. It reads all of them.
 func (v *View) CountProjectsOf(creator [32]byte) (n int) {
-	for _, p := range all(v.r, key(tProject), parse[Project]) {
+	for _, p := range readAllRows(v.r, tableKey(tProject), parseRecord[Project]) {
 		if p.Creator == creator {
 			n++
 		}
@@ -137,34 +137,34 @@ func (v *View) Project(id lcfs.ProjectID) (Project, bool) { return v.r.project(i
 
 // Projects returns at most limit rows of projects with numbers above after, in order.
 func (v *View) Projects(after lcfs.ProjectID, limit int) (page []Project, more bool) {
-	return rows(v.r, key(tProject), nextKey(projectKey(after)), limit, parse[Project])
+	return readRows(v.r, tableKey(tProject), nextKey(projectKey(after)), limit, parseRecord[Project])
 }
 
 // ProjectChain returns a project and all projects around it, from the inside out.
-func (v *View) ProjectChain(id lcfs.ProjectID) []Project { return v.r.chain(id) }
+func (v *View) ProjectChain(id lcfs.ProjectID) []Project { return v.r.projectChain(id) }
 
 // RulingProject returns the project whose border surrounds the inodes with a number: the innermost
 // one that is not deleted, or 0.
-func (v *View) RulingProject(id lcfs.ProjectID) lcfs.ProjectID { return v.r.ruling(id) }
+func (v *View) RulingProject(id lcfs.ProjectID) lcfs.ProjectID { return v.r.rulingProject(id) }
 
 // Rules returns the rules that hold for the inodes with a number. 0 gives the rules of the volume.
-func (v *View) Rules(id lcfs.ProjectID) Rules { return v.r.rules(id) }
+func (v *View) Rules(id lcfs.ProjectID) Rules { return v.r.effectiveRules(id) }
 
 func (r *reader) project(id lcfs.ProjectID) (Project, bool) {
 	if id == 0 {
 		return Project{}, false
 	}
-	return row(r, projectKey(id), parse[Project])
+	return readRow(r, projectKey(id), parseRecord[Project])
 }
 
-func (r *reader) chain(id lcfs.ProjectID) (chain []Project) {
+func (r *reader) projectChain(id lcfs.ProjectID) (chain []Project) {
 	for p, ok := r.project(id); ok; p, ok = r.project(p.Outer) {
 		chain = append(chain, p)
 	}
 	return chain
 }
 
-func (r *reader) ruling(id lcfs.ProjectID) lcfs.ProjectID {
+func (r *reader) rulingProject(id lcfs.ProjectID) lcfs.ProjectID {
 	for p, ok := r.project(id); ok; p, ok = r.project(p.Outer) {
 		if !p.Deleted {
 			return p.ID
@@ -173,8 +173,8 @@ func (r *reader) ruling(id lcfs.ProjectID) lcfs.ProjectID {
 	return 0
 }
 
-func (r *reader) rules(id lcfs.ProjectID) (rules Rules) {
-	chain := r.chain(id)
+func (r *reader) effectiveRules(id lcfs.ProjectID) (rules Rules) {
+	chain := r.projectChain(id)
 	for _, p := range chain {
 		rules.NoSnapshots = rules.NoSnapshots || p.Own.NoSnapshots
 	}
@@ -183,46 +183,46 @@ func (r *reader) rules(id lcfs.ProjectID) (rules Rules) {
 	return rules
 }
 
-// ledger changes the rows of projects and of their reservations (reservation.go).
-type ledger struct{ *history }
+// projectLedger changes the rows of projects and of their reservations (reservation.go).
+type projectLedger struct{ *history }
 
-func (l ledger) putProject(p *Project) { l.putRecord(projectKey(p.ID), p) }
+func (l projectLedger) putProject(p *Project) { l.putRecord(projectKey(p.ID), p) }
 
-func (l ledger) create(sid lcfs.SessionID, k *CreateProject) *Result {
-	sys := &l.m.sys
+func (l projectLedger) createProject(sid lcfs.SessionID, k *CreateProject) *Result {
+	totals := &l.m.totals
 	switch {
-	case sys.format < indexedSys:
-		return refuse(lcfs.Busy, "the masters have just been upgraded; try again in a minute")
+	case totals.format < indexedFormat:
+		return refuseCommand(lcfs.Busy, "the masters have just been upgraded; try again in a minute")
 	case l.get(meta.Inodes.Key(lcfs.RootIno)) == nil:
 		// a new root may name any parent, so a project in the same commit could lie in itself
-		return refuse(lcfs.Invalid, "the volume has no root yet")
-	case sys.Projects >= lcfs.MaxProjects:
-		return refuse(lcfs.Limit, "there are as many projects as there can be")
+		return refuseCommand(lcfs.Invalid, "the volume has no root yet")
+	case totals.Projects >= lcfs.MaxProjects:
+		return refuseCommand(lcfs.Limit, "there are as many projects as there can be")
 	case k.ID == 0 || l.get(projectKey(k.ID)) != nil:
-		return refuse(lcfs.Exist, "another project has this number")
+		return refuseCommand(lcfs.Exist, "another project has this number")
 	}
-	sys.format = max(sys.format, projectSys)
-	if sys.Projects == 0 && l.clusterVersion() >= Release7 { // no row lies in a project
-		sys.countUpTo(allRowsCounted)
+	totals.format = max(totals.format, projectFormat)
+	if totals.Projects == 0 && l.clusterVersion() >= Release7 { // no row lies in a project
+		totals.setCountedUpTo(allRowsCounted)
 	}
-	sys.Projects++
+	totals.Projects++
 	l.putProject(&Project{ID: k.ID, Created: l.now, Creator: k.Creator})
 	// the empty reservation says which session may claim the number
 	l.putRecord(reservationKey(k.ID, sid), &Reservation{Project: k.ID, Session: sid, Renewed: l.now})
 	return &Result{First: lcfs.Ino(k.ID)}
 }
 
-func (l ledger) set(k *SetProject) *Result {
+func (l projectLedger) setProject(k *SetProject) *Result {
 	p, ok := l.project(k.ID)
 	switch {
 	case !ok || p.Deleted:
-		return refuse(lcfs.NotFound, noProject)
+		return refuseCommand(lcfs.NotFound, noProject)
 	case !k.Quota.Covers(lcfs.Amount{}) || !unlimited.Covers(k.Quota):
-		return refuse(lcfs.Invalid, "the quota is out of range")
+		return refuseCommand(lcfs.Invalid, "the quota is out of range")
 	case k.Rules.Replicas > lcfs.MaxReplicas:
-		return refuse(lcfs.Invalid, outOfRange)
-	case !validLabel(k.Label):
-		return refuse(lcfs.Invalid, "the label is too long, or is not one line of text")
+		return refuseCommand(lcfs.Invalid, outOfRange)
+	case !isValidLabel(k.Label):
+		return refuseCommand(lcfs.Invalid, "the label is too long, or is not one line of text")
 	}
 	if k.Parts&PartBytes != 0 {
 		p.Quota.Bytes = k.Quota.Bytes
@@ -232,7 +232,7 @@ func (l ledger) set(k *SetProject) *Result {
 	}
 	if k.Parts&PartReplicas != 0 && p.Own.Replicas != k.Rules.Replicas {
 		p.Own.Replicas = k.Rules.Replicas
-		stakes{&l.chunkSet}.beginChange(&p)
+		stakes{&l.chunkSet}.beginRuleChange(&p)
 	}
 	if k.Parts&PartSnapshots != 0 {
 		p.Own.NoSnapshots = k.Rules.NoSnapshots
@@ -246,55 +246,55 @@ func (l ledger) set(k *SetProject) *Result {
 
 const noProject = "there is no such project"
 
-func validLabel(s string) bool {
+func isValidLabel(s string) bool {
 	return len(s) <= lcfs.MaxProjectLabel && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-func (l ledger) delete(id lcfs.ProjectID) *Result {
+func (l projectLedger) deleteProject(id lcfs.ProjectID) *Result {
 	p, ok := l.project(id)
 	switch {
 	case !ok || p.Deleted:
-		return refuse(lcfs.NotFound, noProject)
+		return refuseCommand(lcfs.NotFound, noProject)
 	case p.Top == 0:
-		l.remove(id)
+		l.removeProjectRows(id)
 	default:
 		if p.Own.Replicas != 0 {
-			stakes{&l.chunkSet}.beginChange(&p)
+			stakes{&l.chunkSet}.beginRuleChange(&p)
 		}
 		p.Deleted, p.Label, p.Quota, p.Own = true, "", lcfs.Amount{}, Rules{}
 		l.putProject(&p)
-		for _, r := range all(&l.reader, key(tReservation), parse[Reservation]) {
-			if l.ruling(r.Project) == 0 { // ReserveRoom refuses this number from now on
-				l.hold(r, lcfs.Amount{})
+		for _, r := range readAllRows(&l.reader, tableKey(tReservation), parseRecord[Reservation]) {
+			if l.rulingProject(r.Project) == 0 { // ReserveRoom refuses this number from now on
+				l.resizeReservation(r, lcfs.Amount{})
 			}
 		}
 	}
 	return &Result{}
 }
 
-// free subtracts freed extents and inodes from the use of a project. A project goes with its last
-// inode.
-func (l ledger) free(id lcfs.ProjectID, freed lcfs.Amount) {
-	chain := l.chain(id)
-	l.count(chain, lcfs.Amount{}.Sub(freed), lcfs.Amount{})
+// subtractUsage subtracts freed extents and inodes from the use of a project. A project goes with
+// its last inode.
+func (l projectLedger) subtractUsage(id lcfs.ProjectID, freed lcfs.Amount) {
+	chain := l.projectChain(id)
+	l.addUsage(chain, lcfs.Amount{}.Sub(freed), lcfs.Amount{})
 	for _, p := range chain {
 		if p.Used.Files == 0 {
-			l.remove(p.ID)
+			l.removeProjectRows(p.ID)
 		}
 	}
 }
 
-// remove deletes the rows of a project without inodes.
-func (l ledger) remove(id lcfs.ProjectID) {
+// removeProjectRows deletes the rows of a project without inodes.
+func (l projectLedger) removeProjectRows(id lcfs.ProjectID) {
 	for _, r := range l.reservations(id) {
-		l.hold(r, lcfs.Amount{})
+		l.resizeReservation(r, lcfs.Amount{})
 	}
 	l.del(projectKey(id))
-	l.m.sys.Projects--
+	l.m.totals.Projects--
 }
 
-// count adds to the totals of all projects of a chain, and stores them.
-func (l ledger) count(chain []Project, used, reserved lcfs.Amount) {
+// addUsage adds to the totals of all projects of a chain, and stores them.
+func (l projectLedger) addUsage(chain []Project, used, reserved lcfs.Amount) {
 	if used == (lcfs.Amount{}) && reserved == (lcfs.Amount{}) {
 		return
 	}

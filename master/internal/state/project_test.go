@@ -431,8 +431,8 @@ func (w *tenants) lead() {
 		}
 	case n < 29:
 		w.do(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
-	case n < 32 && w.m.sys.Latest != 0:
-		w.do(&DropSnapshot{w.m.sys.Latest})
+	case n < 32 && w.m.totals.Latest != 0:
+		w.do(&DropSnapshot{w.m.totals.Latest})
 	case n < 36:
 		w.freeSnapshots(5)
 		w.recount(&FreeSnapshot{})

@@ -12,7 +12,7 @@ func TestProjectFormat(t *testing.T) {
 	w := newTenants(t, 1, map[string]int{})
 	w.do(&RaiseClusterVersion{Release4})
 	w.send("number", w.sessions[0], lcfs.Exist, &CreateProject{})
-	if got := w.m.sys.encode()[0]; got != indexedSys {
+	if got := w.m.totals.encode()[0]; got != indexedFormat {
 		t.Errorf("without a project, row S has version %d", got)
 	}
 	w.send("number", w.sessions[0], 0, &CreateProject{ID: 1})
@@ -21,11 +21,11 @@ func TestProjectFormat(t *testing.T) {
 	}
 	m := openTest(t, w.m.cfg.Dir)
 	defer m.Close()
-	row := m.sys.encode()
-	if row[0] != projectSys || !reflect.DeepEqual(takeCensus(m), w.now) {
+	row := m.totals.encode()
+	if row[0] != projectFormat || !reflect.DeepEqual(takeCensus(m), w.now) {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
-	if _, err := parseSys(append([]byte{metadataSys + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if _, err := parseTotals(append([]byte{metadataFormat + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
 		t.Errorf("a later version: %v", err)
 	}
 }

@@ -303,7 +303,7 @@ func (w *workload) maintain() {
 	if w.rnd.IntN(4) == 0 {
 		s.State = ServerDead
 		w.ok(&PutServer{s})
-		if w.m.sys.format >= indexedSys && w.rnd.IntN(2) == 0 {
+		if w.m.totals.format >= indexedFormat && w.rnd.IntN(2) == 0 {
 			w.ok(&Sweep{})
 		}
 		s.State, s.Boot = ServerAlive, s.Boot+1

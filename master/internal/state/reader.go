@@ -12,16 +12,16 @@ import (
 // reader looks rows up, first in the overlay and then in the store. One goroutine uses it, under
 // Machine.mu.
 type reader struct {
-	m    *Machine
-	past uint64         // a snapshot that rows of the volume are read from; 0: the present
-	base boltstore.View // opened when first needed
+	m              *Machine
+	snapshotNumber uint64         // a snapshot that rows of the volume are read from; 0: the present
+	base           boltstore.View // opened when first needed
 	// m.flushes when base was opened. A later flush drops generations whose rows base lacks.
-	own     int
-	partial bool // past lacks a project
+	baseFlushes   int
+	omitsProjects bool // past lacks a project
 }
 
-func (r *reader) store() boltstore.View {
-	if r.base != nil && r.own == r.m.flushes {
+func (r *reader) storeView() boltstore.View {
+	if r.base != nil && r.baseFlushes == r.m.flushes {
 		return r.base
 	}
 	r.release()
@@ -29,7 +29,7 @@ func (r *reader) store() boltstore.View {
 	if err != nil {
 		panic(lcfs.E("read state", lcfs.IO, err))
 	}
-	r.base, r.own = base, r.m.flushes
+	r.base, r.baseFlushes = base, r.m.flushes
 	return base
 }
 
@@ -42,16 +42,16 @@ func (r *reader) release() {
 
 // get returns a row's value, or nil. The caller may keep the value, but must not change it.
 func (r *reader) get(key []byte) []byte {
-	if r.past != 0 && ofVolume(key) {
-		if r.hides(key) {
+	if r.snapshotNumber != 0 && isVolumeKey(key) {
+		if r.isHiddenInSnapshot(key) {
 			return nil
 		}
-		return r.at(r.past, key)
+		return r.getAtSnapshot(r.snapshotNumber, key)
 	}
-	return r.now(key)
+	return r.getCurrent(key)
 }
 
-func (r *reader) now(key []byte) []byte {
+func (r *reader) getCurrent(key []byte) []byte {
 	for i := len(r.m.gens) - 1; i >= 0; i-- {
 		if n := r.m.gens[i].nodes[string(key)]; n != nil && n.val != nil {
 			if len(n.val) == 0 {
@@ -60,25 +60,25 @@ func (r *reader) now(key []byte) []byte {
 			return n.val
 		}
 	}
-	return bytes.Clone(r.store().Get(key))
+	return bytes.Clone(r.storeView().Get(key))
 }
 
 // scan calls f in order for each row whose key begins with prefix, starting at from (nil: the
 // first), until f returns false. The key is valid only during the call; f may keep the value. f may
 // change rows, but none behind the current one.
 func (r *reader) scan(prefix, from []byte, f func(key, val []byte) bool) {
-	if r.past != 0 && ofVolume(prefix) {
-		r.scanAt(r.past, prefix, from, f)
+	if r.snapshotNumber != 0 && isVolumeKey(prefix) {
+		r.scanAtSnapshot(r.snapshotNumber, prefix, from, f)
 	} else {
-		r.scanNow(prefix, from, f)
+		r.scanCurrent(prefix, from, f)
 	}
 }
 
-func (r *reader) scanNow(prefix, from []byte, f func(key, val []byte) bool) {
+func (r *reader) scanCurrent(prefix, from []byte, f func(key, val []byte) bool) {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
-	merge(r.m.gens, r.store(), from, func(key, val []byte, stored bool) bool {
+	scanOverlayAndStore(r.m.gens, r.storeView(), from, func(key, val []byte, stored bool) bool {
 		if !bytes.HasPrefix(key, prefix) {
 			return false
 		}
@@ -89,9 +89,10 @@ func (r *reader) scanNow(prefix, from []byte, f func(key, val []byte) bool) {
 	})
 }
 
-// merge calls f for each row of gens (newest last) laid over base. stored tells f that val is
-// memory of base.
-func merge(gens []*generation, base boltstore.View, from []byte, f func(key, val []byte, stored bool) bool) {
+// scanOverlayAndStore calls f for each row of gens (newest last) laid over base. stored tells f
+// that val is memory of base.
+func scanOverlayAndStore(gens []*generation, base boltstore.View, from []byte,
+	f func(key, val []byte, stored bool) bool) {
 	nodes := make([]*node, len(gens))
 	for i, g := range gens {
 		nodes[i] = g.seek(from)
@@ -114,7 +115,7 @@ func merge(gens []*generation, base boltstore.View, from []byte, f func(key, val
 			continue
 		}
 		key = append(key[:0], nodes[least].key...)
-		over := nodesAt(nodes, key)
+		over := popNewestValue(nodes, key)
 		if bytes.Equal(stored, key) {
 			if over == nil && !f(stored, val, true) {
 				return
@@ -127,8 +128,8 @@ func merge(gens []*generation, base boltstore.View, from []byte, f func(key, val
 	}
 }
 
-// nodesAt returns the newest value for key and steps over all nodes that have it.
-func nodesAt(nodes []*node, key []byte) (val []byte) {
+// popNewestValue returns the newest value for key and steps over all nodes that have it.
+func popNewestValue(nodes []*node, key []byte) (val []byte) {
 	for i, n := range slices.Backward(nodes) {
 		if n != nil && n.key == string(key) {
 			if val == nil {
@@ -140,9 +141,9 @@ func nodesAt(nodes []*node, key []byte) (val []byte) {
 	return val
 }
 
-// last returns the row with the largest key in [from, below), or nil. fresh says that only the
-// current command can have written such rows.
-func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
+// lastRowInRange returns the row with the largest key in [from, below), or nil. fresh says that
+// only the current command can have written such rows.
+func (r *reader) lastRowInRange(from, below []byte, fresh bool) (key, val []byte) {
 	gens := r.m.gens
 	if fresh {
 		gens = gens[len(gens)-1:]
@@ -150,12 +151,12 @@ func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
 	for key = below; ; {
 		var best []byte
 		if !fresh {
-			c := r.store().Seek(key)
+			c := r.storeView().Seek(key)
 			c.Prev()
 			best, _ = c.Row()
 		}
 		for _, g := range gens {
-			if n := g.below(key, nil); n.key > string(best) {
+			if n := g.lastNodeBelow(key, nil); n.key > string(best) {
 				best = []byte(n.key)
 			}
 		}
@@ -169,59 +170,58 @@ func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
 	}
 }
 
-// corrupt panics because a row of the state is malformed.
-func corrupt(key []byte, err error) {
+// panicCorruptRow panics because a row of the state is malformed.
+func panicCorruptRow(key []byte, err error) {
 	panic(fmt.Sprintf("state row %q: %v", key, err))
 }
 
-func parsed[T any](key, val []byte, parse func([]byte) (T, error)) T {
+func mustParse[T any](key, val []byte, parse func([]byte) (T, error)) T {
 	v, err := parse(val)
 	if err != nil {
-		corrupt(key, err)
+		panicCorruptRow(key, err)
 	}
 	return v
 }
 
-// parse reads a row of this package.
-func parse[T any, P interface {
+// parseRecord reads a row of this package.
+func parseRecord[T any, P interface {
 	*T
 	record
 }](b []byte) (v T, err error) {
-	return v, decode(b, P(&v))
+	return v, decodeRecord(b, P(&v))
 }
 
-// row reads one row.
-func row[T any](r *reader, key []byte, parse func([]byte) (T, error)) (v T, ok bool) {
+func readRow[T any](r *reader, key []byte, parse func([]byte) (T, error)) (v T, ok bool) {
 	val := r.get(key)
 	if val == nil {
 		return v, false
 	}
-	return parsed(key, val, parse), true
+	return mustParse(key, val, parse), true
 }
 
-// rows reads at most min(limit, MaxList) rows. more reports whether further rows follow.
-func rows[T any](r *reader, prefix, from []byte, limit int, parse func([]byte) (T, error)) (out []T, more bool) {
+// readRows reads at most min(limit, MaxList) rows. more reports whether further rows follow.
+func readRows[T any](r *reader, prefix, from []byte, limit int, parse func([]byte) (T, error)) (out []T, more bool) {
 	limit = min(limit, MaxList)
 	r.scan(prefix, from, func(key, val []byte) bool {
 		if more = len(out) >= limit; !more {
-			out = append(out, parsed(key, val, parse))
+			out = append(out, mustParse(key, val, parse))
 		}
 		return !more
 	})
 	return out, more
 }
 
-// all parses the values under prefix, however many there are.
-func all[T any](r *reader, prefix []byte, parse func([]byte) (T, error)) (out []T) {
+// readAllRows parses the values under prefix, however many there are.
+func readAllRows[T any](r *reader, prefix []byte, parse func([]byte) (T, error)) (out []T) {
 	r.scan(prefix, nil, func(key, val []byte) bool {
-		out = append(out, parsed(key, val, parse))
+		out = append(out, mustParse(key, val, parse))
 		return true
 	})
 	return out
 }
 
-// keys collects at most limit keys that begin with prefix.
-func (r *reader) keys(prefix []byte, limit int) (keys [][]byte) {
+// keysWithPrefix collects at most limit keys that begin with prefix.
+func (r *reader) keysWithPrefix(prefix []byte, limit int) (keys [][]byte) {
 	r.scan(prefix, nil, func(key, _ []byte) bool {
 		if len(keys) < limit {
 			keys = append(keys, slices.Clone(key))
@@ -231,15 +231,19 @@ func (r *reader) keys(prefix []byte, limit int) (keys [][]byte) {
 	return keys
 }
 
-// number reads a row of that type; a missing row gives 0.
-func (r *reader) number(key []byte) uint64 {
-	n, _ := row(r, key, parse[number])
+// readNumber reads a row of type number; a missing row gives 0.
+func (r *reader) readNumber(key []byte) uint64 {
+	n, _ := readRow(r, key, parseRecord[number])
 	return uint64(n)
 }
 
-func (r *reader) chunk(id lcfs.ChunkID) (Chunk, bool) { return row(r, chunkKey(id), parse[Chunk]) }
+func (r *reader) chunk(id lcfs.ChunkID) (Chunk, bool) {
+	return readRow(r, chunkKey(id), parseRecord[Chunk])
+}
 func (r *reader) server(id lcfs.ServerID) (Server, bool) {
-	return row(r, key(tServer, []byte(id)), parse[Server])
+	return readRow(r, tableKey(tServer, []byte(id)), parseRecord[Server])
 }
 
-func (r *reader) cluster() (Cluster, bool) { return row(r, key(tCluster), parse[Cluster]) }
+func (r *reader) cluster() (Cluster, bool) {
+	return readRow(r, tableKey(tCluster), parseRecord[Cluster])
+}

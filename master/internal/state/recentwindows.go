@@ -25,8 +25,8 @@ type windowChange struct {
 	index uint32
 }
 
-// note remembers the windows that a commit has changed.
-func (l *recentWindows) note(c *meta.Commit) {
+// recordCommit remembers the windows that a commit has changed.
+func (l *recentWindows) recordCommit(c *meta.Commit) {
 	if len(c.Windows) == 0 {
 		return
 	}
@@ -43,8 +43,9 @@ func (l *recentWindows) note(c *meta.Commit) {
 	l.n += len(c.Windows)
 }
 
-// since returns, in order, the windows of a file from index from on that changed after version v.
-func (l *recentWindows) since(ino lcfs.Ino, v uint64, from uint32) (list []uint32) {
+// changedSince returns, in order, the windows of a file from index from on that changed after
+// version v.
+func (l *recentWindows) changedSince(ino lcfs.Ino, v uint64, from uint32) (list []uint32) {
 	for _, file := range l.files {
 		for _, c := range slices.Backward(file[ino]) {
 			if c.v <= v {
@@ -59,9 +60,9 @@ func (l *recentWindows) since(ino lcfs.Ino, v uint64, from uint32) (list []uint3
 	return slices.Compact(list)
 }
 
-// windows returns the records of at most MaxList of the windows that since lists.
-func (l *recentWindows) windows(v *View, ino lcfs.Ino, since uint64, from uint32) (windows []meta.Window) {
-	list := l.since(ino, since, from)
+// readChangedSince returns the records of at most MaxList of the windows that changedSince lists.
+func (l *recentWindows) readChangedSince(v *View, ino lcfs.Ino, since uint64, from uint32) (windows []meta.Window) {
+	list := l.changedSince(ino, since, from)
 	for _, i := range list[:min(len(list), MaxList)] {
 		if w, ok := v.Window(ino, i); ok {
 			windows = append(windows, w)

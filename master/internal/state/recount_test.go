@@ -16,30 +16,30 @@ type census struct {
 	inodes       map[lcfs.Ino]meta.Inode
 	extents      map[lcfs.Ino][]meta.Extent
 	names        []meta.Dentry
-	rows         uint64             // sys.Projects
-	metadata     map[lcfs.Ino]int64 // the costs of the rows up to sys.Counted
+	rows         uint64             // totals.Projects
+	metadata     map[lcfs.Ino]int64 // the costs of the rows up to totals.Counted
 }
 
 func takeCensus(m *Machine) *census {
 	c := &census{projects: map[lcfs.ProjectID]Project{}, sessions: map[lcfs.SessionID]bool{},
 		inodes: map[lcfs.Ino]meta.Inode{}, extents: map[lcfs.Ino][]meta.Extent{}}
 	m.View(func(v *View) {
-		c.rows, c.reservations = m.sys.Projects, v.Reservations()
-		c.names = all(v.r, key(meta.Dentries), meta.ParseDentry)
-		for _, p := range all(v.r, key(tProject), parse[Project]) {
+		c.rows, c.reservations = m.totals.Projects, v.Reservations()
+		c.names = readAllRows(v.r, tableKey(meta.Dentries), meta.ParseDentry)
+		for _, p := range readAllRows(v.r, tableKey(tProject), parseRecord[Project]) {
 			c.projects[p.ID] = p
 		}
 		for _, s := range v.Sessions() {
 			c.sessions[s.SID] = true
 		}
-		for _, n := range all(v.r, key(meta.Inodes), meta.ParseInode) {
+		for _, n := range readAllRows(v.r, tableKey(meta.Inodes), meta.ParseInode) {
 			c.inodes[n.Ino] = n
 		}
-		v.r.scan(key(meta.Extents), nil, func(key, val []byte) bool {
-			c.extents[inodeIn(key)] = append(c.extents[inodeIn(key)], parsed(key, val, meta.ParseExtent))
+		v.r.scan(tableKey(meta.Extents), nil, func(key, val []byte) bool {
+			c.extents[inodeOfKey(key)] = append(c.extents[inodeOfKey(key)], mustParse(key, val, meta.ParseExtent))
 			return true
 		})
-		c.metadata = weighRows(v.r, m.sys.Counted)
+		c.metadata = weighRows(v.r, m.totals.Counted)
 	})
 	return c
 }

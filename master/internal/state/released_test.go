@@ -14,8 +14,8 @@ import (
 // a workload. Both must give the same rows, and must reach the newest format.
 func TestReleasedStores(t *testing.T) {
 	for name, format := range map[string]uint8{
-		"1-cf5c48d": 0, "2-815ecf3": versionedSys, "3-815ecf3": snapshotSys, "4-815ecf3": indexedSys,
-		"5-bc2561e6": codedSys, "6-bc2561e6": projectSys,
+		"1-cf5c48d": 0, "2-815ecf3": versionedFormat, "3-815ecf3": snapshotFormat, "4-815ecf3": indexedFormat,
+		"5-bc2561e6": codedFormat, "6-bc2561e6": projectFormat,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "released", name)
@@ -29,7 +29,7 @@ func TestReleasedStores(t *testing.T) {
 			if err := restored.Restore(bytes.NewReader(stream)); err != nil {
 				t.Fatal(err)
 			}
-			if s := opened.sys; s.format != format || s.Counters.Inodes < 20 || digest(opened) != digest(restored) {
+			if s := opened.totals; s.format != format || s.Counters.Inodes < 20 || digest(opened) != digest(restored) {
 				t.Fatalf("the store has format %d and %d inodes, or other rows than its snapshot", s.format,
 					s.Counters.Inodes)
 			}

@@ -38,17 +38,17 @@ func (*OverdrawRoom) kind() kind      { return kindOverdrawRoom }
 func (*ExpireReservation) kind() kind { return kindExpireReservation }
 
 func (r *Reservation) fields(c *codec) {
-	u64(c, &r.Project)
-	c.fixed(r.Session[:])
-	amount(c, &r.Held)
-	u64(c, &r.Renewed)
+	u64Field(c, &r.Project)
+	c.arrayField(r.Session[:])
+	amountField(c, &r.Held)
+	u64Field(c, &r.Renewed)
 }
 
 func (k *ReserveRoom) fields(c *codec) {
-	u64(c, &k.Project)
-	amount(c, &k.Keep)
-	amount(c, &k.Need)
-	amount(c, &k.Want)
+	u64Field(c, &k.Project)
+	amountField(c, &k.Keep)
+	amountField(c, &k.Need)
+	amountField(c, &k.Want)
 }
 
 // ReservedRoom returns the reservation that a ReserveRoom has made.
@@ -70,15 +70,17 @@ func reservationKey(id lcfs.ProjectID, sid lcfs.SessionID) []byte {
 }
 
 // Reservations returns the reservations in all projects. Only sessions that write have one.
-func (v *View) Reservations() []Reservation { return all(v.r, key(tReservation), parse[Reservation]) }
+func (v *View) Reservations() []Reservation {
+	return readAllRows(v.r, tableKey(tReservation), parseRecord[Reservation])
+}
 
 func (r *reader) reservations(id lcfs.ProjectID) []Reservation {
-	return all(r, idKey(tReservation, uint64(id)), parse[Reservation])
+	return readAllRows(r, idKey(tReservation, uint64(id)), parseRecord[Reservation])
 }
 
 // reservation returns the reservation of a session, which is empty if there is no row.
 func (r *reader) reservation(id lcfs.ProjectID, sid lcfs.SessionID) (_ Reservation, ok bool) {
-	held, ok := row(r, reservationKey(id, sid), parse[Reservation])
+	held, ok := readRow(r, reservationKey(id, sid), parseRecord[Reservation])
 	held.Project, held.Session = id, sid
 	return held, ok
 }
@@ -98,41 +100,41 @@ func ProjectRoom(chain []Project) (unused, free lcfs.Amount) {
 	return unused.Max(lcfs.Amount{}), free.Max(lcfs.Amount{})
 }
 
-// reserve applies a ReserveRoom whose Need may exceed the quotas by beyond bytes.
-func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom, beyond int64) *Result {
-	chain := l.chain(k.Project)
-	if l.ruling(k.Project) == 0 {
-		return refuse(lcfs.NotFound, noProject)
+// reserveRoom applies a ReserveRoom whose Need may exceed the quotas by beyond bytes.
+func (l projectLedger) reserveRoom(sid lcfs.SessionID, k *ReserveRoom, beyond int64) *Result {
+	chain := l.projectChain(k.Project)
+	if l.rulingProject(k.Project) == 0 {
+		return refuseCommand(lcfs.NotFound, noProject)
 	}
 	if chain[0].Top == 0 || !k.Keep.Covers(lcfs.Amount{}) || !k.Need.Covers(k.Keep) || !k.Want.Covers(k.Need) {
-		return refuse(lcfs.Invalid, "not a reservation")
+		return refuseCommand(lcfs.Invalid, "not a reservation")
 	}
 	r, _ := l.reservation(k.Project, sid)
 	for i := range chain {
 		chain[i].Reserved = chain[i].Reserved.Sub(r.Held)
 	}
-	unused, free := r.available(k, chain)
-	bytes, moreBytes := grant(k.Keep.Bytes, k.Need.Bytes, k.Want.Bytes, free.Bytes, unused.Bytes)
-	files, moreFiles := grant(k.Keep.Files, k.Need.Files, k.Want.Files, free.Files, unused.Files)
+	unused, free := r.availableRoom(k, chain)
+	bytes, moreBytes := grantReservation(k.Keep.Bytes, k.Need.Bytes, k.Want.Bytes, free.Bytes, unused.Bytes)
+	files, moreFiles := grantReservation(k.Keep.Files, k.Need.Files, k.Want.Files, free.Files, unused.Files)
 	if beyond > 0 && bytes < k.Need.Bytes {
-		unused, free = r.available(k, widen(chain, beyond))
-		bytes, moreBytes = grant(k.Keep.Bytes, k.Need.Bytes, k.Need.Bytes, free.Bytes, unused.Bytes)
+		unused, free = r.availableRoom(k, widenQuotas(chain, beyond))
+		bytes, moreBytes = grantReservation(k.Keep.Bytes, k.Need.Bytes, k.Need.Bytes, free.Bytes, unused.Bytes)
 	}
 	r.Renewed = l.now
-	l.hold(r, lcfs.Amount{Bytes: bytes, Files: files})
+	l.resizeReservation(r, lcfs.Amount{Bytes: bytes, Files: files})
 	return &Result{First: lcfs.Ino(bytes), Count: uint32(files), More: moreBytes || moreFiles}
 }
 
-// available is Room for the command that replaces r. The totals of the chain do not include r.
-func (r *Reservation) available(k *ReserveRoom, chain []Project) (unused, free lcfs.Amount) {
+// availableRoom is Room for the command that replaces r. The totals of the chain do not include r.
+func (r *Reservation) availableRoom(k *ReserveRoom, chain []Project) (unused, free lcfs.Amount) {
 	unused, free = ProjectRoom(chain)
 	// A quota that was lowered takes back no room that the mount has promised.
 	free = free.Max(r.Held.Min(k.Keep)).Min(mostHeld)
 	return unused.Min(mostHeld), free
 }
 
-// widen returns a copy of a chain with larger quotas of bytes.
-func widen(chain []Project, by int64) []Project {
+// widenQuotas returns a copy of a chain with larger quotas of bytes.
+func widenQuotas(chain []Project, by int64) []Project {
 	chain = slices.Clone(chain)
 	for i := range chain {
 		if quota := &chain[i].Quota; quota.Bytes > 0 {
@@ -142,8 +144,8 @@ func widen(chain []Project, by int64) []Project {
 	return chain
 }
 
-// grant applies the rule of ReserveRoom to bytes or to files.
-func grant(keep, need, want, free, unused int64) (held int64, others bool) {
+// grantReservation applies the rule of ReserveRoom to bytes or to files.
+func grantReservation(keep, need, want, free, unused int64) (held int64, others bool) {
 	switch {
 	case need <= free:
 		return need + min(want-need, (free-need)/spareShare), false
@@ -153,14 +155,14 @@ func grant(keep, need, want, free, unused int64) (held int64, others bool) {
 	return free, free < unused
 }
 
-// hold changes the amount of a reservation.
-func (l ledger) hold(r Reservation, held lcfs.Amount) {
-	l.count(l.chain(r.Project), lcfs.Amount{}, held.Sub(r.Held))
+// resizeReservation changes the amount of a reservation.
+func (l projectLedger) resizeReservation(r Reservation, held lcfs.Amount) {
+	l.addUsage(l.projectChain(r.Project), lcfs.Amount{}, held.Sub(r.Held))
 	l.putReservation(r, held)
 }
 
 // putReservation stores a reservation with a new amount, and leaves the totals to the caller.
-func (l ledger) putReservation(r Reservation, held lcfs.Amount) {
+func (l projectLedger) putReservation(r Reservation, held lcfs.Amount) {
 	row := reservationKey(r.Project, r.Session)
 	if r.Held = held; held != (lcfs.Amount{}) {
 		l.putRecord(row, &r)
@@ -169,28 +171,29 @@ func (l ledger) putReservation(r Reservation, held lcfs.Amount) {
 	}
 }
 
-func (l ledger) expire(k *ExpireReservation) *Result {
+func (l projectLedger) expireReservation(k *ExpireReservation) *Result {
 	if r, ok := l.reservation(k.Project, k.Session); ok && r.Renewed == k.Renewed {
-		l.release(r)
+		l.releaseReservation(r)
 	}
 	return &Result{}
 }
 
-func (l ledger) endSession(sid lcfs.SessionID) {
-	if l.m.sys.Projects == 0 {
+func (l projectLedger) releaseSessionReservations(sid lcfs.SessionID) {
+	if l.m.totals.Projects == 0 {
 		return
 	}
-	for _, r := range all(&l.reader, key(tReservation), parse[Reservation]) {
+	for _, r := range readAllRows(&l.reader, tableKey(tReservation), parseRecord[Reservation]) {
 		if r.Session == sid {
-			l.release(r)
+			l.releaseReservation(r)
 		}
 	}
 }
 
-// release deletes a reservation, and with it a project that still waits for its directory.
-func (l ledger) release(r Reservation) {
-	l.hold(r, lcfs.Amount{})
+// releaseReservation deletes a reservation, and with it a project that still waits for its
+// directory.
+func (l projectLedger) releaseReservation(r Reservation) {
+	l.resizeReservation(r, lcfs.Amount{})
 	if p, ok := l.project(r.Project); ok && p.Top == 0 {
-		l.remove(p.ID)
+		l.removeProjectRows(p.ID)
 	}
 }

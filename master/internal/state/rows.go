@@ -17,9 +17,9 @@ type Settings struct {
 }
 
 func (s *Settings) fields(c *codec) {
-	u8(c, &s.Replicas)
-	u8(c, &s.MinReplicas)
-	u64(c, &s.EraseAfter)
+	u8Field(c, &s.Replicas)
+	u8Field(c, &s.MinReplicas)
+	u64Field(c, &s.EraseAfter)
 }
 
 // Cluster is the row with the cluster's identity, secrets and settings. Init creates it.
@@ -31,9 +31,9 @@ type Cluster struct {
 }
 
 func (s *Cluster) fields(c *codec) {
-	c.fixed(s.CID[:])
-	u16(c, &s.Incarnation)
-	c.bytes(&s.Secrets)
+	c.arrayField(s.CID[:])
+	u16Field(c, &s.Incarnation)
+	c.bytesField(&s.Secrets)
 	s.Settings.fields(c)
 }
 
@@ -67,15 +67,15 @@ type Server struct {
 }
 
 func (s *Server) fields(c *codec) {
-	str(c, &s.ID)
-	u8(c, &s.Role)
-	u8(c, &s.State)
-	str(c, &s.Addr)
-	str(c, &s.Gossip)
-	str(c, &s.Zone)
-	str(c, &s.RaftID)
-	u64(c, &s.Boot)
-	u64(c, &s.Capacity)
+	stringField(c, &s.ID)
+	u8Field(c, &s.Role)
+	u8Field(c, &s.State)
+	stringField(c, &s.Addr)
+	stringField(c, &s.Gossip)
+	stringField(c, &s.Zone)
+	stringField(c, &s.RaftID)
+	u64Field(c, &s.Boot)
+	u64Field(c, &s.Capacity)
 }
 
 // Session is one session of a mount.
@@ -92,12 +92,12 @@ type Session struct {
 func (s *Session) Place() string { return s.Host + ":" + s.MountPoint }
 
 func (s *Session) fields(c *codec) {
-	c.fixed(s.SID[:])
-	u64(c, &s.Acked)
-	u64(c, &s.Began)
-	str(c, &s.Client)
-	str(c, &s.Host)
-	str(c, &s.MountPoint)
+	c.arrayField(s.SID[:])
+	u64Field(c, &s.Acked)
+	u64Field(c, &s.Began)
+	stringField(c, &s.Client)
+	stringField(c, &s.Host)
+	stringField(c, &s.MountPoint)
 }
 
 // Token is a join token. The state deletes a token that is used or has expired.
@@ -108,9 +108,9 @@ type Token struct {
 }
 
 func (t *Token) fields(c *codec) {
-	c.fixed(t.Hash[:])
-	u8(c, &t.Role)
-	u64(c, &t.Expiry)
+	c.arrayField(t.Hash[:])
+	u8Field(c, &t.Role)
+	u64Field(c, &t.Expiry)
 }
 
 // Keyring is the volume's keyring. The state does not interpret Data.
@@ -120,8 +120,8 @@ type Keyring struct {
 }
 
 func (k *Keyring) fields(c *codec) {
-	u64(c, &k.Serial)
-	c.bytes(&k.Data)
+	u64Field(c, &k.Serial)
+	c.bytesField(&k.Data)
 }
 
 // ChunkState is the state of a chunk.
@@ -178,39 +178,39 @@ type Chunk struct {
 }
 
 func (k *Chunk) fields(c *codec) {
-	u64(c, &k.ID)
-	c.fixed(k.Header[:])
-	c.fixed(k.Session[:])
-	u8(c, &k.State)
-	u32(c, &k.Length)
-	u32(c, &k.Synced)
-	c.fixed(k.Root[:])
-	c.fixed(k.MAC[:])
-	u64(c, &k.Live)
-	u64(c, &k.Changed)
-	list(c, &k.Replicas, func(r *Replica) {
-		str(c, &r.Server)
-		u64(c, &r.Epoch)
-		u8(c, &r.State)
+	u64Field(c, &k.ID)
+	c.arrayField(k.Header[:])
+	c.arrayField(k.Session[:])
+	u8Field(c, &k.State)
+	u32Field(c, &k.Length)
+	u32Field(c, &k.Synced)
+	c.arrayField(k.Root[:])
+	c.arrayField(k.MAC[:])
+	u64Field(c, &k.Live)
+	u64Field(c, &k.Changed)
+	listField(c, &k.Replicas, func(r *Replica) {
+		stringField(c, &r.Server)
+		u64Field(c, &r.Epoch)
+		u8Field(c, &r.State)
 	})
 	moves := k.ForMoves || k.Moved != 0
 	ruled := k.Asked != 0 || k.Ruled != RuledBytes{} || moves
-	if c.more(k.Kept != 0 || k.Coded() || ruled) {
-		u64(c, &k.Kept)
+	if c.hasOptionalField(k.Kept != 0 || k.Coded() || ruled) {
+		u64Field(c, &k.Kept)
 	}
-	if c.more(k.Coded() || ruled) {
+	if c.hasOptionalField(k.Coded() || ruled) {
 		k.Code.fields(c)
 		for i := range k.Replicas {
-			u8(c, &k.Replicas[i].Shard)
+			u8Field(c, &k.Replicas[i].Shard)
 		}
 	}
-	if c.more(ruled) {
-		u8(c, &k.Asked)
+	if c.hasOptionalField(ruled) {
+		u8Field(c, &k.Asked)
 		k.Ruled.fields(c)
 	}
-	if c.more(moves) {
-		c.flag(&k.ForMoves)
-		u64(c, &k.Moved)
+	if c.hasOptionalField(moves) {
+		c.boolField(&k.ForMoves)
+		u64Field(c, &k.Moved)
 	}
 }
 
@@ -234,11 +234,11 @@ type EraseOrder struct {
 }
 
 func (e *EraseOrder) fields(c *codec) {
-	str(c, &e.Server)
-	u64(c, &e.Chunk)
-	c.fixed(e.Salt[:])
-	u64(c, &e.Epoch)
-	u64(c, &e.After)
+	stringField(c, &e.Server)
+	u64Field(c, &e.Chunk)
+	c.arrayField(e.Salt[:])
+	u64Field(c, &e.Epoch)
+	u64Field(c, &e.After)
 }
 
 // Orphan is an inode that has lost its last name.
@@ -251,15 +251,15 @@ type Orphan struct {
 }
 
 func (o *Orphan) fields(c *codec) {
-	u64(c, &o.Ino)
-	u64(c, &o.Since)
-	c.fixed(o.Held[:])
+	u64Field(c, &o.Ino)
+	u64Field(c, &o.Since)
+	c.arrayField(o.Held[:])
 }
 
 // number is a row that holds one time, term or count.
 type number uint64
 
-func (n *number) fields(c *codec) { u64(c, n) }
+func (n *number) fields(c *codec) { u64Field(c, n) }
 
 // Counters are totals that every command keeps up to date, so that reading them scans no rows.
 type Counters struct {
@@ -274,14 +274,14 @@ type Counters struct {
 }
 
 func (n *Counters) fields(c *codec) {
-	u64(c, &n.Inodes)
-	u64(c, &n.Orphans)
+	u64Field(c, &n.Inodes)
+	u64Field(c, &n.Orphans)
 	for i := range n.Chunks {
-		u64(c, &n.Chunks[i])
+		u64Field(c, &n.Chunks[i])
 	}
-	u64(c, &n.Live)
-	u64(c, &n.Redo)
-	u64(c, &n.Sessions)
+	u64Field(c, &n.Live)
+	u64Field(c, &n.Redo)
+	u64Field(c, &n.Sessions)
 }
 
 const keptText = 256 // bytes that Text keeps

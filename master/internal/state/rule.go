@@ -62,10 +62,10 @@ func (b *RuledBytes) fields(c *codec) {
 			used |= 1 << i
 		}
 	}
-	u8(c, &used)
+	u8Field(c, &used)
 	for i := range b {
 		if used>>i&1 != 0 {
-			u64(c, &b[i])
+			u64Field(c, &b[i])
 		}
 	}
 }
@@ -75,7 +75,7 @@ type Levels [lcfs.MaxReplicas + 1]uint64
 
 func (l *Levels) fields(c *codec) {
 	for i := range l {
-		u64(c, &l[i])
+		u64Field(c, &l[i])
 	}
 }
 
@@ -87,18 +87,18 @@ func LevelClass(r Rule, level int) Class {
 	return classRuled + Class(int(r-1)*len(Levels{})+level)
 }
 
-// countAt adds a chunk to the counters and the class of a level. by = -1 removes the chunk.
-func (cs *chunkSet) countAt(c *Chunk, level, by int) {
+// countAtLevel adds a chunk to the counters and the class of a level. by = -1 removes the chunk.
+func (cs *chunkSet) countAtLevel(c *Chunk, level, by int) {
 	rule := c.Rule()
 	cs.counters().Chunks[level] += uint64(by)
-	if cs.indexed(c.ID) {
-		cs.flag(classKey(LevelClass(rule, level), c.ID), by < 0, by > 0)
+	if cs.isIndexed(c.ID) {
+		cs.setFlagRow(classKey(LevelClass(rule, level), c.ID), by < 0, by > 0)
 	}
 	if rule == 0 {
 		return
 	}
-	k := key(tRuleLevels, []byte{byte(rule)})
-	levels, _ := row(&cs.reader, k, parse[Levels])
+	k := tableKey(tRuleLevels, []byte{byte(rule)})
+	levels, _ := readRow(&cs.reader, k, parseRecord[Levels])
 	if levels[level] += uint64(by); levels == (Levels{}) {
 		cs.del(k)
 	} else {
@@ -118,10 +118,10 @@ func (v *View) CountChunks() Tally {
 	cluster, _ := v.Cluster()
 	t := Tally{Chunks: v.Counters().Chunks, Rules: []Rule{0}}
 	others := t.Chunks
-	v.r.scan(key(tRuleLevels), nil, func(k, val []byte) bool {
+	v.r.scan(tableKey(tRuleLevels), nil, func(k, val []byte) bool {
 		rule := Rule(k[1])
 		t.Rules = append(t.Rules, rule)
-		for level, n := range parsed(k, val, parse[Levels]) {
+		for level, n := range mustParse(k, val, parseRecord[Levels]) {
 			t.ByWanted[rule.Replicas(cluster.Settings)][level] += n
 			others[level] -= n
 		}
@@ -158,21 +158,21 @@ func (t *Tally) WantedNumbers() (numbers []int) {
 	return numbers
 }
 
-// lower moves n chunks down by one level, those with the highest levels first. Among equals it
-// takes the chunks that want the most.
-func (t *Tally) lower(n uint64) {
+// lowerLevels moves n chunks down by one level, those with the highest levels first. Among equals
+// it takes the chunks that want the most.
+func (t *Tally) lowerLevels(n uint64) {
 	before := t.ByWanted
 	for level := lcfs.MaxReplicas; level > 0; level-- {
 		for wanted, levels := range slices.Backward(before[:]) {
 			some := min(n, levels[level])
 			n -= some
-			t.move(wanted, level, level-1, some)
+			t.moveBetweenLevels(wanted, level, level-1, some)
 		}
 	}
 }
 
-// move takes n chunks that want so many replicas from one level to another.
-func (t *Tally) move(wanted, from, to int, n uint64) {
+// moveBetweenLevels takes n chunks that want so many replicas from one level to another.
+func (t *Tally) moveBetweenLevels(wanted, from, to int, n uint64) {
 	for _, l := range []*Levels{&t.Chunks, &t.ByWanted[wanted]} {
 		l[from] -= n
 		l[to] += n

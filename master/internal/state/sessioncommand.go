@@ -12,46 +12,46 @@ import (
 const forgetEnded = 24 * 60 * 60 * 1e9
 
 func (t *tx) beginSession(s *Session) *Result {
-	if t.get(key(tSession, s.SID[:])) != nil {
-		return refuse(lcfs.Exist, "the session lives")
+	if t.get(tableKey(tSession, s.SID[:])) != nil {
+		return refuseCommand(lcfs.Exist, "the session lives")
 	}
-	if t.get(key(tEnded, s.SID[:])) != nil {
-		return refuse(lcfs.Fenced, "")
+	if t.get(tableKey(tEnded, s.SID[:])) != nil {
+		return refuseCommand(lcfs.Fenced, "")
 	}
 	var old [][]byte
-	t.scan(key(tEnded), nil, func(key, val []byte) bool {
-		if int64(parsed(key, val, parse[number])) < t.now-forgetEnded {
+	t.scan(tableKey(tEnded), nil, func(key, val []byte) bool {
+		if int64(mustParse(key, val, parseRecord[number])) < t.now-forgetEnded {
 			old = append(old, slices.Clone(key))
 		}
 		return true
 	})
 	t.delAll(old)
 	s.Began, s.Acked = t.now, 0
-	t.putRecord(key(tSession, s.SID[:]), s)
+	t.putRecord(tableKey(tSession, s.SID[:]), s)
 	t.counters().Sessions++
 	return &Result{}
 }
 
 func (t *tx) endSession(sid lcfs.SessionID) *Result {
-	if t.get(key(tSession, sid[:])) == nil {
+	if t.get(tableKey(tSession, sid[:])) == nil {
 		return &Result{}
 	}
-	for _, k := range t.keys(key(tOpen, sid[:]), math.MaxInt) {
-		t.close(t.load(lcfs.ChunkID(lastID(k))))
+	for _, k := range t.keysWithPrefix(tableKey(tOpen, sid[:]), math.MaxInt) {
+		t.markClosed(t.loadChunk(lcfs.ChunkID(idAtEndOfKey(k))))
 	}
-	t.delAll(t.keys(key(tResult, sid[:]), math.MaxInt))
-	ledger{&t.history}.endSession(sid)
-	t.del(key(tSession, sid[:]))
+	t.delAll(t.keysWithPrefix(tableKey(tResult, sid[:]), math.MaxInt))
+	projectLedger{&t.history}.releaseSessionReservations(sid)
+	t.del(tableKey(tSession, sid[:]))
 	t.putSleepNote(&PutSleepNote{SID: sid})
-	t.putNumber(key(tEnded, sid[:]), uint64(t.now))
+	t.putNumber(tableKey(tEnded, sid[:]), uint64(t.now))
 	t.counters().Sessions--
 	return &Result{}
 }
 
 // putSleepNote stores or deletes the note of a silent session.
 func (t *tx) putSleepNote(k *PutSleepNote) *Result {
-	switch row := key(tSleep, k.SID[:]); {
-	case len(k.Has) > 0 && t.get(key(tSession, k.SID[:])) != nil:
+	switch row := tableKey(tSleep, k.SID[:]); {
+	case len(k.Has) > 0 && t.get(tableKey(tSession, k.SID[:])) != nil:
 		t.putRecord(row, k)
 	case len(k.Has) == 0 && t.get(row) != nil:
 		t.del(row)
@@ -60,7 +60,7 @@ func (t *tx) putSleepNote(k *PutSleepNote) *Result {
 }
 
 func (t *tx) putLastMount(k *LastMount) *Result {
-	switch row := key(tLastMount, k.MemberKey[:]); {
+	switch row := tableKey(tLastMount, k.MemberKey[:]); {
 	case k.At != 0:
 		t.putRecord(row, k)
 	case t.get(row) != nil:
@@ -69,97 +69,97 @@ func (t *tx) putLastMount(k *LastMount) *Result {
 	return &Result{}
 }
 
-// recorded is the result of a session's command, kept until the mount has received it.
-type recorded struct {
+// recordedResult is the result of a session's command, kept until the mount has received it.
+type recordedResult struct {
 	Hash   [16]byte
 	Result Result
 }
 
-func (r *recorded) fields(c *codec) {
-	c.fixed(r.Hash[:])
+func (r *recordedResult) fields(c *codec) {
+	c.arrayField(r.Hash[:])
 	r.Result.fields(c)
 }
 
-// sessionCommand applies a session's command exactly once.
-func (t *tx) sessionCommand(k *SessionCommand) *Result {
-	s, ok := row(&t.reader, key(tSession, k.SID[:]), parse[Session])
+// applySessionCommand applies a session's command exactly once.
+func (t *tx) applySessionCommand(k *SessionCommand) *Result {
+	s, ok := readRow(&t.reader, tableKey(tSession, k.SID[:]), parseRecord[Session])
 	if !ok {
-		return refuse(lcfs.Fenced, "")
+		return refuseCommand(lcfs.Fenced, "")
 	}
 	if k.Seq <= s.Acked || k.Acked >= k.Seq {
-		return refuse(lcfs.Invalid, "the answer to this command has been acknowledged")
+		return refuseCommand(lcfs.Invalid, "the answer to this command has been acknowledged")
 	}
 	answer := resultKey(k.SID, k.Seq)
-	if old, ok := row(&t.reader, answer, parse[recorded]); ok {
+	if old, ok := readRow(&t.reader, answer, parseRecord[recordedResult]); ok {
 		if old.Hash == k.Hash {
 			return &old.Result
 		}
 		t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
-		return refuse(lcfs.Fenced, "a command came again with other content")
+		return refuseCommand(lcfs.Fenced, "a command came again with other content")
 	}
 	if k.Seq-max(k.Acked, s.Acked) > lcfs.MaxOutstanding {
-		return refuse(lcfs.Limit, "too many unanswered commands")
+		return refuseCommand(lcfs.Limit, "too many unanswered commands")
 	}
 	if c, ok := k.Body.(*Commit); ok && c.After > max(k.Acked, s.Acked) && !t.tookEffect(k.SID, c.After) {
 		// not recorded: if the leader has refused the earlier commit, the mount may send both again
-		return refuse(lcfs.Conflict, "an earlier commit was refused")
+		return refuseCommand(lcfs.Conflict, "an earlier commit was refused")
 	}
 	if k.Acked > s.Acked {
-		t.acknowledge(&s, k.Acked)
+		t.dropAcknowledgedResults(&s, k.Acked)
 	}
 	if _, ok := k.Body.(*EndSession); ok {
 		return t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
 	}
 	var r *Result
 	if c, ok := k.Body.(*Commit); ok {
-		r = t.commitLiving(k, c)
+		r = t.commitSkippingFreed(k, c)
 	} else {
-		r = t.applyOrUndo(func() *Result { return t.body(k) })
+		r = t.applyOrUndo(func() *Result { return t.applySessionBody(k) })
 	}
-	t.putRecord(answer, &recorded{k.Hash, *r})
+	t.putRecord(answer, &recordedResult{k.Hash, *r})
 	return r
 }
 
 // tookEffect reports whether a command of a session has a recorded result that is no refusal.
 func (t *tx) tookEffect(sid lcfs.SessionID, seq uint64) bool {
-	r, ok := row(&t.reader, resultKey(sid, seq), parse[recorded])
+	r, ok := readRow(&t.reader, resultKey(sid, seq), parseRecord[recordedResult])
 	return ok && r.Result.Kind == 0
 }
 
-// acknowledge deletes the results that the mount has received.
-func (t *tx) acknowledge(s *Session, upTo uint64) {
+// dropAcknowledgedResults deletes the results that the mount has received.
+func (t *tx) dropAcknowledgedResults(s *Session, upTo uint64) {
 	for seq := s.Acked + 1; seq <= min(upTo, s.Acked+lcfs.MaxOutstanding); seq++ {
 		if r := resultKey(s.SID, seq); t.get(r) != nil {
 			t.del(r)
 		}
 	}
 	s.Acked = upTo
-	t.putRecord(key(tSession, s.SID[:]), s)
+	t.putRecord(tableKey(tSession, s.SID[:]), s)
 }
 
-func (t *tx) body(k *SessionCommand) *Result {
+func (t *tx) applySessionBody(k *SessionCommand) *Result {
 	switch b := k.Body.(type) {
 	case *OpenChunk:
 		return t.openChunk(k.SID, b)
 	case *CloseChunk:
-		if c := t.load(b.Chunk); c != nil && c.Session != k.SID {
-			return refuse(lcfs.Invalid, "another session's chunk")
+		if c := t.loadChunk(b.Chunk); c != nil && c.Session != k.SID {
+			return refuseCommand(lcfs.Invalid, "another session's chunk")
 		}
 		return t.closeChunk(b.Chunk)
 	case *NewRange:
-		return t.newRange(k.SID, b.Count)
+		return t.allocateInodeRange(k.SID, b.Count)
 	case *PutKeyring:
 		return t.putKeyring(&b.Keyring)
 	case *CreateProject:
-		return ledger{&t.history}.create(k.SID, b)
+		return projectLedger{&t.history}.createProject(k.SID, b)
 	case *SetProject:
-		return ledger{&t.history}.set(b)
+		return projectLedger{&t.history}.setProject(b)
 	case *DeleteProject:
-		return ledger{&t.history}.delete(b.ID)
+		return projectLedger{&t.history}.deleteProject(b.ID)
 	case *ReserveRoom:
-		return ledger{&t.history}.reserve(k.SID, b, 0)
+		return projectLedger{&t.history}.reserveRoom(k.SID, b, 0)
 	case *OverdrawRoom:
-		return ledger{&t.history}.reserve(k.SID, &b.ReserveRoom, lcfs.MaxOverdraft)
+		return projectLedger{&t.history}.reserveRoom(k.SID, &b.ReserveRoom, lcfs.MaxOverdraft)
 	}
 	panic("state: a mount's command that parseEntry let through")
 }
@@ -167,22 +167,24 @@ func (t *tx) body(k *SessionCommand) *Result {
 func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 	cluster, _ := t.cluster()
 	if n := len(k.Servers); n < int(cluster.Settings.MinReplicas) || n > lcfs.MaxReplicas {
-		return refuse(lcfs.Unavailable, "too few servers")
+		return refuseCommand(lcfs.Unavailable, "too few servers")
 	}
-	if t.m.sys.NextChunk >= 1<<lcfs.GroupBits {
-		return refuse(lcfs.Limit, "there are no numbers for chunks left")
+	if t.m.totals.NextChunk >= 1<<lcfs.GroupBits {
+		return refuseCommand(lcfs.Limit, "there are no numbers for chunks left")
 	}
-	c := &Chunk{ID: lcfs.ChunkID(t.id48(t.m.sys.NextChunk)), Session: sid, State: ChunkOpen, Changed: t.now}
-	if t.m.sys.Projects > 0 {
+	c := &Chunk{ID: lcfs.ChunkID(t.withIncarnation(t.m.totals.NextChunk)), Session: sid, State: ChunkOpen,
+		Changed: t.now}
+	if t.m.totals.Projects > 0 {
 		c.Asked = min(k.Replicas, lcfs.MaxReplicas)
 	}
-	c.ForMoves = k.ForMoves && t.allowHolds()
-	t.m.sys.NextChunk++
+	c.ForMoves = k.ForMoves && t.raiseFormatForHolds()
+	t.m.totals.NextChunk++
 	for _, id := range k.Servers {
 		if s, _ := t.server(id); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver || c.Replica(id) != nil {
-			return refuse(lcfs.Unavailable, "no chunkserver to use: "+string(id))
+			return refuseCommand(lcfs.Unavailable, "no chunkserver to use: "+string(id))
 		}
-		c.Replicas = append(c.Replicas, Replica{Server: id, Epoch: lcfs.Epoch(t.id48(t.index)), State: ReplicaWriting})
+		c.Replicas = append(c.Replicas,
+			Replica{Server: id, Epoch: lcfs.Epoch(t.withIncarnation(t.index)), State: ReplicaWriting})
 	}
 	h := seal.Header{Chunk: c.ID, D: k.D, E: k.E, Suite: k.Suite, Salt: k.Salt, VID: k.VID}
 	h.Append(c.Header[:0])
@@ -191,33 +193,33 @@ func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 }
 
 func (t *tx) closeChunk(id lcfs.ChunkID) *Result {
-	if c := t.load(id); c != nil {
-		t.close(c)
+	if c := t.loadChunk(id); c != nil {
+		t.markClosed(c)
 		return &Result{Chunk: id, Length: c.Length}
 	}
 	return &Result{Chunk: id}
 }
 
-func (t *tx) newRange(sid lcfs.SessionID, count uint32) *Result {
+func (t *tx) allocateInodeRange(sid lcfs.SessionID, count uint32) *Result {
 	units := (uint64(count) + RangeUnit - 1) / RangeUnit
-	first := t.m.sys.NextRange
+	first := t.m.totals.NextRange
 	if units == 0 || units > MaxRange/RangeUnit || (first+units)*RangeUnit > 1<<lcfs.GroupBits {
-		return refuse(lcfs.Invalid, "inode numbers out of range")
+		return refuseCommand(lcfs.Invalid, "inode numbers out of range")
 	}
 	for u := first; u < first+units; u++ {
 		t.put(idKey(tRange, u), append([]byte{version}, sid[:]...))
 	}
-	t.m.sys.NextRange += units
+	t.m.totals.NextRange += units
 	return &Result{First: lcfs.Ino(first * RangeUnit), Count: uint32(units * RangeUnit)}
 }
 
 func (t *tx) putKeyring(k *Keyring) *Result {
 	var serial uint64
-	if old, ok := row(&t.reader, tKeyring.All(), parse[Keyring]); ok {
+	if old, ok := readRow(&t.reader, tKeyring.All(), parseRecord[Keyring]); ok {
 		serial = old.Serial
 	}
 	if k.Serial != serial+1 {
-		return refuse(lcfs.Conflict, "the keyring has changed")
+		return refuseCommand(lcfs.Conflict, "the keyring has changed")
 	}
 	t.putRecord(tKeyring.All(), k)
 	return &Result{}

@@ -18,10 +18,10 @@ type Code struct {
 }
 
 func (k *Code) fields(c *codec) {
-	u8(c, &k.Data)
-	u8(c, &k.Parity)
+	u8Field(c, &k.Data)
+	u8Field(c, &k.Parity)
 	for i := range min(k.Parity, erasure.MaxParity) {
-		c.fixed(k.Roots[i][:])
+		c.arrayField(k.Roots[i][:])
 	}
 }
 
@@ -122,9 +122,9 @@ func (*TrimReplica) kind() kind  { return kindTrimReplica }
 func (*AdoptReplica) kind() kind { return kindAdoptReplica }
 
 func (k *PlaceReplica) fields(c *codec) {
-	u64(c, &k.Chunk)
-	str(c, &k.Server)
-	u8(c, &k.Shard)
+	u64Field(c, &k.Chunk)
+	stringField(c, &k.Server)
+	u8Field(c, &k.Shard)
 	k.Code.fields(c)
 	proofFields(c, &k.Proven)
 }
@@ -136,70 +136,70 @@ func (k *TrimReplica) fields(c *codec) {
 
 func (k *AdoptReplica) fields(c *codec) {
 	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
-	u8(c, &k.Shard)
+	u8Field(c, &k.Shard)
 	k.Code.fields(c)
 }
 
 func proofFields(c *codec, proofs *[]Proof) {
-	list(c, proofs, func(p *Proof) {
-		str(c, &p.Server)
-		u64(c, &p.Epoch)
+	listField(c, proofs, func(p *Proof) {
+		stringField(c, &p.Server)
+		u64Field(c, &p.Epoch)
 	})
 }
 
-// coder is the part of tx that changes the form of replicas.
-type coder struct{ *tx }
+// replicaChanger is the part of tx that changes the form of replicas.
+type replicaChanger struct{ *tx }
 
-func (t coder) place(k *PlaceReplica) *Result {
-	c := t.load(k.Chunk)
+func (t replicaChanger) placeReplica(k *PlaceReplica) *Result {
+	c := t.loadChunk(k.Chunk)
 	if c == nil || c.State != ChunkClosed {
-		return refuse(lcfs.NotFound, "no closed chunk")
+		return refuseCommand(lcfs.NotFound, "no closed chunk")
 	}
 	if s, _ := t.server(k.Server); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver {
-		return refuse(lcfs.Unavailable, "no chunkserver to use")
+		return refuseCommand(lcfs.Unavailable, "no chunkserver to use")
 	}
 	if r := c.Replica(k.Server); r != nil && r.State != ReplicaStale &&
-		(r.State != ReplicaGood || !t.isSpare(c, r, among(k.Proven))) {
-		return refuse(lcfs.Exist, "the server has a replica")
+		(r.State != ReplicaGood || !t.isSurplus(c, r, provenBy(k.Proven))) {
+		return refuseCommand(lcfs.Exist, "the server has a replica")
 	}
-	return t.set(c, Replica{k.Server, lcfs.Epoch(t.id48(t.index)), ReplicaCopying, k.Shard}, k.Code)
+	return t.setReplica(c, Replica{k.Server, lcfs.Epoch(t.withIncarnation(t.index)), ReplicaCopying, k.Shard}, k.Code)
 }
 
-func (t coder) trim(k *TrimReplica) *Result {
-	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
+func (t replicaChanger) trimReplica(k *TrimReplica) *Result {
+	c, r := t.loadReplicaWithEpoch(k.Chunk, k.Server, k.Epoch)
 	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
-		return refuse(lcfs.NotFound, "no such replica of a closed chunk")
+		return refuseCommand(lcfs.NotFound, "no such replica of a closed chunk")
 	}
-	if !t.isSpare(c, r, among(k.Proven)) {
-		return refuse(lcfs.Invalid, "too few other replicas are proven")
+	if !t.isSurplus(c, r, provenBy(k.Proven)) {
+		return refuseCommand(lcfs.Invalid, "too few other replicas are proven")
 	}
-	t.erase(c, r)
+	t.orderErase(c, r)
 	return &Result{}
 }
 
-func (t coder) adopt(k *AdoptReplica) *Result {
-	c := t.load(k.Chunk)
+func (t replicaChanger) adoptReplica(k *AdoptReplica) *Result {
+	c := t.loadChunk(k.Chunk)
 	s, _ := t.server(k.Server)
 	if c == nil || c.State != ChunkClosed || s.State != ServerAlive || s.Role != lcfs.RoleChunkserver {
-		return refuse(lcfs.NotFound, "no closed chunk, or no such chunkserver")
+		return refuseCommand(lcfs.NotFound, "no closed chunk, or no such chunkserver")
 	}
 	if cluster, _ := t.cluster(); !k.Follows(c, cluster.Incarnation) {
-		return refuse(lcfs.NotFound, "no such replica")
+		return refuseCommand(lcfs.NotFound, "no such replica")
 	}
-	return t.set(c, Replica{k.Server, k.Epoch, ReplicaGood, k.Shard}, k.Code)
+	return t.setReplica(c, Replica{k.Server, k.Epoch, ReplicaGood, k.Shard}, k.Code)
 }
 
-// set adds a replica to a chunk, or replaces the one on the same server.
-func (t coder) set(c *Chunk, r Replica, code Code) *Result {
+// setReplica adds a replica to a chunk, or replaces the one on the same server.
+func (t replicaChanger) setReplica(c *Chunk, r Replica, code Code) *Result {
 	most := lcfs.MaxReplicas
 	if r.Shard != erasure.Whole {
 		if !code.Fits(c.Length) || r.Shard > code.Shards() || c.Synced < c.Length {
-			return refuse(lcfs.Invalid, "the chunk cannot have this shard")
+			return refuseCommand(lcfs.Invalid, "the chunk cannot have this shard")
 		}
 		if c.Coded() && c.Code != code {
-			return refuse(lcfs.Conflict, "the chunk has shards of another code")
+			return refuseCommand(lcfs.Conflict, "the chunk has shards of another code")
 		}
-		c.Code, t.m.sys.format = code, max(t.m.sys.format, codedSys)
+		c.Code, t.m.totals.format = code, max(t.m.totals.format, codedFormat)
 	}
 	if c.Coded() {
 		most = MaxCodedReplicas
@@ -207,22 +207,22 @@ func (t coder) set(c *Chunk, r Replica, code Code) *Result {
 	if old := c.Replica(r.Server); old != nil {
 		*old = r
 	} else if c.Replicas = append(c.Replicas, r); len(c.Replicas) > most {
-		return refuse(lcfs.Limit, "too many replicas")
+		return refuseCommand(lcfs.Limit, "too many replicas")
 	}
 	c.dropUnusedCode()
 	return &Result{}
 }
 
-// isSpare reports whether a chunk has the wanted margin without the replica r, counting only GOOD
+// isSurplus reports whether a chunk has the wanted margin without the replica r, counting only GOOD
 // replicas on live servers that are proven. While rules change, the wanted margin is not known.
-func (t coder) isSpare(c *Chunk, r *Replica, proven func(*Replica) bool) bool {
+func (t replicaChanger) isSurplus(c *Chunk, r *Replica, proven func(*Replica) bool) bool {
 	cluster, _ := t.cluster()
-	return !t.rulesChanging() && c.Margin(func(p *Replica) bool {
+	return !t.isRuleChangePending() && c.Margin(func(p *Replica) bool {
 		s, _ := t.server(p.Server)
 		return p != r && p.State == ReplicaGood && s.State == ServerAlive && proven(p)
 	}) >= c.Wanted(cluster.Settings)-1
 }
 
-func among(proofs []Proof) func(*Replica) bool {
+func provenBy(proofs []Proof) func(*Replica) bool {
 	return func(r *Replica) bool { return slices.Contains(proofs, Proof{r.Server, r.Epoch}) }
 }

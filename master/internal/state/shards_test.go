@@ -48,7 +48,7 @@ func checkCode(t testing.TB, c *Chunk, format uint8) {
 		return
 	}
 	if last == erasure.Whole || last > c.Code.Shards() || !c.Code.Fits(c.Length) || c.State == ChunkOpen ||
-		c.redo() > 0 || len(c.Replicas) > MaxCodedReplicas || format < codedSys {
+		c.redoBytes() > 0 || len(c.Replicas) > MaxCodedReplicas || format < codedFormat {
 		t.Errorf("%s, in a state of format %d", describeChunk(*c), format)
 	}
 }
@@ -200,7 +200,7 @@ func TestCodedFormat(t *testing.T) {
 	}
 	w.ok(&PlaceReplica{Chunk: id, Server: "c"})
 	w.want(lcfs.Invalid, &PlaceReplica{Chunk: id, Server: "d", Shard: 4, Code: code})
-	if got := w.m.sys.encode()[0]; got != indexedSys {
+	if got := w.m.totals.encode()[0]; got != indexedFormat {
 		t.Errorf("without a shard, row S has version %d", got)
 	}
 	w.ok(&PlaceReplica{Chunk: id, Server: "d", Shard: 3, Code: code})
@@ -210,8 +210,8 @@ func TestCodedFormat(t *testing.T) {
 	}
 	m := openTest(t, w.m.cfg.Dir)
 	defer m.Close()
-	row := m.sys.encode()
-	if row[0] != codedSys || digest(m) != before {
+	row := m.totals.encode()
+	if row[0] != codedFormat || digest(m) != before {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
 }

@@ -39,7 +39,7 @@ func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	if err != nil {
 		return nil, lcfs.E("snapshot", lcfs.IO, err)
 	}
-	return &stateSnapshot{m.freeze(), base}, nil
+	return &stateSnapshot{m.freezeGeneration(), base}, nil
 }
 
 func (s *stateSnapshot) Release() { s.base.Release() }
@@ -62,7 +62,7 @@ func (s *stateSnapshot) write(w io.Writer) error {
 	sum := blake3.New(32, nil)
 	out := bufio.NewWriterSize(io.MultiWriter(z, sum), 256<<10)
 	var head [6]byte
-	merge(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
+	scanOverlayAndStore(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
 		binary.BigEndian.PutUint16(head[:], uint16(len(key)))
 		binary.BigEndian.PutUint32(head[2:], uint32(len(val)))
 		out.Write(head[:]) // Flush returns the error
@@ -92,25 +92,26 @@ func (m *Machine) Restore(r io.Reader) error {
 	}
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	if err := m.swap(); err != nil {
+	if err := m.swapInRestoredStore(); err != nil {
 		return err
 	}
 	m.markIntact(true)
 	return nil
 }
 
-// swap replaces the store and the overlay with the new file. The caller holds writing.
-func (m *Machine) swap() error {
+// swapInRestoredStore replaces the store and the overlay with the new file. The caller holds
+// writing.
+func (m *Machine) swapInRestoredStore() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.store
 	err := m.cfg.Fault.At("state.restore")
 	var s store
 	if err == nil {
-		s, err = replace(filepath.Join(m.cfg.Dir, fileName))
+		s, err = replaceStoreFile(filepath.Join(m.cfg.Dir, fileName))
 	}
 	if err == nil {
-		err = m.use(s)
+		err = m.useStore(s)
 	}
 	if err != nil {
 		return lcfs.E("restore state", lcfs.Other, err)
@@ -123,8 +124,8 @@ func (m *Machine) swap() error {
 	return nil
 }
 
-// replace renames the new file over the old one, syncs the directory, and opens the file.
-func replace(path string) (store, error) {
+// replaceStoreFile renames the new file over the old one, syncs the directory, and opens the file.
+func replaceStoreFile(path string) (store, error) {
 	if err := os.Rename(path+newSuffix, path); err != nil {
 		return nil, err
 	}
@@ -146,7 +147,7 @@ func fillStore(path string, r io.Reader) error {
 		return err
 	}
 	for {
-		key, val, err := rows.next()
+		key, val, err := rows.nextRow()
 		if err == nil && key == nil {
 			return b.Finish()
 		}
@@ -188,9 +189,9 @@ func openSnapshot(r io.Reader) (*snapshotReader, error) {
 	return &snapshotReader{z: z, in: bufio.NewReaderSize(z, 256<<10), sum: blake3.New(32, nil)}, nil
 }
 
-// next returns the next row in fresh memory. A nil key means that the stream has ended and its
+// nextRow returns the next row in fresh memory. A nil key means that the stream has ended and its
 // checksum is right.
-func (s *snapshotReader) next() (key, val []byte, err error) {
+func (s *snapshotReader) nextRow() (key, val []byte, err error) {
 	const op = "read snapshot"
 	n, err := s.read(2)
 	if err != nil {

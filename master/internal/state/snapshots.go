@@ -44,12 +44,12 @@ func (s *Snapshot) IsTemporary() bool { return strings.HasPrefix(s.Name, Tempora
 func (s *Snapshot) IsManual() bool { return !s.Scheduled && !s.IsTemporary() }
 
 func (s *Snapshot) fields(c *codec) {
-	u64(c, &s.Number)
-	str(c, &s.Name)
-	u64(c, &s.Taken)
-	c.flag(&s.Scheduled)
-	c.flag(&s.Going)
-	u64(c, &s.Bytes)
+	u64Field(c, &s.Number)
+	stringField(c, &s.Name)
+	u64Field(c, &s.Taken)
+	c.boolField(&s.Scheduled)
+	c.boolField(&s.Going)
+	u64Field(c, &s.Bytes)
 }
 
 // Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
@@ -63,54 +63,56 @@ type Schedule struct {
 var DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
 
 func (s *Schedule) fields(c *codec) {
-	u32(c, &s.Hourly)
-	u32(c, &s.Daily)
-	u32(c, &s.Weekly)
-	str(c, &s.Dir)
+	u32Field(c, &s.Hourly)
+	u32Field(c, &s.Daily)
+	u32Field(c, &s.Weekly)
+	stringField(c, &s.Dir)
 }
 
 func (r *reader) schedule() Schedule {
-	if s, ok := row(r, key(tSchedule), parse[Schedule]); ok {
+	if s, ok := readRow(r, tableKey(tSchedule), parseRecord[Schedule]); ok {
 		return s
 	}
 	return DefaultSchedule
 }
 
 // snapshots returns all snapshots, oldest first, including dropped ones.
-func (r *reader) snapshots() []Snapshot { return all(r, key(tSnapshot), parse[Snapshot]) }
+func (r *reader) snapshots() []Snapshot {
+	return readAllRows(r, tableKey(tSnapshot), parseRecord[Snapshot])
+}
 
 func (r *reader) snapshot(n uint64) (Snapshot, bool) {
-	return row(r, idKey(tSnapshot, n), parse[Snapshot])
+	return readRow(r, idKey(tSnapshot, n), parseRecord[Snapshot])
 }
 
 func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
-	if !validSnapshot(k.Name) {
-		return refuse(lcfs.Invalid, "not a name for a snapshot")
+	if !isValidSnapshotName(k.Name) {
+		return refuseCommand(lcfs.Invalid, "not a name for a snapshot")
 	}
 	there := t.snapshots()
 	if len(there) >= MaxSnapshots {
-		return refuse(lcfs.Limit, "there are as many snapshots as there can be")
+		return refuseCommand(lcfs.Limit, "there are as many snapshots as there can be")
 	}
 	slots := map[uint64]bool{}
 	for _, s := range there {
 		if s.Name == k.Name && !s.Going {
-			return refuse(lcfs.Exist, "there is a snapshot of this name")
+			return refuseCommand(lcfs.Exist, "there is a snapshot of this name")
 		}
 		slots[s.Number%SnapshotSlots] = true
 	}
-	sys := &t.m.sys
+	totals := &t.m.totals
 	cluster, _ := t.cluster()
-	sys.Snapshots = max(sys.Snapshots, uint64(cluster.Incarnation)*numbers)
-	for sys.Snapshots++; slots[sys.Snapshots%SnapshotSlots]; sys.Snapshots++ {
+	totals.Snapshots = max(totals.Snapshots, uint64(cluster.Incarnation)*numbers)
+	for totals.Snapshots++; slots[totals.Snapshots%SnapshotSlots]; totals.Snapshots++ {
 	}
-	sys.format, sys.Latest = max(sys.format, snapshotSys), sys.Snapshots
-	t.putSnapshot(&Snapshot{Number: sys.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled})
-	t.omitProjects(sys.Latest, there)
+	totals.format, totals.Latest = max(totals.format, snapshotFormat), totals.Snapshots
+	t.putSnapshot(&Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled})
+	t.omitProjects(totals.Latest, there)
 	return &Result{}
 }
 
-// validSnapshot reports whether name is a valid file name.
-func validSnapshot(name string) bool {
+// isValidSnapshotName reports whether name is a valid file name.
+func isValidSnapshotName(name string) bool {
 	return name != "" && len(name) <= lcfs.MaxName && name != "." && name != ".." && utf8.ValidString(name) &&
 		!strings.ContainsAny(name, "/\x00")
 }
@@ -124,11 +126,11 @@ func (t *tx) dropSnapshot(k *DropSnapshot) *Result {
 	}
 	s.Going = true
 	t.putSnapshot(&s)
-	if t.m.sys.Latest == s.Number {
-		t.m.sys.Latest = 0
+	if t.m.totals.Latest == s.Number {
+		t.m.totals.Latest = 0
 		for _, s := range t.snapshots() {
 			if !s.Going {
-				t.m.sys.Latest = s.Number
+				t.m.totals.Latest = s.Number
 			}
 		}
 	}
@@ -141,7 +143,7 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 		return &Result{}
 	}
 	if !s.Going {
-		return refuse(lcfs.Invalid, "the snapshot has not been dropped")
+		return refuseCommand(lcfs.Invalid, "the snapshot has not been dropped")
 	}
 	t.freeing = s.Number
 	var before, heir Snapshot
@@ -152,10 +154,10 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 			heir = other
 		}
 	}
-	if t.free(s.Number, before.Number, t.step) {
+	if t.freeOldRows(s.Number, before.Number, t.step) {
 		return &Result{More: true}
 	}
-	t.delAll(t.keys(idKey(tOmission, s.Number), lcfs.MaxProjects))
+	t.delAll(t.keysWithPrefix(idKey(tOmission, s.Number), lcfs.MaxProjects))
 	t.del(idKey(tSnapshot, s.Number))
 	if t.freeing = heir.Number; heir.Number != 0 {
 		heir.Bytes += s.Bytes
@@ -164,15 +166,15 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 	return &Result{}
 }
 
-// charge adds a change of the bytes that only snapshots keep to one snapshot: the one that is being
-// freed, or else the newest. So the Bytes of all snapshots add up to sys.Kept.
-func (t *tx) charge(bytes int64) {
+// chargeKeptBytes adds a change of the bytes that only snapshots keep to one snapshot: the one that
+// is being freed, or else the newest. So the Bytes of all snapshots add up to totals.Kept.
+func (t *tx) chargeKeptBytes(bytes int64) {
 	if bytes == 0 {
 		return
 	}
 	number := t.freeing
 	if number == 0 {
-		number = t.m.sys.Latest
+		number = t.m.totals.Latest
 	}
 	s, ok := t.snapshot(number)
 	if !ok { // all have been dropped

@@ -31,13 +31,13 @@ func newPastRows() *pastRows {
 func (p *pastRows) add(key, val []byte) {
 	switch table(key[0]) {
 	case tSnapshot:
-		s := parsed(key, val, parse[Snapshot])
+		s := mustParse(key, val, parseRecord[Snapshot])
 		p.snapshots[s.Number] = s
 	case tOldRow:
 		of := key[9:]
-		p.aside[fmt.Sprintf("%q@%d", of, be.Uint64(key[1:]))] = !isNothing(val)
-		if table(of[0]) == meta.Extents && !isNothing(val) {
-			e := parsed(key, val, meta.ParseExtent)
+		p.aside[fmt.Sprintf("%q@%d", of, be.Uint64(key[1:]))] = !isAbsentRow(val)
+		if table(of[0]) == meta.Extents && !isAbsentRow(val) {
+			e := mustParse(key, val, meta.ParseExtent)
 			p.kept[e.Chunk] += int64(e.Len)
 		}
 	case tNotes:
@@ -56,8 +56,8 @@ func (p *pastRows) check(t testing.TB, m *Machine) {
 	if !maps.Equal(p.aside, p.noted) {
 		t.Errorf("%d rows put aside, %d noted", len(p.aside), len(p.noted))
 	}
-	if p.only != m.sys.Kept {
-		t.Errorf("%d bytes are there only for snapshots, the total is %d", p.only, m.sys.Kept)
+	if p.only != m.totals.Kept {
+		t.Errorf("%d bytes are there only for snapshots, the total is %d", p.only, m.totals.Kept)
 	}
 	var all int64
 	for _, s := range p.snapshots {
@@ -119,8 +119,8 @@ func TestSnapshots(t *testing.T) {
 					t.Errorf("%q is left", key)
 				}
 			})
-			if w.m.sys.Kept != 0 {
-				t.Errorf("%d bytes are kept", w.m.sys.Kept)
+			if w.m.totals.Kept != 0 {
+				t.Errorf("%d bytes are kept", w.m.totals.Kept)
 			}
 		})
 	}
@@ -161,7 +161,7 @@ func (w *workload) snapshots(taken map[uint64]map[string]string) {
 	switch n := w.rnd.IntN(10); {
 	case n < 4:
 		w.ok(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
-		taken[w.m.sys.Latest] = w.content()
+		taken[w.m.totals.Latest] = w.content()
 	case n < 6 && len(numbers) > 0:
 		n := numbers[w.rnd.IntN(len(numbers))]
 		delete(taken, n)
@@ -258,7 +258,7 @@ func TestRestoredSnapshots(t *testing.T) {
 	defer w.m.Close()
 	take := func(name string) uint64 {
 		w.ok(&TakeSnapshot{Name: name})
-		return w.m.sys.Latest
+		return w.m.totals.Latest
 	}
 	for range 300 {
 		w.step()

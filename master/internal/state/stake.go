@@ -16,8 +16,8 @@ type stake struct {
 }
 
 func (s *stake) fields(c *codec) {
-	u64(c, &s.Bytes)
-	u8(c, &s.Replicas)
+	u64Field(c, &s.Bytes)
+	u8Field(c, &s.Replicas)
 }
 
 func stakeKey(p lcfs.ProjectID, c lcfs.ChunkID) []byte {
@@ -32,8 +32,8 @@ type keptFile struct {
 }
 
 func (f *keptFile) fields(c *codec) {
-	u64(c, &f.Project)
-	u64(c, &f.Extents)
+	u64Field(c, &f.Project)
+	u64Field(c, &f.Extents)
 }
 
 // ruleChange is the row of a project whose number of replicas has changed, while Sweep applies the
@@ -44,8 +44,8 @@ type ruleChange struct {
 }
 
 func (r *ruleChange) fields(c *codec) {
-	u64(c, &r.Project)
-	u64(c, &r.Chunk)
+	u64Field(c, &r.Project)
+	u64Field(c, &r.Chunk)
 }
 
 // AskedReplicas returns the number of replicas that a project or an outer one asks for, or 0 if the
@@ -63,36 +63,36 @@ func askedReplicas(chain []Project) uint8 {
 
 // RulesChanging reports whether some chunks may still have an outdated rule. The state lets no
 // replica of a live chunk go meanwhile.
-func (v *View) RulesChanging() bool { return v.r.rulesChanging() }
+func (v *View) RulesChanging() bool { return v.r.isRuleChangePending() }
 
-func (r *reader) rulesChanging() bool {
-	return r.m.sys.format >= projectSys && len(r.keys(key(tRuleChange), 1)) > 0
+func (r *reader) isRuleChangePending() bool {
+	return r.m.totals.format >= projectFormat && len(r.keysWithPrefix(tableKey(tRuleChange), 1)) > 0
 }
 
 // stakes keeps the stakes, and Chunk.Ruled, in step with the extents.
 type stakes struct{ *chunkSet }
 
 func (s stakes) projectOf(ino lcfs.Ino) lcfs.ProjectID {
-	n, _ := row(&s.reader, meta.Inodes.Key(ino), meta.ParseInode)
+	n, _ := readRow(&s.reader, meta.Inodes.Key(ino), meta.ParseInode)
 	return n.Project()
 }
 
-// add adds an extent to a project's stake; by = -1 subtracts the extent. It reports whether the
-// number is that of a project.
-func (s stakes) add(id lcfs.ProjectID, e *meta.Extent, by int64) bool {
+// countExtent adds an extent to a project's stake; by = -1 subtracts the extent. It reports whether
+// the number is that of a project.
+func (s stakes) countExtent(id lcfs.ProjectID, e *meta.Extent, by int64) bool {
 	if id == 0 {
 		return false
 	}
 	k := stakeKey(id, e.Chunk)
-	st, ok := row(&s.reader, k, parse[stake])
+	st, ok := readRow(&s.reader, k, parseRecord[stake])
 	if !ok {
-		chain := s.chain(id)
+		chain := s.projectChain(id)
 		if len(chain) == 0 || by < 0 {
 			return false
 		}
 		st.Replicas = askedReplicas(chain)
 	}
-	s.load(e.Chunk).Ruled.add(st.Replicas, by*int64(e.Len))
+	s.loadChunk(e.Chunk).Ruled.add(st.Replicas, by*int64(e.Len))
 	if st.Bytes += by * int64(e.Len); st.Bytes == 0 {
 		s.del(k)
 	} else {
@@ -104,41 +104,41 @@ func (s stakes) add(id lcfs.ProjectID, e *meta.Extent, by int64) bool {
 // addExtents adds the extents of a Commit, once its new inodes have their projects.
 func (s stakes) addExtents(extents []meta.FileExtent) {
 	for i := range extents {
-		s.add(s.projectOf(extents[i].Ino), &extents[i].Extent, 1)
+		s.countExtent(s.projectOf(extents[i].Ino), &extents[i].Extent, 1)
 	}
 }
 
-// cut subtracts the extent with this key, which is about to be deleted.
-func (s stakes) cut(key []byte) {
-	if s.m.sys.Projects == 0 {
+// subtractExtent subtracts the extent with this key, which is about to be deleted.
+func (s stakes) subtractExtent(key []byte) {
+	if s.m.totals.Projects == 0 {
 		return
 	}
-	if id := s.projectOf(inodeIn(key)); id != 0 {
-		e := parsed(key, s.get(key), meta.ParseExtent)
-		s.add(id, &e, -1)
+	if id := s.projectOf(inodeOfKey(key)); id != 0 {
+		e := mustParse(key, s.get(key), meta.ParseExtent)
+		s.countExtent(id, &e, -1)
 	}
 }
 
-// keep adds a snapshot's old extent with this key; by = -1 subtracts the extent.
-func (s stakes) keep(snapshot uint64, key []byte, e *meta.Extent, by int64) {
-	if s.m.sys.format < projectSys {
+// countSnapshotExtent adds a snapshot's old extent with this key; by = -1 subtracts the extent.
+func (s stakes) countSnapshotExtent(snapshot uint64, key []byte, e *meta.Extent, by int64) {
+	if s.m.totals.format < projectFormat {
 		return
 	}
 	if by < 0 {
 		k := leftBehindKey(snapshot, key)
-		if f, ok := row(&s.reader, k, parse[former]); ok {
-			s.add(f.Project, e, by)
+		if f, ok := readRow(&s.reader, k, parseRecord[formerProjectRow]); ok {
+			s.countExtent(f.Project, e, by)
 			s.del(k)
 			return
 		}
 	}
-	ino := inodeIn(key)
+	ino := inodeOfKey(key)
 	k := idKey(tKeptFile, uint64(ino))
-	f, ok := row(&s.reader, k, parse[keptFile])
+	f, ok := readRow(&s.reader, k, parseRecord[keptFile])
 	if !ok && by > 0 {
 		f.Project = s.projectOf(ino)
 	}
-	if !s.add(f.Project, e, by) {
+	if !s.countExtent(f.Project, e, by) {
 		return
 	}
 	if f.Extents += by; f.Extents == 0 {
@@ -152,27 +152,27 @@ func leftBehindKey(snapshot uint64, extent []byte) []byte {
 	return append(idKey(tLeftBehind, snapshot), extent...)
 }
 
-// leaveBehind lets the old extents of a file stay in their stakes when the file changes its
+// pinSnapshotExtents lets the old extents of a file stay in their stakes when the file changes its
 // project. So a move takes no replica from a snapshot.
-func (s stakes) leaveBehind(ino lcfs.Ino) {
+func (s stakes) pinSnapshotExtents(ino lcfs.Ino) {
 	kept := idKey(tKeptFile, uint64(ino))
-	f, counted := row(&s.reader, kept, parse[keptFile])
+	f, counted := readRow(&s.reader, kept, parseRecord[keptFile])
 	if counted {
 		s.del(kept)
 	}
-	for _, noted := range s.keys(notesKey(meta.Extents.Key(ino)), math.MaxInt) {
+	for _, noted := range s.keysWithPrefix(notesKey(meta.Extents.Key(ino)), math.MaxInt) {
 		extent := noted[1:]
-		for _, n := range s.notes(extent) {
-			if k := leftBehindKey(n, extent); s.get(k) == nil && !isNothing(s.get(oldRowKey(n, extent))) {
-				s.putRecord(k, &former{f.Project})
+		for _, n := range s.snapshotsWithOldRow(extent) {
+			if k := leftBehindKey(n, extent); s.get(k) == nil && !isAbsentRow(s.get(oldRowKey(n, extent))) {
+				s.putRecord(k, &formerProjectRow{f.Project})
 			}
 		}
 	}
 }
 
-// passOn follows an old row that passes from one snapshot to another.
-func (s stakes) passOn(from, to uint64, key []byte) {
-	if s.m.sys.format < projectSys || table(key[0]) != meta.Extents {
+// passOldRowOn follows an old row that passes from one snapshot to another.
+func (s stakes) passOldRowOn(from, to uint64, key []byte) {
+	if s.m.totals.format < projectFormat || table(key[0]) != meta.Extents {
 		return
 	}
 	if val := s.get(leftBehindKey(from, key)); val != nil {
@@ -181,36 +181,36 @@ func (s stakes) passOn(from, to uint64, key []byte) {
 	}
 }
 
-// beginChange has Sweep apply a project's new number of replicas. An earlier change of the same
+// beginRuleChange has Sweep apply a project's new number of replicas. An earlier change of the same
 // project begins again.
-func (s stakes) beginChange(p *Project) {
-	empty := p.Used.Files <= 1 && len(s.keys(idKey(tStake, uint64(p.ID)), 1)) == 0
+func (s stakes) beginRuleChange(p *Project) {
+	empty := p.Used.Files <= 1 && len(s.keysWithPrefix(idKey(tStake, uint64(p.ID)), 1)) == 0
 	if !empty {
 		s.putRecord(idKey(tRuleChange, uint64(p.ID)), &ruleChange{})
 	}
 }
 
-// continueChange handles the next stakes for the first change: at most limit of them. A project
+// continueRuleChange handles the next stakes for the first change: at most limit of them. A project
 // that the change does not concern counts as one stake.
-func (s stakes) continueChange(limit int) {
-	change := s.keys(key(tRuleChange), 1)[0]
-	at, _ := row(&s.reader, change, parse[ruleChange])
-	changed := func(p Project) bool { return uint64(p.ID) == lastID(change) }
+func (s stakes) continueRuleChange(limit int) {
+	change := s.keysWithPrefix(tableKey(tRuleChange), 1)[0]
+	at, _ := readRow(&s.reader, change, parseRecord[ruleChange])
+	changed := func(p Project) bool { return uint64(p.ID) == idAtEndOfKey(change) }
 	for range limit {
-		k, st := s.first(stakeKey(at.Project, at.Chunk))
+		k, st := s.firstStakeFrom(stakeKey(at.Project, at.Chunk))
 		if k == nil {
 			s.del(change)
 			return
 		}
-		id, chunk := lcfs.ProjectID(be.Uint64(k[1:])), lcfs.ChunkID(lastID(k))
-		chain := s.chain(id)
+		id, chunk := lcfs.ProjectID(be.Uint64(k[1:])), lcfs.ChunkID(idAtEndOfKey(k))
+		chain := s.projectChain(id)
 		if !slices.ContainsFunc(chain, changed) {
 			at = ruleChange{id, 1<<64 - 1} // no chunk has this id
 			continue
 		}
 		at = ruleChange{id, chunk + 1}
 		if asked := askedReplicas(chain); asked != st.Replicas {
-			c := s.load(chunk)
+			c := s.loadChunk(chunk)
 			c.Ruled.add(st.Replicas, -st.Bytes)
 			c.Ruled.add(asked, st.Bytes)
 			s.putRecord(k, &stake{st.Bytes, asked})
@@ -219,10 +219,10 @@ func (s stakes) continueChange(limit int) {
 	s.putRecord(change, &at)
 }
 
-// first returns the first stake from a key on. k is nil if there is none.
-func (s stakes) first(from []byte) (k []byte, st stake) {
-	s.scan(key(tStake), from, func(key, val []byte) bool {
-		k, st = slices.Clone(key), parsed(key, val, parse[stake])
+// firstStakeFrom returns the first stake from a key on. k is nil if there is none.
+func (s stakes) firstStakeFrom(from []byte) (k []byte, st stake) {
+	s.scan(tableKey(tStake), from, func(key, val []byte) bool {
+		k, st = slices.Clone(key), mustParse(key, val, parseRecord[stake])
 		return false
 	})
 	return k, st

@@ -31,25 +31,25 @@ func readStakeRows(m *Machine) stakeRows {
 	r := stakeRows{projects: map[lcfs.Ino]lcfs.ProjectID{}, stakes: map[string]stake{}, kept: map[lcfs.Ino]keptFile{},
 		levels: map[Rule]Levels{}, left: map[string]lcfs.ProjectID{}}
 	allRows(m, func(key, val []byte) {
-		old := table(key[0]) == tOldRow && !isNothing(val)
+		old := table(key[0]) == tOldRow && !isAbsentRow(val)
 		var behind string
 		if old {
 			behind, key = string(rune(tLeftBehind))+string(key[1:]), key[9:]
 		}
 		switch table(key[0]) {
 		case meta.Extents:
-			r.uses = append(r.uses, extentUse{parsed(key, val, meta.ParseExtent), inodeIn(key), old, behind})
+			r.uses = append(r.uses, extentUse{mustParse(key, val, meta.ParseExtent), inodeOfKey(key), old, behind})
 		case meta.Inodes:
-			n := parsed(key, val, meta.ParseInode)
+			n := mustParse(key, val, meta.ParseInode)
 			r.projects[n.Ino] = n.Project() // old records come first, in ascending order
 		case tLeftBehind:
-			r.left[string(key)] = parsed(key, val, parse[former]).Project
+			r.left[string(key)] = mustParse(key, val, parseRecord[formerProjectRow]).Project
 		case tStake:
-			r.stakes[string(key)] = parsed(key, val, parse[stake])
+			r.stakes[string(key)] = mustParse(key, val, parseRecord[stake])
 		case tKeptFile:
-			r.kept[lcfs.Ino(lastID(key))] = parsed(key, val, parse[keptFile])
+			r.kept[lcfs.Ino(idAtEndOfKey(key))] = mustParse(key, val, parseRecord[keptFile])
 		case tRuleLevels:
-			r.levels[Rule(key[1])] = parsed(key, val, parse[Levels])
+			r.levels[Rule(key[1])] = mustParse(key, val, parseRecord[Levels])
 		}
 	})
 	return r
@@ -261,7 +261,7 @@ func TestChunkFollowsStrictestProject(t *testing.T) {
 		w.unlink(ino)
 	}
 	w.wants(id, 4, "only a snapshot has the files, and their projects are gone")
-	w.dropSnapshot(w.m.sys.Latest)
+	w.dropSnapshot(w.m.totals.Latest)
 	w.wants(id, 1, "the snapshot is gone")
 	w.ok(w.mount(&DeleteProject{ID: 1}))
 	w.settle()

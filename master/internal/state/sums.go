@@ -2,16 +2,16 @@ package state
 
 import "sort"
 
-// sums holds the checksum of the state after each recent command. Masters compare their checksums
-// at an entry that all of them have applied.
-type sums struct {
+// recentChecksums holds the checksum of the state after each recent command. Masters compare their
+// checksums at an entry that all of them have applied.
+type recentChecksums struct {
 	marks []StateChecksum // a ring once it is full; the oldest is at next
 	next  int
 }
 
 const keptSums = 1 << 16 // 1 MiB
 
-func (s *sums) note(m StateChecksum) {
+func (s *recentChecksums) add(m StateChecksum) {
 	if len(s.marks) < keptSums {
 		s.marks = append(s.marks, m)
 		return
@@ -20,8 +20,8 @@ func (s *sums) note(m StateChecksum) {
 	s.next = (s.next + 1) % len(s.marks)
 }
 
-// before returns the newest checksum at or before a log index.
-func (s *sums) before(index uint64) (m StateChecksum, known bool) {
+// newestUpTo returns the newest checksum at or before a log index.
+func (s *recentChecksums) newestUpTo(index uint64) (m StateChecksum, known bool) {
 	at := func(i int) *StateChecksum { return &s.marks[(s.next+i)%len(s.marks)] }
 	n := sort.Search(len(s.marks), func(i int) bool { return at(i).Index > index })
 	if n == 0 {
@@ -34,8 +34,8 @@ func (s *sums) before(index uint64) (m StateChecksum, known bool) {
 func (m *Machine) Sum(index uint64) (at, sum uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	at = min(index, m.sys.Applied)
-	mark, known := m.sums.before(at)
+	at = min(index, m.totals.Applied)
+	mark, known := m.checksums.newestUpTo(at)
 	if !known {
 		return 0, 0
 	}

@@ -23,81 +23,81 @@ type ServerTransition struct {
 }
 
 func (u *ServerTransition) fields(c *codec) {
-	str(c, &u.Server)
-	u64(c, &u.At)
-	c.flag(&u.Was)
-	c.flag(&u.Is)
-	c.flag(&u.Left)
+	stringField(c, &u.Server)
+	u64Field(c, &u.At)
+	c.boolField(&u.Was)
+	c.boolField(&u.Is)
+	c.boolField(&u.Left)
 }
 
-// counts reports whether the server counts as alive for a chunk.
-func (u *ServerTransition) counts(chunk lcfs.ChunkID) bool {
+// isAliveFor reports whether the server counts as alive for a chunk.
+func (u *ServerTransition) isAliveFor(chunk lcfs.ChunkID) bool {
 	return chunk <= u.At && u.Is || chunk > u.At && u.Was
 }
 
-func transitionKey(s lcfs.ServerID) []byte { return key(tTransition, []byte(s)) }
+func transitionKey(s lcfs.ServerID) []byte { return tableKey(tTransition, []byte(s)) }
 
 // sweeper is the part of tx that applies Sweep.
 type sweeper struct{ *tx }
 
-// sweep does the next step. Result.More reports whether work remains.
-func (t sweeper) sweep() *Result {
-	sys := &t.m.sys
+// runStep does the next step. Result.More reports whether work remains.
+func (t sweeper) runStep() *Result {
+	totals := &t.m.totals
 	switch {
-	case sys.Transitions > 0:
-		u, _ := row(&t.reader, t.keys(key(tTransition), 1)[0], parse[ServerTransition])
+	case totals.Transitions > 0:
+		u, _ := readRow(&t.reader, t.keysWithPrefix(tableKey(tTransition), 1)[0], parseRecord[ServerTransition])
 		t.continueTransition(&u)
-	case t.rulesChanging():
-		stakes{&t.chunkSet}.continueChange(t.page)
-	case sys.format < indexedSys:
-		sys.format = indexedSys
-	case sys.Indexed != math.MaxUint64:
+	case t.isRuleChangePending():
+		stakes{&t.chunkSet}.continueRuleChange(t.page)
+	case totals.format < indexedFormat:
+		totals.format = indexedFormat
+	case totals.Indexed != math.MaxUint64:
 		t.indexChunks()
-	case sys.UsesTo != allExtents:
-		t.indexUses()
+	case totals.UsesTo != allExtents:
+		t.indexExtents()
 	}
-	return &Result{More: t.sweeping()}
+	return &Result{More: t.hasSweepWork()}
 }
 
-func (r *reader) sweeping() bool {
-	sys := &r.m.sys
-	return sys.format < indexedSys || sys.Indexed != math.MaxUint64 || sys.UsesTo != allExtents ||
-		sys.Transitions > 0 || r.rulesChanging()
+func (r *reader) hasSweepWork() bool {
+	totals := &r.m.totals
+	return totals.format < indexedFormat || totals.Indexed != math.MaxUint64 || totals.UsesTo != allExtents ||
+		totals.Transitions > 0 || r.isRuleChangePending()
 }
 
 // allExtents is greater than the key of any extent.
 var allExtents = meta.ExtentKey{Ino: math.MaxUint64, Off: math.MaxInt64}
 
 func (t sweeper) indexChunks() {
-	sys := &t.m.sys
-	keys := t.rest(key(tChunk), chunkKey(sys.Indexed+1))
+	totals := &t.m.totals
+	keys := t.nextPageOfKeys(tableKey(tChunk), chunkKey(totals.Indexed+1))
 	for _, k := range keys {
-		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
+		c, _ := t.chunk(lcfs.ChunkID(idAtEndOfKey(k)))
 		t.indexChunk(&c)
-		sys.Indexed = c.ID
+		totals.Indexed = c.ID
 	}
 	if len(keys) < t.page {
-		sys.Indexed = math.MaxUint64
+		totals.Indexed = math.MaxUint64
 	}
 }
 
-func (t sweeper) indexUses() {
-	sys := &t.m.sys
-	from := sys.UsesTo
+func (t sweeper) indexExtents() {
+	totals := &t.m.totals
+	from := totals.UsesTo
 	from.Off++
-	keys := t.rest(meta.Extents.All(), from.Key())
+	keys := t.nextPageOfKeys(meta.Extents.All(), from.Key())
 	for _, k := range keys {
-		e := parsed(k, t.get(k), meta.ParseExtent)
-		sys.UsesTo = extentKeyOf(k)
-		t.noteUse(k, e.Chunk, 1)
+		e := mustParse(k, t.get(k), meta.ParseExtent)
+		totals.UsesTo = extentKeyOf(k)
+		t.indexExtent(k, e.Chunk, 1)
 	}
 	if len(keys) < t.page {
-		sys.UsesTo = allExtents
+		totals.UsesTo = allExtents
 	}
 }
 
-// rest returns the keys of the next step.
-func (t sweeper) rest(prefix, from []byte) (keys [][]byte) {
+// nextPageOfKeys returns the keys of the next step.
+func (t sweeper) nextPageOfKeys(prefix, from []byte) (keys [][]byte) {
 	t.scan(prefix, from, func(key, _ []byte) bool {
 		keys = append(keys, append([]byte(nil), key...))
 		return len(keys) < t.page
@@ -109,7 +109,7 @@ func (t sweeper) rest(prefix, from []byte) (keys [][]byte) {
 // under way, continueTransition finishes that first and then starts the next one.
 func (t sweeper) beginTransition(s *Server, was bool) {
 	if t.get(transitionKey(s.ID)) == nil {
-		t.m.sys.Transitions++
+		t.m.totals.Transitions++
 		t.putTransition(&ServerTransition{Server: s.ID, Was: was, Is: s.State == ServerAlive,
 			Left: s.State == ServerLeft})
 	}
@@ -117,17 +117,17 @@ func (t sweeper) beginTransition(s *Server, was bool) {
 
 // continueTransition updates the next chunks with a replica on the server.
 func (t sweeper) continueTransition(u *ServerTransition) {
-	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
+	keys := t.nextPageOfKeys(serverPrefix(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
 	for _, k := range keys {
-		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
+		c, _ := t.chunk(lcfs.ChunkID(idAtEndOfKey(k)))
 		if r := c.Replica(u.Server); u.Was != u.Is && r.Has() && c.State != ChunkDoomed {
-			t.moveLive(&c, u.Server)
+			t.relevelAfterTransition(&c, u.Server)
 		}
-		if u.At = c.ID; u.Left || c.writing() { // all live replicas may be GOOD now
+		if u.At = c.ID; u.Left || c.hasWritingReplica() { // all live replicas may be GOOD now
 			t.loaded[c.ID] = &c
 		}
 		if u.Left {
-			t.forget(&c, u.Server)
+			t.removeReplica(&c, u.Server)
 		}
 	}
 	t.putTransition(u)
@@ -136,7 +136,7 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 	}
 	s, _ := t.server(u.Server)
 	t.del(transitionKey(u.Server))
-	t.m.sys.Transitions--
+	t.m.totals.Transitions--
 	if is := s.State == ServerAlive; is != u.Is || s.State == ServerLeft && !u.Left {
 		t.beginTransition(&s, u.Is)
 	}
@@ -152,28 +152,28 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 // once for those chunks, or data that is written just now would seem to lack a replica.
 func (v *View) ExpectedTally(firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
 	n := v.CountChunks()
-	transitions := all(v.r, key(tTransition), parse[ServerTransition])
-	n.raiseNew(v, transitions, firstNew)
+	transitions := readAllRows(v.r, tableKey(tTransition), parseRecord[ServerTransition])
+	n.countNewReplicas(v, transitions, firstNew)
 	for _, u := range transitions {
 		if s, _ := v.Server(u.Server); s.State == ServerAlive {
 			continue
 		}
 		untold := uint64(0)
-		v.r.scan(onServer(tRangeSum, u.Server), nil, func(k, val []byte) bool {
-			r, at := lastID(k), meta.RangeOf(u.At)
+		v.r.scan(serverPrefix(tRangeSum, u.Server), nil, func(k, val []byte) bool {
+			r, at := idAtEndOfKey(k), meta.RangeOf(u.At)
 			if (r > at || u.At == 0) && u.Was || r < at && u.Is {
-				untold += uint64(parsed(k, val, parse[HeldRange]).Good)
+				untold += uint64(mustParse(k, val, parseRecord[HeldRange]).Good)
 			}
 			return true
 		})
-		n.lower(untold)
+		n.lowerLevels(untold)
 	}
 	return n
 }
 
-// raiseNew counts the replicas of new chunks that their servers' transitions have not reached. It
-// reads no more chunks than one Sweep.
-func (t *Tally) raiseNew(v *View, transitions []ServerTransition, firstNew map[lcfs.ServerID]lcfs.ChunkID) {
+// countNewReplicas counts the replicas of new chunks that their servers' transitions have not
+// reached. It reads no more chunks than one Sweep.
+func (t *Tally) countNewReplicas(v *View, transitions []ServerTransition, firstNew map[lcfs.ServerID]lcfs.ChunkID) {
 	changing, chunks, left := map[lcfs.ServerID]ServerTransition{}, map[lcfs.ChunkID]Chunk{}, sweepStep
 	for _, u := range transitions {
 		changing[u.Server] = u
@@ -192,13 +192,13 @@ func (t *Tally) raiseNew(v *View, transitions []ServerTransition, firstNew map[l
 				alive := s.State == ServerAlive
 				if u, ok := changing[r.Server]; ok {
 					first, here := firstNew[r.Server]
-					alive = u.counts(c.ID) || raised && alive && here && c.ID >= first
+					alive = u.isAliveFor(c.ID) || raised && alive && here && c.ID >= first
 				}
 				return r.Has() && alive
 			}))
 		}
 		if was, is := level(false), level(true); c.State != ChunkDoomed {
-			t.move(c.Wanted(cluster.Settings), was, is, 1)
+			t.moveBetweenLevels(c.Wanted(cluster.Settings), was, is, 1)
 		}
 	}
 }
@@ -208,23 +208,24 @@ func (t sweeper) putTransition(u *ServerTransition) {
 	clear(t.lives)
 }
 
-// moveLive moves a chunk to the counter and class that it has once a server has died or come back.
-func (t sweeper) moveLive(c *Chunk, s lcfs.ServerID) {
-	was, is := t.level(c, ""), t.level(c, s)
+// relevelAfterTransition moves a chunk to the counter and class that it has once a server has died
+// or come back.
+func (t sweeper) relevelAfterTransition(c *Chunk, s lcfs.ServerID) {
+	was, is := t.marginLevel(c, ""), t.marginLevel(c, s)
 	if was == is {
 		return
 	}
-	t.countAt(c, was, -1)
-	t.countAt(c, is, 1)
+	t.countAtLevel(c, was, -1)
+	t.countAtLevel(c, is, 1)
 }
 
-// alive reports whether a server counts as alive for a chunk.
-func (cs *chunkSet) alive(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
+// isServerAliveFor reports whether a server counts as alive for a chunk.
+func (cs *chunkSet) isServerAliveFor(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
 	u := cs.lives[id]
 	if u == nil {
 		u = &ServerTransition{}
-		if cs.m.sys.Transitions > 0 {
-			*u, _ = row(&cs.reader, transitionKey(id), parse[ServerTransition])
+		if cs.m.totals.Transitions > 0 {
+			*u, _ = readRow(&cs.reader, transitionKey(id), parseRecord[ServerTransition])
 		}
 		if u.Server == "" {
 			s, _ := cs.server(id)
@@ -232,5 +233,5 @@ func (cs *chunkSet) alive(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
 		}
 		cs.lives[id] = u
 	}
-	return u.counts(chunk)
+	return u.isAliveFor(chunk)
 }

@@ -35,19 +35,20 @@ func chunksOn(t testing.TB, n int) (m *Machine, servers []lcfs.ServerID) {
 	}
 	m.mu.Lock()
 	for i := range n {
-		c := &Chunk{ID: lcfs.ChunkID(m.tx.id48(uint64(i + 1))), State: ChunkClosed, Length: 64 << 20, Synced: 64 << 20,
+		c := &Chunk{ID: lcfs.ChunkID(m.tx.withIncarnation(uint64(i + 1))), State: ChunkClosed,
+			Length: 64 << 20, Synced: 64 << 20,
 			Live: 64 << 20, Root: rootOf(uint64(i))}
 		h := seal.Header{Chunk: c.ID, Suite: 1}
 		h.Append(c.Header[:0])
 		for r := range 3 {
 			c.Replicas = append(c.Replicas, Replica{servers[(i+r*3)%len(servers)], lcfs.Epoch(i), ReplicaGood, 0})
 		}
-		m.tx.save(c)
+		m.tx.saveChunk(c)
 		at := meta.ExtentKey{Ino: 100, Off: int64(i) * lcfs.WindowSize}
-		m.tx.put(at.Key(), m.tx.encoded(&meta.Extent{Off: at.Off, Len: 64 << 20, Sealed: 64 << 20,
+		m.tx.put(at.Key(), m.tx.encodeVolumeRow(&meta.Extent{Off: at.Off, Len: 64 << 20, Sealed: 64 << 20,
 			Block: lcfs.ChunkHeaderSize, Chunk: c.ID}))
 	}
-	m.sys.NextChunk += uint64(n)
+	m.totals.NextChunk += uint64(n)
 	m.tx.undo = nil
 	m.mu.Unlock()
 	sweepAll(t, m)
@@ -171,13 +172,13 @@ func TestNewChunkOnServerThatIsBack(t *testing.T) {
 	sweepAll(t, m)
 	put(ServerAlive)
 	m.mu.Lock()
-	c := &Chunk{ID: lcfs.ChunkID(m.tx.id48(100)), State: ChunkClosed, Length: 1000, Synced: 500, Live: 1000}
+	c := &Chunk{ID: lcfs.ChunkID(m.tx.withIncarnation(100)), State: ChunkClosed, Length: 1000, Synced: 500, Live: 1000}
 	h := seal.Header{Chunk: c.ID, Suite: 1}
 	h.Append(c.Header[:0])
 	for _, id := range servers[:2] {
 		c.Replicas = append(c.Replicas, Replica{Server: id, State: ReplicaWriting})
 	}
-	m.tx.save(c)
+	m.tx.saveChunk(c)
 	m.mu.Unlock()
 	for i, want := range []uint32{500, 1000} {
 		if r := applyNext(t, m, &ReportReplica{Chunk: c.ID, Server: servers[1-i], Length: c.Length}); r.Kind != 0 {
@@ -245,7 +246,7 @@ func TestClassesOfDeadBytes(t *testing.T) {
 	m, _ := chunksOn(t, 3)
 	for i, live := range []int64{64 << 20, 50 << 20, 10 << 20} {
 		m.mu.Lock()
-		c := m.tx.load(lcfs.ChunkID(m.tx.id48(uint64(i + 1))))
+		c := m.tx.loadChunk(lcfs.ChunkID(m.tx.withIncarnation(uint64(i + 1))))
 		c.Live = live
 		m.tx.saveLoaded()
 		clear(m.tx.loaded)

@@ -47,7 +47,7 @@ func TestVerdicts(t *testing.T) {
 			apply(&FreeOrphan{d.ino()})
 		}
 		stored := strings.Replace(fmt.Sprintf("%+v", *r), " Full:"+lcfs.ProjectID(0).String(), "", 1)
-		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), fmt.Appendf(nil, "%s %x", stored, m.sys.Sum))
+		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), fmt.Appendf(nil, "%s %x", stored, m.totals.Sum))
 	}
 	checkState(t, m)
 	if got := fmt.Sprintf("%x", sum); got != want {

@@ -39,7 +39,7 @@ const (
 func (v *View) ClusterVersion() ClusterVersion { return v.r.clusterVersion() }
 
 func (r *reader) clusterVersion() ClusterVersion {
-	if k, ok := row(r, key(tClusterVersion), parse[RaiseClusterVersion]); ok {
+	if k, ok := readRow(r, tableKey(tClusterVersion), parseRecord[RaiseClusterVersion]); ok {
 		return k.To
 	}
 	return Release1
@@ -47,13 +47,13 @@ func (r *reader) clusterVersion() ClusterVersion {
 
 func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
 	if k.To >= Release6 && t.clusterVersion() < Release6 { // no open chunk says whether it is ForMoves
-		for _, row := range t.keys(key(tOpen), math.MaxInt) {
-			t.close(t.load(lcfs.ChunkID(lastID(row))))
+		for _, row := range t.keysWithPrefix(tableKey(tOpen), math.MaxInt) {
+			t.markClosed(t.loadChunk(lcfs.ChunkID(idAtEndOfKey(row))))
 		}
 	}
 	if k.To > t.clusterVersion() {
-		t.putRecord(key(tClusterVersion), k)
-		t.m.sys.format = max(t.m.sys.format, versionedSys)
+		t.putRecord(tableKey(tClusterVersion), k)
+		t.m.totals.format = max(t.m.totals.format, versionedFormat)
 	}
 	return &Result{}
 }

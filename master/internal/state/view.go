@@ -21,10 +21,10 @@ func (v *View) At(snapshot uint64) (past *View, ok bool) {
 	if !ok || s.Going {
 		return nil, false
 	}
-	v.r.store() // open the store's view now, so that v releases it
+	v.r.storeView() // open the store's view now, so that v releases it
 	r := *v.r
-	r.past = snapshot
-	r.partial = r.m.sys.format >= projectSys && len(r.keys(idKey(tOmission, snapshot), 1)) > 0
+	r.snapshotNumber = snapshot
+	r.omitsProjects = r.m.totals.format >= projectFormat && len(r.keysWithPrefix(idKey(tOmission, snapshot), 1)) > 0
 	return &View{&r}, true
 }
 
@@ -37,13 +37,13 @@ func (v *View) Cluster() (c Cluster, ok bool) { return v.r.cluster() }
 
 // IncarnationTerm returns the term of the first leader of the current incarnation, or 0 if the
 // cluster was never restored.
-func (v *View) IncarnationTerm() (term uint64) { return v.r.number(key(tBegan)) }
+func (v *View) IncarnationTerm() (term uint64) { return v.r.readNumber(tableKey(tBegan)) }
 
 // AppliedIndex returns the index of the last command in this view.
-func (v *View) AppliedIndex() uint64 { return v.r.m.sys.Applied }
+func (v *View) AppliedIndex() uint64 { return v.r.m.totals.Applied }
 
 // Counters returns the totals.
-func (v *View) Counters() Counters { return v.r.m.sys.Counters }
+func (v *View) Counters() Counters { return v.r.m.totals.Counters }
 
 // HasResult reports whether the state holds the result of a session's command.
 func (v *View) HasResult(sid lcfs.SessionID, seq uint64) bool {
@@ -52,7 +52,7 @@ func (v *View) HasResult(sid lcfs.SessionID, seq uint64) bool {
 
 // Inode returns an inode's record.
 func (v *View) Inode(ino lcfs.Ino) (meta.Inode, bool) {
-	return row(v.r, meta.Inodes.Key(ino), meta.ParseInode)
+	return readRow(v.r, meta.Inodes.Key(ino), meta.ParseInode)
 }
 
 // InodesBeforeEpoch returns, in order, at most limit inodes above after whose records are sealed
@@ -64,7 +64,7 @@ func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos 
 			next = after
 			return false
 		}
-		n := parsed(k, val, meta.ParseInode)
+		n := mustParse(k, val, meta.ParseInode)
 		after = n.Ino
 		looked++
 		if n.D == 0 && n.E < epoch {
@@ -77,7 +77,7 @@ func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos 
 
 // Dentry returns a name in a directory.
 func (v *View) Dentry(parent lcfs.Ino, name []byte) (meta.Dentry, bool) {
-	return row(v.r, meta.DentryKey(parent, name), meta.ParseDentry)
+	return readRow(v.r, meta.DentryKey(parent, name), meta.ParseDentry)
 }
 
 // List returns, in order, at most limit names of a directory that are greater than after (nil: from
@@ -94,12 +94,12 @@ func (v *View) List(parent lcfs.Ino, after []byte, limit int) (names []meta.Dent
 			last = names[len(names)-1].Name
 			return false
 		}
-		names = append(names, parsed(k, val, meta.ParseDentry))
+		names = append(names, mustParse(k, val, meta.ParseDentry))
 		return true
 	}
-	if v.r.past == 0 {
+	if v.r.snapshotNumber == 0 {
 		v.r.scan(prefix, from, add)
-	} else if end := v.r.scanPage(v.r.past, prefix, from, add); last == nil && end != nil {
+	} else if end := v.r.scanPageAtSnapshot(v.r.snapshotNumber, prefix, from, add); last == nil && end != nil {
 		last = end[len(prefix):]
 	}
 	return names, last
@@ -111,11 +111,11 @@ func (v *View) Extents(ino lcfs.Ino, window uint32, from int64) (extents []meta.
 	start := int64(window) * lcfs.WindowSize
 	prefix := meta.Extents.Key(ino)
 	v.r.scan(prefix, meta.ExtentKey{Ino: ino, Off: max(start, from)}.Key(), func(k, val []byte) bool {
-		if int64(lastID(k)) >= start+lcfs.WindowSize {
+		if int64(idAtEndOfKey(k)) >= start+lcfs.WindowSize {
 			return false
 		}
 		if more = len(extents) == MaxList; !more {
-			extents = append(extents, parsed(k, val, meta.ParseExtent))
+			extents = append(extents, mustParse(k, val, meta.ParseExtent))
 		}
 		return !more
 	})
@@ -130,7 +130,7 @@ func (v *View) EachExtent(from meta.ExtentKey, f func(ino lcfs.Ino, off int64, c
 	v.r.scan(meta.Extents.All(), from.Key(), func(k, val []byte) bool {
 		next = extentKeyOf(k)
 		if more = n == MaxList; !more {
-			f(next.Ino, next.Off, parsed(k, val, meta.ParseExtent).Chunk)
+			f(next.Ino, next.Off, mustParse(k, val, meta.ParseExtent).Chunk)
 			n++
 		}
 		return !more
@@ -140,7 +140,7 @@ func (v *View) EachExtent(from meta.ExtentKey, f func(ino lcfs.Ino, off int64, c
 
 // Window returns the record of a file's window. Window 0 has no record.
 func (v *View) Window(ino lcfs.Ino, index uint32) (meta.Window, bool) {
-	return row(v.r, meta.WindowKey(ino, index), meta.ParseWindow)
+	return readRow(v.r, meta.WindowKey(ino, index), meta.ParseWindow)
 }
 
 // Windows returns at most MaxList window records of a file in order, from index from on. If version
@@ -148,15 +148,15 @@ func (v *View) Window(ino lcfs.Ino, index uint32) (meta.Window, bool) {
 // some (recentwindows.go).
 func (v *View) Windows(ino lcfs.Ino, version uint64, from uint32) []meta.Window {
 	if version > 0 {
-		return v.r.m.recent.windows(v, ino, version, from)
+		return v.r.m.recent.readChangedSince(v, ino, version, from)
 	}
-	windows, _ := rows(v.r, meta.Windows.Key(ino), meta.WindowKey(ino, from), MaxList, meta.ParseWindow)
+	windows, _ := readRows(v.r, meta.Windows.Key(ino), meta.WindowKey(ino, from), MaxList, meta.ParseWindow)
 	return windows
 }
 
 // Xattrs returns all extended attributes of an inode, the target of a symbolic link among them.
 func (v *View) Xattrs(ino lcfs.Ino) []meta.Xattr {
-	x, _ := rows(v.r, meta.Xattrs.Key(ino), nil, MaxList, meta.ParseXattr)
+	x, _ := readRows(v.r, meta.Xattrs.Key(ino), nil, MaxList, meta.ParseXattr)
 	return x
 }
 
@@ -185,34 +185,36 @@ func (v *View) Redo(id lcfs.ChunkID, off, length uint32) (redoOff uint32, redo [
 // OpenChunks returns OPEN chunks in the order of their sessions and ids, starting behind chunk
 // after of session sid.
 func (v *View) OpenChunks(sid lcfs.SessionID, after lcfs.ChunkID, limit int) []Chunk {
-	return v.chunks(key(tOpen), openKey(sid, after+1), limit)
+	return v.chunksFromIndex(tableKey(tOpen), openKey(sid, after+1), limit)
 }
 
 // UnfinalizedChunks returns CLOSED chunks above after that have a WRITING replica. The leader
 // orders their servers to finalize them.
 func (v *View) UnfinalizedChunks(after lcfs.ChunkID, limit int) []Chunk {
-	return v.chunks(key(tUnfin), idKey(tUnfin, uint64(after)+1), limit)
+	return v.chunksFromIndex(tableKey(tUnfin), idKey(tUnfin, uint64(after)+1), limit)
 }
 
 // ChunksOn returns chunks larger than after that have a replica on a server, in any state.
 func (v *View) ChunksOn(s lcfs.ServerID, after lcfs.ChunkID, limit int) []Chunk {
-	return v.chunks(onServer(tHeld, s), serverChunkKey(tHeld, s, after+1), limit)
+	return v.chunksFromIndex(serverPrefix(tHeld, s), serverChunkKey(tHeld, s, after+1), limit)
 }
 
 // NextChunk returns an id that is above those of all chunks so far, and above no later one.
-func (v *View) NextChunk() lcfs.ChunkID { return lcfs.ChunkID(v.r.id48(v.r.m.sys.NextChunk)) }
+func (v *View) NextChunk() lcfs.ChunkID {
+	return lcfs.ChunkID(v.r.withIncarnation(v.r.m.totals.NextChunk))
+}
 
 // Chunks returns chunks larger than after, in order of their ids.
 func (v *View) Chunks(after lcfs.ChunkID, limit int) []Chunk {
-	return v.chunks(key(tChunk), chunkKey(after+1), limit)
+	return v.chunksFromIndex(tableKey(tChunk), chunkKey(after+1), limit)
 }
 
-func (v *View) chunks(prefix, from []byte, limit int) (chunks []Chunk) {
+func (v *View) chunksFromIndex(prefix, from []byte, limit int) (chunks []Chunk) {
 	v.r.scan(prefix, from, func(k, _ []byte) bool {
 		if len(chunks) < min(limit, MaxList) {
-			c, ok := v.r.chunk(lcfs.ChunkID(lastID(k)))
+			c, ok := v.r.chunk(lcfs.ChunkID(idAtEndOfKey(k)))
 			if !ok {
-				corrupt(k, lcfs.Errorf("read state", lcfs.Corrupt, "no row for this chunk"))
+				panicCorruptRow(k, lcfs.Errorf("read state", lcfs.Corrupt, "no row for this chunk"))
 			}
 			chunks = append(chunks, c)
 		}
@@ -223,13 +225,13 @@ func (v *View) chunks(prefix, from []byte, limit int) (chunks []Chunk) {
 
 // EraseOrders returns a server's orders to erase chunks larger than after.
 func (v *View) EraseOrders(s lcfs.ServerID, after lcfs.ChunkID, limit int) []EraseOrder {
-	e, _ := rows(v.r, onServer(tErase, s), serverChunkKey(tErase, s, after+1), limit, parse[EraseOrder])
+	e, _ := readRows(v.r, serverPrefix(tErase, s), serverChunkKey(tErase, s, after+1), limit, parseRecord[EraseOrder])
 	return e
 }
 
 // Orphans returns inodes without names that are larger than after.
 func (v *View) Orphans(after lcfs.Ino, limit int) []Orphan {
-	o, _ := rows(v.r, key(tOrphan), tOrphan.Key(after+1), limit, parse[Orphan])
+	o, _ := readRows(v.r, tableKey(tOrphan), tOrphan.Key(after+1), limit, parseRecord[Orphan])
 	for i := range o {
 		if _, lives := v.Session(o[i].Held); !lives {
 			o[i].Held = lcfs.SessionID{}
@@ -246,7 +248,7 @@ func (v *View) Server(id lcfs.ServerID) (Server, bool) { return v.r.server(id) }
 func (v *View) Servers() []Server {
 	known := &v.r.m.servers
 	if known.Load() == nil {
-		rows := all(v.r, key(tServer), parse[Server])
+		rows := readAllRows(v.r, tableKey(tServer), parseRecord[Server])
 		known.Store(&rows)
 	}
 	return *known.Load()
@@ -254,18 +256,18 @@ func (v *View) Servers() []Server {
 
 // Session returns a live session.
 func (v *View) Session(sid lcfs.SessionID) (Session, bool) {
-	return row(v.r, key(tSession, sid[:]), parse[Session])
+	return readRow(v.r, tableKey(tSession, sid[:]), parseRecord[Session])
 }
 
 // Sessions returns all live sessions.
 func (v *View) Sessions() []Session {
-	return all(v.r, key(tSession), parse[Session])
+	return readAllRows(v.r, tableKey(tSession), parseRecord[Session])
 }
 
 // EndedSessions returns the sessions that have ended at since or later.
 func (v *View) EndedSessions(since time.Time) (sessions []lcfs.SessionID) {
-	v.r.scan(key(tEnded), nil, func(key, val []byte) bool {
-		if int64(parsed(key, val, parse[number])) >= since.UnixNano() {
+	v.r.scan(tableKey(tEnded), nil, func(key, val []byte) bool {
+		if int64(mustParse(key, val, parseRecord[number])) >= since.UnixNano() {
 			sessions = append(sessions, lcfs.SessionID(key[1:]))
 		}
 		return true
@@ -275,17 +277,17 @@ func (v *View) EndedSessions(since time.Time) (sessions []lcfs.SessionID) {
 
 // SleepNotes returns the notes of all silent sessions.
 func (v *View) SleepNotes() []PutSleepNote {
-	return all(v.r, key(tSleep), parse[PutSleepNote])
+	return readAllRows(v.r, tableKey(tSleep), parseRecord[PutSleepNote])
 }
 
 // LastMounts returns where each member has mounted the volume last.
 func (v *View) LastMounts() []LastMount {
-	return all(v.r, key(tLastMount), parse[LastMount])
+	return readAllRows(v.r, tableKey(tLastMount), parseRecord[LastMount])
 }
 
 // LastMount returns where a member has mounted the volume last.
 func (v *View) LastMount(member [32]byte) (LastMount, bool) {
-	return row(v.r, key(tLastMount, member[:]), parse[LastMount])
+	return readRow(v.r, tableKey(tLastMount, member[:]), parseRecord[LastMount])
 }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
@@ -305,9 +307,9 @@ func (v *View) ChangedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, ne
 	if !ok {
 		return nil, nil, false
 	}
-	inos, next = v.r.changedSince(from, to, after)
+	inos, next = v.r.changedInodes(from, to, after)
 	if len(after) == 0 {
-		inos = slices.Concat(inos, a.lackingTops(), b.lackingTops())
+		inos = slices.Concat(inos, a.omittedProjectDirs(), b.omittedProjectDirs())
 	}
 	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return a.LacksInode(ino) || b.LacksInode(ino) })
 	return inos, next, true
@@ -318,8 +320,8 @@ func (v *View) Schedule() Schedule { return v.r.schedule() }
 
 // Tokens returns the join tokens that are neither used nor dropped; some may have expired.
 func (v *View) Tokens() []Token {
-	return all(v.r, key(tToken), parse[Token])
+	return readAllRows(v.r, tableKey(tToken), parseRecord[Token])
 }
 
 // Keyring returns the volume's keyring. ok is false until the volume is formatted.
-func (v *View) Keyring() (Keyring, bool) { return row(v.r, tKeyring.All(), parse[Keyring]) }
+func (v *View) Keyring() (Keyring, bool) { return readRow(v.r, tKeyring.All(), parseRecord[Keyring]) }

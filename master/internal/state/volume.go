@@ -20,29 +20,29 @@ func (v volume) Get(key []byte) []byte { return v.get(key) }
 // Put replaces a row.
 func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
 	if e, ok := row.(*meta.Extent); ok {
-		v.noteUse(key, e.Chunk, 1)
+		v.indexExtent(key, e.Chunk, 1)
 	}
-	v.replace(key, v.encoded(row))
+	v.replaceRow(key, v.encodeVolumeRow(row))
 }
 
 // Delete removes a row. Before deleting an extent, the caller must call Use for that extent.
 func (v volume) Delete(key []byte) {
 	if table(key[0]) == meta.Extents {
-		v.noteUse(key, v.used, -1)
-		stakes{&v.chunkSet}.cut(key)
-		v.noteCut(cutExtent{inodeIn(key), v.used})
+		v.indexExtent(key, v.used, -1)
+		stakes{&v.chunkSet}.subtractExtent(key)
+		v.noteRemovedExtent(removedExtent{inodeOfKey(key), v.used})
 	}
-	v.replace(key, gone)
+	v.replaceRow(key, gone)
 }
 
 // Last returns the row with the largest key in [from, below), or nil.
 func (v volume) Last(from, below []byte, fresh bool) (key, row []byte) {
 	v.fresh = fresh
-	return v.last(from, below, fresh)
+	return v.lastRowInRange(from, below, fresh)
 }
 
 // Empty reports whether no key begins with prefix.
-func (v volume) Empty(prefix []byte) bool { return len(v.keys(prefix, 1)) == 0 }
+func (v volume) Empty(prefix []byte) bool { return len(v.keysWithPrefix(prefix, 1)) == 0 }
 
 // MayCreate reports whether the session may create an inode with this number.
 func (v volume) MayCreate(ino lcfs.Ino) bool {
@@ -55,16 +55,16 @@ func (v volume) MayCreate(ino lcfs.Ino) bool {
 
 // Use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent.
 func (v volume) Use(e *meta.Extent, by int64) (length uint32, ok bool) {
-	c := v.use(e, by)
+	c := v.countLiveBytes(e, by)
 	if c == nil {
 		return 0, false
 	}
 	return c.Length, c.State != ChunkDoomed
 }
 
-// countLinks counts a new inode, and adds or deletes the Orphan row of an inode that has lost its
-// last name or gained one. held lists the inodes that the session has open, sorted.
-func (v volume) countLinks(n *meta.Change, held []lcfs.Ino) {
+// countInodeAndOrphan counts a new inode, and adds or deletes the Orphan row of an inode that has
+// lost its last name or gained one. held lists the inodes that the session has open, sorted.
+func (v volume) countInodeAndOrphan(n *meta.Change, held []lcfs.Ino) {
 	if n.Old.V == 0 {
 		v.counters().Inodes++
 	}

@@ -11,11 +11,11 @@ import (
 // undoes that. One goroutine uses it, with Machine.mu held.
 type writer struct {
 	reader
-	undo []change // of rows, since the log entry began
-	buf  []byte   // for encoding, so that a row's memory is no larger than the row
+	undo []undoRecord // of rows, since the log entry began
+	buf  []byte       // for encoding, so that a row's memory is no larger than the row
 }
 
-type change struct {
+type undoRecord struct {
 	n   *node
 	val []byte // before
 }
@@ -23,10 +23,10 @@ type change struct {
 // put writes a row; val belongs to the state from now on.
 func (w *writer) put(key, val []byte) {
 	g := w.m.gens[len(w.m.gens)-1]
-	n := g.node(key)
+	n := g.findOrAddNode(key)
 	g.size += len(val)
-	w.m.sys.Sum += boltstore.RowSum(key, val)
-	w.undo = append(w.undo, change{n, n.val})
+	w.m.totals.Sum += boltstore.RowSum(key, val)
+	w.undo = append(w.undo, undoRecord{n, n.val})
 	n.val = val
 	if table(key[0]) == tServer {
 		w.m.servers.Store(nil)
@@ -35,14 +35,14 @@ func (w *writer) put(key, val []byte) {
 
 // putRecord writes a row of this package.
 func (w *writer) putRecord(key []byte, r record) {
-	w.buf = encode(w.buf[:0], r)
+	w.buf = encodeRecord(w.buf[:0], r)
 	w.put(key, bytes.Clone(w.buf))
 }
 
 func (w *writer) putNumber(key []byte, n uint64) { w.putRecord(key, (*number)(&n)) }
 
-// encoded returns the bytes of a row of package meta.
-func (w *writer) encoded(r interface{ Append(dst []byte) []byte }) []byte {
+// encodeVolumeRow returns the bytes of a row of package meta.
+func (w *writer) encodeVolumeRow(r interface{ Append(dst []byte) []byte }) []byte {
 	w.buf = r.Append(w.buf[:0])
 	return bytes.Clone(w.buf)
 }
@@ -55,8 +55,8 @@ func (w *writer) delAll(keys [][]byte) {
 	}
 }
 
-// flag puts or deletes a row without a value.
-func (w *writer) flag(key []byte, was, is bool) {
+// setFlagRow puts or deletes a row without a value.
+func (w *writer) setFlagRow(key []byte, was, is bool) {
 	if is && !was {
 		w.put(key, present)
 	} else if was && !is {
@@ -65,14 +65,14 @@ func (w *writer) flag(key []byte, was, is bool) {
 }
 
 // revert undoes all changes of rows after the first n, and resets the totals to before.
-func (w *writer) revert(n int, before sys) {
+func (w *writer) revert(n int, before totals) {
 	for _, c := range slices.Backward(w.undo[n:]) {
 		c.n.val = c.val
 		if table(c.n.key[0]) == tServer {
 			w.m.servers.Store(nil)
 		}
 	}
-	w.undo, w.m.sys = w.undo[:n], before
+	w.undo, w.m.totals = w.undo[:n], before
 }
 
-func (w *writer) counters() *Counters { return &w.m.sys.Counters }
+func (w *writer) counters() *Counters { return &w.m.totals.Counters }

@@ -2,14 +2,14 @@ package state
 
 import "lcfs/pkg/lcfs"
 
-// written counts the bytes that commits have added to the replicas on each server since this master
-// started. It is not replicated. A chunkserver reports its free space only now and then, so the
-// leader also needs the bytes written since the last report.
-type written map[lcfs.ServerID]int64
+// bytesWritten counts the bytes that commits have added to the replicas on each server since this
+// master started. It is not replicated. A chunkserver reports its free space only now and then, so
+// the leader also needs the bytes written since the last report.
+type bytesWritten map[lcfs.ServerID]int64
 
-func (w *written) note(c *Chunk, bytes uint32) {
+func (w *bytesWritten) addChunkBytes(c *Chunk, bytes uint32) {
 	if *w == nil {
-		*w = written{}
+		*w = bytesWritten{}
 	}
 	for i := range c.Replicas {
 		(*w)[c.Replicas[i].Server] += int64(bytes)

@@ -20,9 +20,9 @@ import (
 const RoomPause = 100 * time.Millisecond
 
 const (
-	leastRoom = 4 << 20 // bytes; chunkservers leave twice as much
-	fastest   = 1 << 30 // bytes that other programs may write in a second
-	roomCount = time.Second
+	leastRoom           = 4 << 20 // bytes; chunkservers leave twice as much
+	maxFillRate         = 1 << 30 // bytes that other programs may write in a second
+	syncFilesystemEvery = time.Second
 )
 
 // copyRoom caches whether the next write to the log needs new blocks while the disk has few.
@@ -48,16 +48,16 @@ func (l *Store) LacksRoom() bool {
 	}
 	st := r.disk.Of(l.cfg.Dir)
 	left := int64(st.Bavail)*st.Bsize - leastRoom
-	r.tight = st.Blocks > 0 && left < fastest && l.copies()
+	r.tight = st.Blocks > 0 && left < maxFillRate && l.isCopyOnWrite()
 	r.short = r.tight && left < 0
 	r.until = now.Add(RoomPause)
 	// other programs may use it up before RoomPause is over
-	if left > 0 && left < fastest/int64(time.Second/RoomPause) {
-		r.until = now.Add(time.Duration(left) * time.Second / fastest)
+	if left > 0 && left < maxFillRate/int64(time.Second/RoomPause) {
+		r.until = now.Add(time.Duration(left) * time.Second / maxFillRate)
 	}
-	if r.short && time.Since(r.count) > roomCount {
+	if r.short && time.Since(r.count) > syncFilesystemEvery {
 		r.count = now
-		go recount(l.cfg.Dir)
+		go syncFilesystem(l.cfg.Dir)
 	}
 	return r.short
 }
@@ -71,9 +71,9 @@ func (l *Store) MayWaitForRoom() bool {
 	return r.tight
 }
 
-// recount syncs the filesystem. Only then does Btrfs report the space of deleted files as free;
-// otherwise it takes up to 30 s.
-func recount(dir string) {
+// syncFilesystem syncs the filesystem. Only then does Btrfs report the space of deleted files as
+// free; otherwise it takes up to 30 s.
+func syncFilesystem(dir string) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return // the next write will report the problem
@@ -82,8 +82,9 @@ func recount(dir string) {
 	_ = unix.Syncfs(int(d.Fd()))
 }
 
-// copies reports whether overwriting the end of the log makes the filesystem allocate new blocks.
-func (l *Store) copies() bool {
+// isCopyOnWrite reports whether overwriting the end of the log makes the filesystem allocate new
+// blocks.
+func (l *Store) isCopyOnWrite() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := len(l.segments)

@@ -67,7 +67,7 @@ type Store struct {
 	dropped  []termRange // see terms.go
 	broken   error       // set once; every change fails from then on
 	// believed is the last entry that raft believes to be in the log although an installed snapshot
-	// has replaced it; see missing.
+	// has replaced it; see standInForReplaced.
 	believed uint64
 }
 
@@ -92,7 +92,7 @@ func Open(cfg Config) (*Store, error) {
 		if number, ok := parseSegmentName(name); ok {
 			s, configs, err := openSegment(cfg.FS, cfg.Dir, number)
 			if err == nil {
-				gone, err = l.join(s, configs, gone)
+				gone, err = l.addOpenedSegment(s, configs, gone)
 			}
 			if err != nil {
 				return nil, errors.Join(err, l.Close())
@@ -100,34 +100,34 @@ func Open(cfg Config) (*Store, error) {
 		}
 	}
 	if len(l.segments) > 0 {
-		if err := l.segments[len(l.segments)-1].closeTail(); err != nil {
+		if err := l.segments[len(l.segments)-1].clearTornTail(); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
 	if slices.Contains(names, spareName) {
-		if err := l.spares.adopt(); err != nil {
+		if err := l.spares.adoptLeftover(); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
-	if err := l.discard(gone); err != nil {
+	if err := l.discardSegments(gone); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
 }
 
-// join adds the next segment while the log is opened. gone collects the segments that later ones
-// have replaced, and that a crash kept from being removed.
-func (l *Store) join(s *segment, configs []uint64, gone []*segment) ([]*segment, error) {
+// addOpenedSegment adds the next segment while the log is opened. gone collects the segments that
+// later ones have replaced, and that a crash kept from being removed.
+func (l *Store) addOpenedSegment(s *segment, configs []uint64, gone []*segment) ([]*segment, error) {
 	if n := len(l.segments); n > 0 {
 		before := l.segments[n-1]
-		if s.first > before.last()+1 {
+		if s.first > before.lastIndex()+1 {
 			l.segments = append(l.segments, s) // to be closed
-			return gone, damaged(before.path, before.end, before.last()+1, fmt.Sprintf("%s begins with entry %d",
+			return gone, damageError(before.path, before.end, before.lastIndex()+1, fmt.Sprintf("%s begins with entry %d",
 				s.path, s.first))
 		}
 		before.sealed = true
 	}
-	gone = append(gone, l.cut(s.first)...)
+	gone = append(gone, l.dropFrom(s.first)...)
 	l.segments = append(l.segments, s)
 	l.configs = slices.DeleteFunc(l.configs, func(i uint64) bool { return i >= s.first })
 	l.configs = append(l.configs, configs...)
@@ -161,7 +161,7 @@ func (l *Store) Bounds() (first, last uint64) {
 }
 
 // HasSegments reports whether the log has a file for entries, even an empty one.
-func (l *Store) HasSegments() bool { return l.head() != nil }
+func (l *Store) HasSegments() bool { return l.lastSegment() != nil }
 
 // ConfigIndexes returns the indexes of the membership entries that Open has found. The caller must
 // not change them.
@@ -172,7 +172,7 @@ func (l *Store) boundsLocked() (first, last uint64) {
 	if len(l.segments) == 0 {
 		return 0, 0
 	}
-	first, last = l.segments[0].first, l.segments[len(l.segments)-1].last()
+	first, last = l.segments[0].first, l.segments[len(l.segments)-1].lastIndex()
 	if last < first {
 		return 0, 0
 	}
@@ -211,13 +211,13 @@ func (l *Store) GetLog(index uint64, e *raft.Log) error {
 	}
 	first, last := l.boundsLocked()
 	if index < first || index > last {
-		return l.missing(index, first, last, e)
+		return l.standInForReplaced(index, first, last, e)
 	}
 	for _, s := range slices.Backward(l.segments) {
-		if index >= s.first && index <= s.last() {
-			err := s.read(index, e)
+		if index >= s.first && index <= s.lastIndex() {
+			err := s.readEntry(index, e)
 			if err != nil {
-				go l.MarkBroken(err) // in a goroutine: fail takes mu
+				go l.MarkBroken(err) // in a goroutine: MarkBroken takes mu
 			}
 			return err
 		}
@@ -225,13 +225,13 @@ func (l *Store) GetLog(index uint64, e *raft.Log) error {
 	return raft.ErrLogNotFound
 }
 
-// missing stands in for entries that an installed snapshot has replaced, so that raft can compare
-// them with the leader's. The snapshot's own entry gets the snapshot's term. Raft still remembers
-// the later entries that the log had before (hashicorp/raft issue 697), and without an answer for
-// them it would refuse the leader's entries for ever. They get term 0, which no leader has, so raft
-// replaces them. Raft never applies them: see transport.AppendEntries in package consensus. The
-// caller holds mu.
-func (l *Store) missing(index, first, last uint64, e *raft.Log) error {
+// standInForReplaced stands in for entries that an installed snapshot has replaced, so that raft
+// can compare them with the leader's. The snapshot's own entry gets the snapshot's term. Raft still
+// remembers the later entries that the log had before (hashicorp/raft issue 697), and without an
+// answer for them it would refuse the leader's entries for ever. They get term 0, which no leader
+// has, so raft replaces them. Raft never applies them: see transport.AppendEntries in package
+// consensus. The caller holds mu.
+func (l *Store) standInForReplaced(index, first, last uint64, e *raft.Log) error {
 	snapshot, term := uint64(0), uint64(0)
 	if first == 0 || index+1 == first {
 		snapshot, term = l.cfg.Snapshot()
@@ -273,17 +273,17 @@ func (l *Store) IsBypassed() bool { return l.bypassed.Load() }
 
 // StoreEntries does the work of StoreLogs, also while raft is bypassed.
 func (l *Store) StoreEntries(entries []*raft.Log) error {
-	l.begin()
+	l.noteWriteStart()
 	defer l.since.Store(nil)
 	l.write.Lock()
 	defer l.write.Unlock()
-	replaces, err := l.check(entries[0].Index)
+	replaces, err := l.checkNextIndex(entries[0].Index)
 	switch {
 	case err != nil:
 	case replaces:
-		err = l.replace(entries)
+		err = l.replaceEntries(entries)
 	default:
-		err = l.append(entries)
+		err = l.appendEntries(entries)
 	}
 	if err != nil {
 		if k := lcfs.KindOf(err); k != lcfs.NoSpace && k != lcfs.Conflict {
@@ -297,7 +297,7 @@ func (l *Store) StoreEntries(entries []*raft.Log) error {
 	return nil
 }
 
-func (l *Store) begin() {
+func (l *Store) noteWriteStart() {
 	now := time.Now()
 	l.since.Store(&now)
 }
@@ -310,9 +310,9 @@ func (l *Store) CurrentWriteAge() time.Duration {
 	return 0
 }
 
-// check reports whether an entry with that index would replace an existing one. It refuses a gap,
-// the replacing of a committed entry, and every entry once the log is broken.
-func (l *Store) check(index uint64) (replaces bool, err error) {
+// checkNextIndex reports whether an entry with that index would replace an existing one. It refuses
+// a gap, the replacing of a committed entry, and every entry once the log is broken.
+func (l *Store) checkNextIndex(index uint64) (replaces bool, err error) {
 	l.mu.RLock()
 	_, last := l.boundsLocked()
 	err = l.broken
@@ -322,7 +322,7 @@ func (l *Store) check(index uint64) (replaces bool, err error) {
 		before, _ = l.cfg.Snapshot()
 	}
 	if err == nil && index <= last {
-		err = l.mayReplace(index)
+		err = l.checkReplace(index)
 	}
 	if err == nil && index > before+1 {
 		err = lcfs.Errorf("append to log", lcfs.Corrupt, "entry %d would follow entry %d", index, before)
@@ -330,50 +330,50 @@ func (l *Store) check(index uint64) (replaces bool, err error) {
 	return index <= last, err
 }
 
-// append writes entries after the last one.
-func (l *Store) append(entries []*raft.Log) error {
+// appendEntries writes entries after the last one.
+func (l *Store) appendEntries(entries []*raft.Log) error {
 	for len(entries) > 0 {
 		need := int64(frameSize(len(entries[0].Data)))
-		head := l.head()
+		head := l.lastSegment()
 		if head == nil || head.sealed || head.end+need > head.size {
 			var err error
-			if head, err = l.extend(entries[0].Index, need); err != nil {
+			if head, err = l.newSegment(entries[0].Index, need); err != nil {
 				return err
 			}
-			if err := l.attach(head); err != nil {
+			if err := l.attachSegment(head); err != nil {
 				return err
 			}
 		}
-		n, err := l.add(head, entries)
+		n, err := l.writeBatch(head, entries)
 		if err != nil {
 			return err
 		}
-		l.remember(entries[:n])
+		l.cacheRecent(entries[:n])
 		if head.end > head.size/4 {
-			l.spares.prepare(l.cfg.SegmentSize)
+			l.spares.ensureInBackground(l.cfg.SegmentSize)
 		}
 		entries = entries[n:]
-		l.begin()
+		l.noteWriteStart()
 	}
 	return nil
 }
 
-// replace writes entries to a new segment, which voids the log's entries from the first one's index
-// on. The log stays unchanged until the segment has them all: if there is no space, raft keeps
-// believing in the old entries, and may be right.
-func (l *Store) replace(entries []*raft.Log) error {
+// replaceEntries writes entries to a new segment, which voids the log's entries from the first
+// one's index on. The log stays unchanged until the segment has them all: if there is no space,
+// raft keeps believing in the old entries, and may be right.
+func (l *Store) replaceEntries(entries []*raft.Log) error {
 	need := int64(0)
 	for _, e := range entries {
 		need += int64(frameSize(len(e.Data)))
 	}
-	s, err := l.extend(entries[0].Index, need)
+	s, err := l.newSegment(entries[0].Index, need)
 	if err != nil {
 		return err
 	}
 	for rest := entries; len(rest) > 0; {
-		n, err := l.add(s, rest)
+		n, err := l.writeBatch(s, rest)
 		if err != nil && lcfs.KindOf(err) == lcfs.NoSpace {
-			if left := l.discard([]*segment{s}); left != nil {
+			if left := l.discardSegments([]*segment{s}); left != nil {
 				return left
 			}
 		}
@@ -381,16 +381,16 @@ func (l *Store) replace(entries []*raft.Log) error {
 			return err
 		}
 		rest = rest[n:]
-		l.begin()
+		l.noteWriteStart()
 	}
-	if err := l.attach(s); err != nil {
+	if err := l.attachSegment(s); err != nil {
 		return err
 	}
-	l.remember(entries)
+	l.cacheRecent(entries)
 	return nil
 }
 
-func (l *Store) head() *segment {
+func (l *Store) lastSegment() *segment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if len(l.segments) == 0 {
@@ -399,8 +399,9 @@ func (l *Store) head() *segment {
 	return l.segments[len(l.segments)-1]
 }
 
-// add writes and syncs as many entries as fit into s, at least one, and returns their number.
-func (l *Store) add(s *segment, entries []*raft.Log) (n int, err error) {
+// writeBatch writes and syncs as many entries as fit into s, at least one, and returns their
+// number.
+func (l *Store) writeBatch(s *segment, entries []*raft.Log) (n int, err error) {
 	l.buf = l.buf[:0]
 	offsets := make([]uint32, 0, len(entries))
 	for _, e := range entries {
@@ -419,7 +420,7 @@ func (l *Store) add(s *segment, entries []*raft.Log) (n int, err error) {
 	// Zeros fill the last page, so the write can bypass the page cache, and otherwise the system
 	// need not read that page first. They overwrite no needed entry: all frames after end are void.
 	l.buf = append(l.buf, make([]byte, min(-end&(disk.PageSize-1), s.size-end))...)
-	if err := l.put(s); err != nil {
+	if err := l.writeAndSync(s); err != nil {
 		return 0, err
 	}
 	l.mu.Lock()
@@ -432,9 +433,9 @@ func (l *Store) add(s *segment, entries []*raft.Log) (n int, err error) {
 	return n, nil
 }
 
-// put writes buf to the end of head and syncs it. After an error, nothing may be written after the
-// bytes that may have reached the file.
-func (l *Store) put(head *segment) error {
+// writeAndSync writes buf to the end of head and syncs it. After an error, nothing may be written
+// after the bytes that may have reached the file.
+func (l *Store) writeAndSync(head *segment) error {
 	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
 		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
 			l.cfg.SyncTimeout))
@@ -465,8 +466,8 @@ func (l *Store) put(head *segment) error {
 	return nil
 }
 
-// remember keeps the newest entries in memory.
-func (l *Store) remember(entries []*raft.Log) {
+// cacheRecent keeps the newest entries in memory.
+func (l *Store) cacheRecent(entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.recent); n > 0 && l.recent[n-1].Index+1 != entries[0].Index {
@@ -484,34 +485,34 @@ func (l *Store) remember(entries []*raft.Log) {
 	l.recent = l.recent[drop:]
 }
 
-// extend makes the next segment, which begins with entry first. The very first segment is small, so
-// that the caller does not wait long for it.
-func (l *Store) extend(first uint64, need int64) (*segment, error) {
+// newSegment makes the next segment, which begins with entry first. The very first segment is
+// small, so that the caller does not wait long for it.
+func (l *Store) newSegment(first uint64, need int64) (*segment, error) {
 	var random [8]byte
 	rand.Read(random[:])
 	h := header{number: 1, generation: binary.BigEndian.Uint64(random[:]), first: first}
 	size := l.cfg.FirstSize
-	if head := l.head(); head != nil {
+	if head := l.lastSegment(); head != nil {
 		h.number, size = head.number+1, l.cfg.SegmentSize
 	}
 	path := filepath.Join(l.cfg.Dir, segmentName(h.number))
-	got, err := l.spares.use(max(size, need+segmentHeader), path, h.encode())
+	got, err := l.spares.turnIntoSegment(max(size, need+segmentHeader), path, h.encode())
 	if err != nil {
 		return nil, err
 	}
 	return &segment{header: h, path: path, file: got.file, size: got.size, end: segmentHeader}, nil
 }
 
-// attach makes s the last segment. It replaces the log's entries from s.first on.
-func (l *Store) attach(s *segment) error {
+// attachSegment makes s the last segment. It replaces the log's entries from s.first on.
+func (l *Store) attachSegment(s *segment) error {
 	l.mu.Lock()
-	gone := l.cut(s.first)
+	gone := l.dropFrom(s.first)
 	if n := len(l.segments); n > 0 {
 		l.segments[n-1].sealed = true
 	}
 	l.segments = append(l.segments, s)
 	l.mu.Unlock()
-	return l.discard(gone)
+	return l.discardSegments(gone)
 }
 
 // MarkBroken marks the log as broken and reports the first error to Fatal.

@@ -347,7 +347,7 @@ func TestLogWritesWholePages(t *testing.T) {
 		if _, err := f.ReadAt(got, 0); err != nil {
 			t.Fatal(err)
 		}
-		end := int(l.head().end)
+		end := int(l.lastSegment().end)
 		want := append(make([]byte, c.written-end), old[c.written:]...)
 		if !bytes.Equal(got[end:], want) {
 			t.Errorf("entry %d ends at %d: the bytes up to %d are not zeros, or others have changed", i+1, end, c.written)

@@ -45,20 +45,20 @@ func parseSegmentName(name string) (number uint64, ok bool) {
 	return number, err == nil
 }
 
-// last returns the index of the last entry, first-1 if there is none.
-func (s *segment) last() uint64 { return s.first + uint64(len(s.offsets)) - 1 }
+// lastIndex returns the index of the last entry, first-1 if there is none.
+func (s *segment) lastIndex() uint64 { return s.first + uint64(len(s.offsets)) - 1 }
 
-// cut drops the entries from index on. Their frames on disk become void as soon as a later segment
-// begins at index.
-func (s *segment) cut(index uint64) {
-	if index <= s.last() {
+// dropFrom drops the entries from index on. Their frames on disk become void as soon as a later
+// segment begins at index.
+func (s *segment) dropFrom(index uint64) {
+	if index <= s.lastIndex() {
 		s.offsets = s.offsets[:max(index, s.first)-s.first]
 		s.sealed = true
 	}
 }
 
-// read reads the entry at index. The caller owns its Data.
-func (s *segment) read(index uint64, e *raft.Log) error {
+// readEntry reads the entry at index. The caller owns its Data.
+func (s *segment) readEntry(index uint64, e *raft.Log) error {
 	i := int(index - s.first)
 	from, to := int64(s.offsets[i]), s.end
 	if i+1 < len(s.offsets) {
@@ -69,12 +69,12 @@ func (s *segment) read(index uint64, e *raft.Log) error {
 		return lcfs.E("read log", lcfs.IO, err)
 	}
 	if _, ok := decodeFrame(p, s.generation, e); !ok || e.Index != index {
-		return damaged(s.path, from, index, "it was intact when it was written")
+		return damageError(s.path, from, index, "it was intact when it was written")
 	}
 	return nil
 }
 
-func damaged(path string, off int64, index uint64, why string) error {
+func damageError(path string, off int64, index uint64, why string) error {
 	return lcfs.Errorf("open log", lcfs.Corrupt,
 		"%s is damaged at offset %d, where entry %d should be (%s)", path, off, index, why).WithRemedy(RejoinRemedy)
 }
@@ -93,22 +93,22 @@ func openSegment(fs disk.FS, dir string, number uint64) (s *segment, configs []u
 	if s.size, err = s.file.Size(); err != nil {
 		return nil, nil, errors.Join(lcfs.E("open log", lcfs.IO, err), s.file.Close())
 	}
-	if configs, err = s.scan(number); err != nil {
+	if configs, err = s.scanFrames(number); err != nil {
 		return nil, nil, errors.Join(err, s.file.Close())
 	}
 	return s, configs, nil
 }
 
-func (s *segment) scan(number uint64) (configs []uint64, err error) {
-	w := window{file: s.file, size: s.size}
-	p, err := w.at(0, segmentHeader)
+func (s *segment) scanFrames(number uint64) (configs []uint64, err error) {
+	w := blockReader{file: s.file, size: s.size}
+	p, err := w.readAt(0, segmentHeader)
 	if err != nil {
 		return nil, err
 	}
 	h, version := decodeHeader(p)
 	switch {
 	case version == 0 || version == segmentVersion && (h.number != number || h.first == 0) || s.size > math.MaxUint32:
-		return nil, damaged(s.path, 0, 0, "its header is unreadable")
+		return nil, damageError(s.path, 0, 0, "its header is unreadable")
 	case version != segmentVersion:
 		return nil, lcfs.Errorf("open log", lcfs.VersionMismatch, "%s has format %d, this lcfs knows %d", s.path,
 			version, segmentVersion).WithRemedy("use a newer one")
@@ -117,8 +117,8 @@ func (s *segment) scan(number uint64) (configs []uint64, err error) {
 	for {
 		var e raft.Log
 		var batch uint32
-		n, ok, err := w.frame(s.end, s.generation, &e, &batch)
-		if err != nil || !ok || e.Index != s.last()+1 {
+		n, ok, err := w.readFrame(s.end, s.generation, &e, &batch)
+		if err != nil || !ok || e.Index != s.lastIndex()+1 {
 			return configs, err
 		}
 		s.batch = int64(batch)
@@ -130,48 +130,48 @@ func (s *segment) scan(number uint64) (configs []uint64, err error) {
 	}
 }
 
-// closeTail examines the bytes after the last entry of the last segment. A clean stop leaves
-// nothing there. A crash leaves at most one batch that was never acknowledged; closeTail clears it,
-// so that none of its frames can follow a new entry. Frames of a later batch prove that the entry
-// at end was once synced, so the segment is damaged.
-func (s *segment) closeTail() error {
-	w := window{file: s.file, size: s.size}
+// clearTornTail examines the bytes after the last entry of the last segment. A clean stop leaves
+// nothing there. A crash leaves at most one batch that was never acknowledged; clearTornTail clears
+// it, so that none of its frames can follow a new entry. Frames of a later batch prove that the
+// entry at end was once synced, so the segment is damaged.
+func (s *segment) clearTornTail() error {
+	w := blockReader{file: s.file, size: s.size}
 	left := s.end
 	for off := s.end; ; off += 8 {
 		var e raft.Log
 		var batch uint32
 		var err error
-		if off, err = w.find(off, s.generation); err != nil {
+		if off, err = w.findFrame(off, s.generation); err != nil {
 			return err
 		}
 		if off < 0 {
 			break
 		}
-		n, ok, err := w.frame(off, s.generation, &e, &batch)
+		n, ok, err := w.readFrame(off, s.generation, &e, &batch)
 		if err != nil {
 			return err
 		}
 		if ok && int64(batch) > s.end {
-			return damaged(s.path, s.end, s.last()+1, fmt.Sprintf("entry %d behind it is intact", e.Index))
+			return damageError(s.path, s.end, s.lastIndex()+1, fmt.Sprintf("entry %d behind it is intact", e.Index))
 		}
 		if ok {
 			left = off + int64(n)
 		}
 	}
-	return s.rewrite(left)
+	return s.rewriteLastBatch(left)
 }
 
-// rewrite writes the last batch to the disk again, and zeroes the bytes from there up to left. The
-// batch may be only in the page cache: a process was killed before its sync, or its sync failed,
-// after which the system treats the pages as written. From now on other masters count on these
-// entries.
-func (s *segment) rewrite(left int64) error {
+// rewriteLastBatch writes the last batch to the disk again, and zeroes the bytes from there up to
+// left. The batch may be only in the page cache: a process was killed before its sync, or its sync
+// failed, after which the system treats the pages as written. From now on other masters count on
+// these entries.
+func (s *segment) rewriteLastBatch(left int64) error {
 	from := s.end
 	if s.batch >= segmentHeader && s.batch < s.end {
 		from = s.batch
 	}
-	w := window{file: s.file, size: s.size}
-	old, err := w.at(from, int(left-from))
+	w := blockReader{file: s.file, size: s.size}
+	old, err := w.readAt(from, int(left-from))
 	if err == nil {
 		p := slices.Clone(old)
 		clear(p[s.end-from:])
@@ -188,24 +188,25 @@ func (s *segment) rewrite(left int64) error {
 	return nil
 }
 
-// window reads a file in large blocks.
-type window struct {
+// blockReader reads a file in large blocks.
+type blockReader struct {
 	file disk.File
 	size int64
 	off  int64
 	buf  []byte
 }
 
-const windowSize = 1 << 20
+const readBlockSize = 1 << 20
 
-// at returns the n bytes at off, fewer at the end of the file; they are valid until the next call.
-func (w *window) at(off int64, n int) ([]byte, error) {
+// readAt returns the n bytes at off, fewer at the end of the file; they are valid until the next
+// call.
+func (w *blockReader) readAt(off int64, n int) ([]byte, error) {
 	n = int(min(int64(n), w.size-off))
 	if n <= 0 {
 		return nil, nil
 	}
 	if off < w.off || off+int64(n) > w.off+int64(len(w.buf)) {
-		want := int(min(int64(max(n, windowSize)), w.size-off))
+		want := int(min(int64(max(n, readBlockSize)), w.size-off))
 		if cap(w.buf) < want {
 			w.buf = make([]byte, want)
 		}
@@ -217,9 +218,10 @@ func (w *window) at(off int64, n int) ([]byte, error) {
 	return w.buf[off-w.off:][:n], nil
 }
 
-// frame reads the frame at off and returns its size. ok is false if there is no valid frame.
-func (w *window) frame(off int64, generation uint64, e *raft.Log, batch *uint32) (size int, ok bool, err error) {
-	p, err := w.at(off, frameHeader)
+// readFrame reads the frame at off and returns its size. ok is false if there is no valid frame.
+func (w *blockReader) readFrame(off int64, generation uint64, e *raft.Log,
+	batch *uint32) (size int, ok bool, err error) {
+	p, err := w.readAt(off, frameHeader)
 	if err != nil {
 		return 0, false, err
 	}
@@ -227,7 +229,7 @@ func (w *window) frame(off int64, generation uint64, e *raft.Log, batch *uint32)
 	if !ok || off+int64(frameSize(n)) > w.size {
 		return 0, false, nil
 	}
-	if p, err = w.at(off, frameHeader+n); err != nil {
+	if p, err = w.readAt(off, frameHeader+n); err != nil {
 		return 0, false, err
 	}
 	b, ok := decodeFrame(p, generation, e)
@@ -235,11 +237,11 @@ func (w *window) frame(off int64, generation uint64, e *raft.Log, batch *uint32)
 	return frameSize(n), ok, nil
 }
 
-// find returns the first offset from off on at which a frame of that generation may
+// findFrame returns the first offset from off on at which a frame of that generation may
 // begin, -1 if there is none.
-func (w *window) find(off int64, generation uint64) (int64, error) {
+func (w *blockReader) findFrame(off int64, generation uint64) (int64, error) {
 	for off+frameHeader <= w.size {
-		p, err := w.at(off, windowSize)
+		p, err := w.readAt(off, readBlockSize)
 		if err != nil {
 			return 0, err
 		}

@@ -40,8 +40,8 @@ type spares struct {
 
 func (s *spares) path() string { return filepath.Join(s.dir, spareName) }
 
-// adopt takes the spare that an earlier process has left.
-func (s *spares) adopt() error {
+// adoptLeftover takes the spare that an earlier process has left.
+func (s *spares) adoptLeftover() error {
 	f, err := s.fs.OpenFile(s.path(), os.O_RDWR, 0)
 	if err != nil {
 		return lcfs.E("open log", lcfs.IO, err)
@@ -60,28 +60,28 @@ func (s *spares) adopt() error {
 	return nil
 }
 
-// prepare starts to make a spare of size bytes unless there is one, an attempt runs or has
-// failed within the last second.
-func (s *spares) prepare(size int64) {
+// ensureInBackground starts to make a spare of size bytes unless there is one, an attempt runs or
+// has failed within the last second.
+func (s *spares) ensureInBackground(size int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ready == nil && !s.closed && (s.err == nil || time.Since(s.tried) > time.Second) {
-		s.start(size)
+		s.startMaking(size)
 	}
 }
 
-// start begins an attempt to make a spare, unless one is running. The returned channel is closed
-// when that attempt has ended. The caller holds mu.
-func (s *spares) start(size int64) <-chan struct{} {
+// startMaking begins an attempt to make a spare, unless one is running. The returned channel is
+// closed when that attempt has ended. The caller holds mu.
+func (s *spares) startMaking(size int64) <-chan struct{} {
 	if s.making == nil {
 		s.making = make(chan struct{})
-		go s.make(size)
+		go s.makeSpare(size)
 	}
 	return s.making
 }
 
-func (s *spares) make(size int64) {
-	made, err := s.fill(size)
+func (s *spares) makeSpare(size int64) {
+	made, err := s.createZeroedFile(size)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ready, s.err, s.tried = made, err, time.Now()
@@ -89,8 +89,9 @@ func (s *spares) make(size int64) {
 	s.making = nil
 }
 
-// fill writes zeros in steps and syncs each step: one large sync would hold up the log's syncs.
-func (s *spares) fill(size int64) (*spare, error) {
+// createZeroedFile writes zeros in steps and syncs each step: one large sync would hold up the
+// log's syncs.
+func (s *spares) createZeroedFile(size int64) (*spare, error) {
 	f, err := s.fs.OpenFile(s.path(), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, lcfs.E("extend log", lcfs.KindOf(err), err)
@@ -114,11 +115,11 @@ func (s *spares) isClosed() bool {
 	return s.closed
 }
 
-// use writes head to the spare and renames it to path, both durably. If there is no spare of at
-// least size bytes, use makes one, or waits for the one that is being made. Only that may fail with
-// lcfs.NoSpace.
-func (s *spares) use(size int64, path string, head []byte) (*spare, error) {
-	got, err := s.wait(size)
+// turnIntoSegment writes head to the spare and renames it to path, both durably. If there is no
+// spare of at least size bytes, it makes one, or waits for the one that is being made. Only that
+// may fail with lcfs.NoSpace.
+func (s *spares) turnIntoSegment(size int64, path string, head []byte) (*spare, error) {
+	got, err := s.acquire(size)
 	if err != nil {
 		return nil, err
 	}
@@ -150,8 +151,8 @@ func (s *spares) use(size int64, path string, head []byte) (*spare, error) {
 	return got, nil
 }
 
-// wait takes the spare and reserves its name until release.
-func (s *spares) wait(size int64) (*spare, error) {
+// acquire takes the spare and reserves its name until release.
+func (s *spares) acquire(size int64) (*spare, error) {
 	for {
 		s.mu.Lock()
 		if s.closed {
@@ -170,10 +171,10 @@ func (s *spares) wait(size int64) (*spare, error) {
 				return nil, lcfs.E("extend log", lcfs.IO, err)
 			}
 		}
-		busy := s.start(size)
+		busy := s.startMaking(size)
 		s.mu.Unlock()
 		<-busy
-		if err := s.failed(); err != nil {
+		if err := s.lastError(); err != nil {
 			return nil, err
 		}
 	}
@@ -186,9 +187,9 @@ func (s *spares) release() {
 	s.making = nil
 }
 
-// give offers a segment that is no longer needed as the spare. It returns false if there is a spare
-// already, or if a new file would be better.
-func (s *spares) give(old *segment) (bool, error) {
+// recycleSegment offers a segment that is no longer needed as the spare. It returns false if there
+// is a spare already, or if a new file would be better.
+func (s *spares) recycleSegment(old *segment) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ready != nil || s.making != nil || s.closed || disk.Copies(old.file, 0, old.size) {
@@ -203,15 +204,15 @@ func (s *spares) give(old *segment) (bool, error) {
 	return true, nil
 }
 
-// failed returns the error of the last attempt.
-func (s *spares) failed() error {
+// lastError returns the error of the last attempt.
+func (s *spares) lastError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// missing reports whether there is no spare because the last attempt to make one failed.
-func (s *spares) missing() bool {
+// lacksSpare reports whether there is no spare because the last attempt to make one failed.
+func (s *spares) lacksSpare() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ready == nil && s.err != nil

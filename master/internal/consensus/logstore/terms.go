@@ -23,19 +23,20 @@ import (
 //	12  …  ranges, in order: term, first and last index, 8 bytes each
 //	 …  4  CRC-32C of the bytes before
 const (
-	termsName    = "terms"
-	termsHead    = "lcfs-trm\x00\x00\x00\x01"
-	termsSize    = 3 * 8
-	mostOfTerms  = 1 << 16 // the newest ranges that are kept
-	mostOfBytes  = mostOfTerms * termsSize
-	termsTrailer = 4
+	termsName     = "terms"
+	termsHead     = "lcfs-trm\x00\x00\x00\x01"
+	termsSize     = 3 * 8
+	maxTermRanges = 1 << 16 // the newest ranges that are kept
+	maxTermsBytes = maxTermRanges * termsSize
+	termsTrailer  = 4
 )
 
 // termRange is a run of entries with the same term.
 type termRange struct{ term, first, last uint64 }
 
-// keepTerms records the terms of entries that the log is about to drop. The caller holds write.
-func (l *Store) keepTerms(first, last uint64) error {
+// recordDroppedTerms records the terms of entries that the log is about to drop. The caller holds
+// write.
+func (l *Store) recordDroppedTerms(first, last uint64) error {
 	terms := slices.Clone(l.dropped)
 	for first <= last {
 		e, err := l.IDAt(first)
@@ -60,7 +61,7 @@ func (l *Store) keepTerms(first, last uint64) error {
 		}
 		first = end + 1
 	}
-	terms = terms[max(0, len(terms)-mostOfTerms):]
+	terms = terms[max(0, len(terms)-maxTermRanges):]
 	l.mu.Lock()
 	l.dropped = terms
 	l.mu.Unlock()
@@ -117,7 +118,7 @@ func (l *Store) loadTerms() error {
 	}
 	defer f.Close()
 	size, err := f.Size()
-	if err != nil || size > mostOfBytes+int64(len(termsHead)+termsTrailer) {
+	if err != nil || size > maxTermsBytes+int64(len(termsHead)+termsTrailer) {
 		return err
 	}
 	b := make([]byte, size)

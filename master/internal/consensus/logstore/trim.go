@@ -21,7 +21,7 @@ func (l *Store) DeleteRange(from, to uint64) error {
 	return err
 }
 
-func (l *Store) mayReplace(from uint64) error {
+func (l *Store) checkReplace(from uint64) error {
 	if l.cfg.Replace == nil {
 		return nil
 	}
@@ -39,36 +39,36 @@ func (l *Store) deleteRange(from, to uint64) error {
 		return nil
 	case from > first || to >= last && first > snapshot:
 		// StoreLogs gets the leader's entries next, and replaces these if there is space
-		return l.mayReplace(from)
+		return l.checkReplace(from)
 	case to < last:
-		return l.dropTo(min(to, l.cfg.Keep()))
+		return l.dropSegmentsUpTo(min(to, l.cfg.Keep()))
 	}
-	if err := l.mayReplace(snapshot + 1); err != nil {
+	if err := l.checkReplace(snapshot + 1); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	l.believed = max(l.believed, last)
 	l.mu.Unlock()
-	return l.void()
+	return l.dropAll()
 }
 
-// void drops all entries. The caller holds write.
-func (l *Store) void() error {
+// dropAll drops all entries. The caller holds write.
+func (l *Store) dropAll() error {
 	l.mu.Lock()
-	gone := l.cut(0)
+	gone := l.dropFrom(0)
 	l.mu.Unlock()
-	return l.discard(gone)
+	return l.discardSegments(gone)
 }
 
-// cut drops the entries from index on, and returns the segments that had no other entries, newest
-// first. After a crash these segments may be back. The caller holds mu.
-func (l *Store) cut(index uint64) (gone []*segment) {
+// dropFrom drops the entries from index on, and returns the segments that had no other entries,
+// newest first. After a crash these segments may be back. The caller holds mu.
+func (l *Store) dropFrom(index uint64) (gone []*segment) {
 	for len(l.segments) > 0 && l.segments[len(l.segments)-1].first >= index {
 		n := len(l.segments) - 1
 		gone, l.segments = append(gone, l.segments[n]), l.segments[:n]
 	}
 	for _, s := range l.segments {
-		s.cut(index)
+		s.dropFrom(index)
 	}
 	for n := len(l.recent); n > 0 && l.recent[n-1].Index >= index; n-- {
 		l.held -= frameSize(len(l.recent[n-1].Data))
@@ -77,33 +77,33 @@ func (l *Store) cut(index uint64) (gone []*segment) {
 	return gone
 }
 
-// dropTo removes the segments that have no entry after index. The caller holds write.
-func (l *Store) dropTo(index uint64) error {
+// dropSegmentsUpTo removes the segments that have no entry after index. The caller holds write.
+func (l *Store) dropSegmentsUpTo(index uint64) error {
 	n := 0
-	for n < len(l.segments)-1 && l.segments[n].last() <= index { // segments changes only under write
+	for n < len(l.segments)-1 && l.segments[n].lastIndex() <= index { // segments changes only under write
 		n++
 	}
 	if n == 0 {
 		return nil
 	}
-	if err := l.keepTerms(l.segments[0].first, l.segments[n-1].last()); err != nil {
+	if err := l.recordDroppedTerms(l.segments[0].first, l.segments[n-1].lastIndex()); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	gone := l.segments[:n]
 	l.segments = slices.Clone(l.segments[n:])
 	l.mu.Unlock()
-	return l.discard(gone)
+	return l.discardSegments(gone)
 }
 
-// discard removes detached segments, or keeps one for re-use. It goes in the given order, so that a
-// crash leaves no gap.
-func (l *Store) discard(gone []*segment) error {
+// discardSegments removes detached segments, or keeps one for re-use. It goes in the given order,
+// so that a crash leaves no gap.
+func (l *Store) discardSegments(gone []*segment) error {
 	for _, s := range gone {
 		kept := false
 		err := l.cfg.Fault.At("consensus.log.trim")
 		if err == nil && s.size == l.cfg.SegmentSize {
-			kept, err = l.spares.give(s)
+			kept, err = l.spares.recycleSegment(s)
 		}
 		if err == nil && !kept {
 			if err = s.file.Close(); err == nil {
@@ -131,7 +131,7 @@ func (l *Store) MatchSnapshot() error {
 		return nil
 	}
 	if first > index+1 {
-		return damaged(l.segments[0].path, 0, index+1, "the log begins later and no snapshot holds what was before")
+		return damageError(l.segments[0].path, 0, index+1, "the log begins later and no snapshot holds what was before")
 	}
 	if index == 0 || index < first {
 		return nil
@@ -142,12 +142,12 @@ func (l *Store) MatchSnapshot() error {
 			return err
 		}
 	}
-	if err := l.mayReplace(index + 1); err != nil {
+	if err := l.checkReplace(index + 1); err != nil {
 		return err
 	}
 	l.write.Lock()
 	defer l.write.Unlock()
-	return l.void()
+	return l.dropAll()
 }
 
 // SizeAfter returns the bytes of the entries after index.
@@ -155,7 +155,7 @@ func (l *Store) SizeAfter(index uint64) (sum int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, s := range l.segments {
-		if len(s.offsets) > 0 && s.last() > index {
+		if len(s.offsets) > 0 && s.lastIndex() > index {
 			sum += s.end - int64(s.offsets[max(index+1, s.first)-s.first])
 		}
 	}
@@ -165,7 +165,7 @@ func (l *Store) SizeAfter(index uint64) (sum int64) {
 // IsInReserve reports whether the disk is full and the log has reached the last quarter of its last
 // segment. That quarter is reserved for commands that free space and for raft's own entries.
 func (l *Store) IsInReserve() bool {
-	if !l.spares.missing() {
+	if !l.spares.lacksSpare() {
 		return false
 	}
 	l.mu.RLock()

@@ -37,59 +37,59 @@ func NewBuilder(path string) (*Builder, error) {
 		written: make(chan error, 1)}
 	b.written <- nil
 	b.out = make([]byte, 2*b.pageSize, 2*buildAhead) // two headers come last
-	return b, b.write(&page{}, pageFree)
+	return b, b.writePage(&page{}, pageFree)
 }
 
 // Put adds a row. Its key must be greater than all earlier keys.
 func (b *Builder) Put(key, val []byte) error {
 	b.sum += RowSum(key, val)
 	l := b.levels[0]
-	if err := b.room(0, len(key)+len(val)); err != nil {
+	if err := b.ensureRoom(0, len(key)+len(val)); err != nil {
 		return err
 	}
 	if l.len() == 0 {
 		l.first = append(l.first[:0], key...)
 	}
-	l.row(0, key, val)
+	l.addRow(0, key, val)
 	return nil
 }
 
-// room starts a new page on level i if the current one has no room for more bytes.
-func (b *Builder) room(i, more int) error {
+// ensureRoom starts a new page on level i if the current one has no room for more bytes.
+func (b *Builder) ensureRoom(i, more int) error {
 	l := b.levels[i]
 	if l.len() < 2 || l.size()+pageElement+more <= int(fill*float64(b.pageSize)) {
 		return nil
 	}
-	return b.turn(i)
+	return b.finishPage(i)
 }
 
-// turn writes the page of level i, links it into the level above, and starts a new page.
-func (b *Builder) turn(i int) error {
+// finishPage writes the page of level i, links it into the level above, and starts a new page.
+func (b *Builder) finishPage(i int) error {
 	l, id, flags := b.levels[i], b.next, uint16(pageBranch)
 	if i == 0 {
 		flags = pageLeaf
 	}
-	if err := b.write(&l.page, flags); err != nil {
+	if err := b.writePage(&l.page, flags); err != nil {
 		return err
 	}
 	if i+1 == len(b.levels) {
 		b.levels = append(b.levels, &level{})
 	}
-	if err := b.room(i+1, len(l.first)); err != nil {
+	if err := b.ensureRoom(i+1, len(l.first)); err != nil {
 		return err
 	}
 	above := b.levels[i+1]
 	if above.len() == 0 {
 		above.first = append(above.first[:0], l.first...)
 	}
-	above.child(l.first, id)
+	above.addChild(l.first, id)
 	l.elements, l.data = l.elements[:0], l.data[:0]
 	return nil
 }
 
-func (b *Builder) write(p *page, flags uint16) error {
+func (b *Builder) writePage(p *page, flags uint16) error {
 	from := len(b.out)
-	b.out = p.append(b.out, b.next, flags, b.pageSize)
+	b.out = p.appendTo(b.out, b.next, flags, b.pageSize)
 	pages := (len(b.out) - from + b.pageSize - 1) / b.pageSize
 	b.out = append(b.out, make([]byte, from+pages*b.pageSize-len(b.out))...)
 	b.next += uint64(pages)
@@ -113,9 +113,9 @@ func (b *Builder) flush() error {
 
 // Finish writes the remaining pages and the headers, syncs the file, and closes it.
 func (b *Builder) Finish() error {
-	root, err := b.top()
+	root, err := b.writeTopPages()
 	if err = errors.Join(err, <-b.written); err == nil {
-		err = b.headers(root)
+		err = b.writeHeaders(root)
 	}
 	if err == nil {
 		err = b.f.Sync()
@@ -123,26 +123,26 @@ func (b *Builder) Finish() error {
 	return errors.Join(err, b.f.Close())
 }
 
-// top writes the last page of each level, and the page that names the buckets.
-func (b *Builder) top() (root uint64, err error) {
+// writeTopPages writes the last page of each level, and the page that names the buckets.
+func (b *Builder) writeTopPages() (root uint64, err error) {
 	for i := 0; i+1 < len(b.levels) || b.levels[i].len() > 1 || i == 0; i++ { // turn adds levels
-		if err := b.turn(i); err != nil {
+		if err := b.finishPage(i); err != nil {
 			return 0, err
 		}
 	}
 	rows := native.Uint64(b.levels[len(b.levels)-1].elements[8:])
 	sum, buckets := &page{}, &page{}
-	sum.row(0, sumName, be.AppendUint64(nil, b.sum))
-	buckets.row(ofBucket, bucketName, native.AppendUint64(native.AppendUint64(nil, rows), 0))
-	buckets.row(ofBucket, sumName, sum.append(make([]byte, 16), 0, pageLeaf, b.pageSize)) // an inline bucket
+	sum.addRow(0, sumName, be.AppendUint64(nil, b.sum))
+	buckets.addRow(ofBucket, bucketName, native.AppendUint64(native.AppendUint64(nil, rows), 0))
+	buckets.addRow(ofBucket, sumName, sum.appendTo(make([]byte, 16), 0, pageLeaf, b.pageSize)) // an inline bucket
 	root = b.next
-	return root, errors.Join(b.write(buckets, pageLeaf), b.flush())
+	return root, errors.Join(b.writePage(buckets, pageLeaf), b.flush())
 }
 
-func (b *Builder) headers(root uint64) error {
+func (b *Builder) writeHeaders(root uint64) error {
 	for tx := range uint64(2) {
 		h := header{pageSize: uint32(b.pageSize), root: root, free: 2, pages: b.next, tx: tx}
-		if _, err := b.f.WriteAt(h.append(nil), int64(tx)*int64(b.pageSize)); err != nil {
+		if _, err := b.f.WriteAt(h.appendTo(nil), int64(tx)*int64(b.pageSize)); err != nil {
 			return err
 		}
 	}

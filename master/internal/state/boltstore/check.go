@@ -53,10 +53,10 @@ func readTree(f *os.File, rows bool) (t *tree, err error) {
 	}
 	words := h.pages/64 + 1
 	t = &tree{header: h, file: f, leaves: make([]atomic.Uint64, words), used: make([]atomic.Uint64, words)}
-	err = try(func() {
-		if top := t.buckets(); top != 0 {
-			t.branches(top)
-			t.scan(rows)
+	err = catchPanic(func() {
+		if top := t.checkBuckets(); top != 0 {
+			t.readBranches(top)
+			t.scanLeaves(rows)
 		}
 	})
 	if err != nil {
@@ -65,8 +65,9 @@ func readTree(f *os.File, rows bool) (t *tree, err error) {
 	return t, nil
 }
 
-// try runs f and returns its panic as an error. Code that reads pages panics at a malformed one.
-func try(f func()) (err error) {
+// catchPanic runs f and returns its panic as an error. Code that reads pages panics at a malformed
+// one.
+func catchPanic(f func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
@@ -76,8 +77,8 @@ func try(f func()) (err error) {
 	return nil
 }
 
-// each runs f for 0 to n-1 in several goroutines, and panics if a call has panicked.
-func each(n, goroutines int, f func(i int)) {
+// runParallel runs f for 0 to n-1 in several goroutines, and panics if a call has panicked.
+func runParallel(n, goroutines int, f func(i int)) {
 	if n == 1 {
 		f(0)
 		return
@@ -87,7 +88,7 @@ func each(n, goroutines int, f func(i int)) {
 	errs := make([]error, min(n, goroutines))
 	for g := range errs {
 		running.Go(func() {
-			errs[g] = try(func() {
+			errs[g] = catchPanic(func() {
 				for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
 					f(int(i))
 				}
@@ -100,34 +101,34 @@ func each(n, goroutines int, f func(i int)) {
 	}
 }
 
-// mark sets a page's bit, and panics if the bit was set already.
-func mark(of []atomic.Uint64, id uint64) {
+// markPageOnce sets a page's bit, and panics if the bit was set already.
+func markPageOnce(of []atomic.Uint64, id uint64) {
 	if of[id/64].Or(1<<(id%64))&(1<<(id%64)) != 0 {
 		panic(fmt.Sprintf("page %d has two places", id))
 	}
 }
 
-// buckets checks both buckets and returns the root page of the rows. 0 means that the rows are so
-// few that their bucket is inline, like the bucket of the sum.
-func (t *tree) buckets() (top uint64) {
-	root := t.load(t.root, pageLeaf)
-	mark(t.used, t.root)
-	names := root.keys(nil, nil)
+// checkBuckets checks both buckets and returns the root page of the rows. 0 means that the rows are
+// so few that their bucket is inline, like the bucket of the sum.
+func (t *tree) checkBuckets() (top uint64) {
+	root := t.loadPage(t.root, pageLeaf)
+	markPageOnce(t.used, t.root)
+	names := root.checkedKeys(nil, nil)
 	if len(names) == 0 {
 		return 0 // the process died right after it created the file
 	}
 	if len(names) != 2 || !bytes.Equal(names[0], bucketName) || !bytes.Equal(names[1], sumName) ||
-		root.mark(0) != ofBucket || root.mark(1) != ofBucket {
+		root.elementFlags(0) != ofBucket || root.elementFlags(1) != ofBucket {
 		panic("its buckets are not those that were made")
 	}
-	sum := within(root.val(1))
+	sum := inlineBucketPage(root.val(1))
 	if sum.count != 1 || !bytes.Equal(sum.key(0), sumName) || len(sum.val(0)) != 8 {
 		panic("there is no sum of its rows")
 	}
 	t.sum = be.Uint64(sum.val(0))
 	if top = native.Uint64(root.val(0)); top == 0 {
 		var have, firsts atomic.Uint64
-		if t.rows(within(root.val(0)), 0, &have, &firsts); have.Load() != t.sum {
+		if t.sumLeafRows(inlineBucketPage(root.val(0)), 0, &have, &firsts); have.Load() != t.sum {
 			panic(otherRows)
 		}
 	}
@@ -136,18 +137,18 @@ func (t *tree) buckets() (top uint64) {
 
 const otherRows = "its rows are not those that were written"
 
-// branches reads all pages above the leaves, level by level. All leaves have the same depth.
-func (t *tree) branches(top uint64) {
+// readBranches reads all pages above the leaves, level by level. All leaves have the same depth.
+func (t *tree) readBranches(top uint64) {
 	height := 0
 	for id := top; ; height++ {
-		p := t.load(id, 0)
+		p := t.loadPage(id, 0)
 		if p.flags == pageLeaf {
 			break
 		}
 		id = p.child(0)
 	}
 	if height == 0 {
-		t.leaf(t.load(top, pageLeaf).keys(nil, nil), top)
+		t.recordLeaf(t.loadPage(top, pageLeaf).checkedKeys(nil, nil), top)
 		return
 	}
 	type branch struct {
@@ -157,15 +158,15 @@ func (t *tree) branches(top uint64) {
 	level := []branch{{id: top}}
 	for ; height > 0; height-- {
 		below := make([][]branch, len(level))
-		each(len(level), readers, func(i int) {
-			p := t.load(level[i].id, pageBranch)
+		runParallel(len(level), readers, func(i int) {
+			p := t.loadPage(level[i].id, pageBranch)
 			for more := range 1 + p.more {
-				mark(t.used, level[i].id+more)
+				markPageOnce(t.used, level[i].id+more)
 			}
-			keys := append(p.keys(level[i].least, level[i].end), level[i].end)
+			keys := append(p.checkedKeys(level[i].least, level[i].end), level[i].end)
 			for j, key := range keys[:p.count] {
 				if height == 1 {
-					t.leaf(keys[j:], p.child(j))
+					t.recordLeaf(keys[j:], p.child(j))
 				} else {
 					below[i] = append(below[i], branch{p.child(j), key, keys[j+1]})
 				}
@@ -175,48 +176,48 @@ func (t *tree) branches(top uint64) {
 	}
 }
 
-// leaf records a leaf page, whose first key is keys[0].
-func (t *tree) leaf(keys [][]byte, id uint64) {
+// recordLeaf records a leaf page, whose first key is keys[0].
+func (t *tree) recordLeaf(keys [][]byte, id uint64) {
 	if id >= t.pages {
 		panic(fmt.Sprintf("there is no page %d", id))
 	}
-	mark(t.leaves, id)
+	markPageOnce(t.leaves, id)
 	if len(keys) > 0 {
 		t.firsts.Add(RowSum(keys[0], be.AppendUint64(nil, id)))
 	}
 }
 
-// scan finds the overflow pages of the leaves. If rows is true, it also verifies the rows. The
-// order of keys across leaves needs no check of its own: sum proves which rows exist, and firsts
-// proves where each leaf begins.
-func (t *tree) scan(rows bool) {
+// scanLeaves finds the overflow pages of the leaves. If rows is true, it also verifies the rows.
+// The order of keys across leaves needs no check of its own: sum proves which rows exist, and
+// firsts proves where each leaf begins.
+func (t *tree) scanLeaves(rows bool) {
 	var sum, firsts atomic.Uint64
 	blocks := int((t.pages + scanPages - 1) / scanPages)
-	each(blocks, readers, func(i int) {
+	runParallel(blocks, readers, func(i int) {
 		from := uint64(i) * scanPages
 		end := min(from+scanPages, t.pages)
 		var block []byte
 		if rows {
-			block = t.bytes(from, end-from)
+			block = t.readPages(from, end-from)
 		}
 		for id := from; id < end; id++ {
-			var p pageRead
+			var p diskPage
 			switch {
-			case !has(t.leaves, id):
+			case !isPageMarked(t.leaves, id):
 				continue
 			case rows:
-				p = t.parse(id, block[(id-from)*uint64(t.pageSize):], pageLeaf)
+				p = t.parsePage(id, block[(id-from)*uint64(t.pageSize):], pageLeaf)
 				if id+p.more >= end {
-					p = t.load(id, pageLeaf)
+					p = t.loadPage(id, pageLeaf)
 				}
-				t.rows(p, id, &sum, &firsts)
-			case id+1 == t.pages || has(t.leaves, id+1) || has(t.used, id+1):
+				t.sumLeafRows(p, id, &sum, &firsts)
+			case id+1 == t.pages || isPageMarked(t.leaves, id+1) || isPageMarked(t.used, id+1):
 				continue // the leaf cannot have an overflow page
 			default:
-				p = t.load(id, pageLeaf)
+				p = t.loadPage(id, pageLeaf)
 			}
 			for more := range p.more {
-				mark(t.used, id+1+more)
+				markPageOnce(t.used, id+1+more)
 			}
 		}
 	})
@@ -225,10 +226,10 @@ func (t *tree) scan(rows bool) {
 	}
 }
 
-// rows adds the rows of a leaf to sum, and its first key to firsts.
-func (t *tree) rows(p pageRead, id uint64, sum, firsts *atomic.Uint64) {
-	for i, key := range p.keys(nil, nil) {
-		if p.mark(i) != 0 {
+// sumLeafRows adds the rows of a leaf to sum, and its first key to firsts.
+func (t *tree) sumLeafRows(p diskPage, id uint64, sum, firsts *atomic.Uint64) {
+	for i, key := range p.checkedKeys(nil, nil) {
+		if p.elementFlags(i) != 0 {
 			panic(fmt.Sprintf("page %d has what is no row", id))
 		}
 		if i == 0 {
@@ -238,7 +239,7 @@ func (t *tree) rows(p pageRead, id uint64, sum, firsts *atomic.Uint64) {
 	}
 }
 
-func has(of []atomic.Uint64, id uint64) bool { return of[id/64].Load()&(1<<(id%64)) != 0 }
+func isPageMarked(of []atomic.Uint64, id uint64) bool { return of[id/64].Load()&(1<<(id%64)) != 0 }
 
 // freePages lists the unused pages.
 func (t *tree) freePages() (list []uint64) {
@@ -252,9 +253,9 @@ func (t *tree) freePages() (list []uint64) {
 	return list
 }
 
-// listFree appends the free list to the file and commits it with a new header, as a transaction
-// does. Without the list, bbolt would read all pages again and keep their ids in a map.
-func (t *tree) listFree() error {
+// writeFreeList appends the free list to the file and commits it with a new header, as a
+// transaction does. Without the list, bbolt would read all pages again and keep their ids in a map.
+func (t *tree) writeFreeList() error {
 	free := t.freePages()
 	var b []byte
 	b = native.AppendUint64(b, t.pages)
@@ -278,7 +279,7 @@ func (t *tree) listFree() error {
 	if err := t.file.Sync(); err != nil {
 		return err
 	}
-	if _, err := t.file.WriteAt(h.append(nil), int64(h.tx%2)*int64(t.pageSize)); err != nil {
+	if _, err := t.file.WriteAt(h.appendTo(nil), int64(h.tx%2)*int64(t.pageSize)); err != nil {
 		return err
 	}
 	return t.file.Sync()
@@ -310,7 +311,7 @@ func checkFile(path string, rows bool) error {
 	if err != nil {
 		return err
 	}
-	if err := t.listFree(); !IsFull(err) {
+	if err := t.writeFreeList(); !IsFull(err) {
 		return err
 	}
 	return nil // on a full disk bbolt finds the free pages itself; commands may then free space

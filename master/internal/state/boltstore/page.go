@@ -46,8 +46,8 @@ type page struct {
 func (p *page) len() int  { return len(p.elements) / pageElement }
 func (p *page) size() int { return pageHead + len(p.elements) + len(p.data) }
 
-// row adds an element of a leaf.
-func (p *page) row(flags uint32, key, val []byte) {
+// addRow adds an element of a leaf.
+func (p *page) addRow(flags uint32, key, val []byte) {
 	p.elements = native.AppendUint32(p.elements, flags)
 	p.elements = native.AppendUint32(p.elements, uint32(len(p.data))) // see append
 	p.elements = native.AppendUint32(p.elements, uint32(len(key)))
@@ -55,16 +55,16 @@ func (p *page) row(flags uint32, key, val []byte) {
 	p.data = append(append(p.data, key...), val...)
 }
 
-// child adds an element of a branch.
-func (p *page) child(key []byte, id uint64) {
+// addChild adds an element of a branch.
+func (p *page) addChild(key []byte, id uint64) {
 	p.elements = native.AppendUint32(p.elements, uint32(len(p.data)))
 	p.elements = native.AppendUint32(p.elements, uint32(len(key)))
 	p.elements = native.AppendUint64(p.elements, id)
 	p.data = append(p.data, key...)
 }
 
-// append appends the page to dst, without padding behind the last value.
-func (p *page) append(dst []byte, id uint64, flags uint16, pageSize int) []byte {
+// appendTo appends the page to dst, without padding behind the last value.
+func (p *page) appendTo(dst []byte, id uint64, flags uint16, pageSize int) []byte {
 	dst = native.AppendUint64(dst, id)
 	dst = native.AppendUint16(dst, flags)
 	dst = native.AppendUint16(dst, uint16(p.len()))
@@ -91,8 +91,8 @@ type header struct {
 	tx       uint64
 }
 
-// append appends the header's page to dst: page head, magic, version, the fields and a checksum.
-func (h *header) append(dst []byte) []byte {
+// appendTo appends the header's page to dst: page head, magic, version, the fields and a checksum.
+func (h *header) appendTo(dst []byte) []byte {
 	dst = native.AppendUint64(dst, h.tx%2)
 	dst = native.AppendUint64(dst, pageMeta)
 	from := len(dst)
@@ -127,7 +127,7 @@ func readHeader(f *os.File) (newest header, err error) {
 		}
 		h := header{pageSize: native.Uint32(b[24:]), root: native.Uint64(b[32:]), free: native.Uint64(b[48:]),
 			pages: native.Uint64(b[56:]), tx: native.Uint64(b[64:])}
-		if string(h.append(nil)) == string(b) && (!found || h.tx > newest.tx) {
+		if string(h.appendTo(nil)) == string(b) && (!found || h.tx > newest.tx) {
 			newest, found = h, true
 		}
 	}
@@ -142,16 +142,16 @@ func readHeader(f *os.File) (newest header, err error) {
 	return newest, nil
 }
 
-// pageRead is a page from the disk. Its methods panic if the page is malformed.
-type pageRead struct {
+// diskPage is a page from the disk. Its methods panic if the page is malformed.
+type diskPage struct {
 	b     []byte
 	flags uint16
 	count int
 	more  uint64 // overflow pages
 }
 
-// bytes reads pages.
-func (t *tree) bytes(id, pages uint64) []byte {
+// readPages reads pages.
+func (t *tree) readPages(id, pages uint64) []byte {
 	b := make([]byte, pages*uint64(t.pageSize))
 	if _, err := t.file.ReadAt(b, int64(id)*int64(t.pageSize)); err != nil {
 		panic(err)
@@ -160,19 +160,19 @@ func (t *tree) bytes(id, pages uint64) []byte {
 	return b
 }
 
-// load reads a page of the given kind; kind 0 accepts a branch or a leaf.
-func (t *tree) load(id uint64, kind uint16) pageRead {
+// loadPage reads a page of the given kind; kind 0 accepts a branch or a leaf.
+func (t *tree) loadPage(id uint64, kind uint16) diskPage {
 	if id < 2 || id >= t.pages {
 		panic(fmt.Sprintf("there is no page %d", id))
 	}
-	p := t.parse(id, t.bytes(id, 1), kind)
+	p := t.parsePage(id, t.readPages(id, 1), kind)
 	if p.more > 0 {
-		p.b = t.bytes(id, 1+p.more)
+		p.b = t.readPages(id, 1+p.more)
 	}
 	return p
 }
 
-func (t *tree) parse(id uint64, b []byte, kind uint16) pageRead {
+func (t *tree) parsePage(id uint64, b []byte, kind uint16) diskPage {
 	p := readPage(b)
 	if native.Uint64(b) != id || p.flags != pageBranch && p.flags != pageLeaf || kind != 0 && p.flags != kind ||
 		p.more > 2*MaxValue/uint64(t.pageSize)+1 || id+p.more >= t.pages { // no row is that long
@@ -181,20 +181,20 @@ func (t *tree) parse(id uint64, b []byte, kind uint16) pageRead {
 	return p
 }
 
-func readPage(b []byte) pageRead {
-	return pageRead{b, native.Uint16(b[8:]), int(native.Uint16(b[10:])), uint64(native.Uint32(b[12:]))}
+func readPage(b []byte) diskPage {
+	return diskPage{b, native.Uint16(b[8:]), int(native.Uint16(b[10:])), uint64(native.Uint32(b[12:]))}
 }
 
-// within returns the page of an inline bucket, which is part of the bucket's value.
-func within(val []byte) pageRead {
+// inlineBucketPage returns the page of an inline bucket, which is part of the bucket's value.
+func inlineBucketPage(val []byte) diskPage {
 	b := val[16:]
-	return pageRead{b: b, flags: native.Uint16(b[8:]), count: int(native.Uint16(b[10:]))}
+	return diskPage{b: b, flags: native.Uint16(b[8:]), count: int(native.Uint16(b[10:]))}
 }
 
-func (p pageRead) element(i int) []byte { return p.b[pageHead+i*pageElement:] }
+func (p diskPage) element(i int) []byte { return p.b[pageHead+i*pageElement:] }
 
-// place returns the i-th key, and the offset of its value in the page.
-func (p pageRead) place(i int) (key []byte, end int) {
+// keyAndValueOffset returns the i-th key, and the offset of its value in the page.
+func (p diskPage) keyAndValueOffset(i int) (key []byte, end int) {
 	e, at := p.element(i), pageHead+i*pageElement
 	if p.flags == pageLeaf {
 		e = e[4:]
@@ -204,18 +204,18 @@ func (p pageRead) place(i int) (key []byte, end int) {
 	return p.b[at:end:end], end
 }
 
-func (p pageRead) key(i int) []byte   { key, _ := p.place(i); return key }
-func (p pageRead) child(i int) uint64 { return native.Uint64(p.element(i)[8:]) }
-func (p pageRead) mark(i int) uint32  { return native.Uint32(p.element(i)) }
+func (p diskPage) key(i int) []byte          { key, _ := p.keyAndValueOffset(i); return key }
+func (p diskPage) child(i int) uint64        { return native.Uint64(p.element(i)[8:]) }
+func (p diskPage) elementFlags(i int) uint32 { return native.Uint32(p.element(i)) }
 
-func (p pageRead) val(i int) []byte {
-	_, at := p.place(i)
+func (p diskPage) val(i int) []byte {
+	_, at := p.keyAndValueOffset(i)
 	return p.b[at:][:native.Uint32(p.element(i)[12:])]
 }
 
-// keys returns all keys of a page. It panics unless they are in order and in [least, end); nil is
-// no limit.
-func (p pageRead) keys(least, end []byte) [][]byte {
+// checkedKeys returns all keys of a page. It panics unless they are in order and in [least, end);
+// nil is no limit.
+func (p diskPage) checkedKeys(least, end []byte) [][]byte {
 	keys := make([][]byte, p.count, p.count+1)
 	for i := range keys {
 		keys[i] = p.key(i)

@@ -24,9 +24,9 @@ func (s *Store) PrefetchPages(keys [][]byte) {
 	defer func() { _ = tx.Rollback() }()
 	slices.SortFunc(keys, bytes.Compare)
 	// the reader of the rows will notice a damaged page
-	_ = try(func() {
-		leaves := s.leaves(tx, keys)
-		each((len(leaves)+leavesInRow-1)/leavesInRow, readers, func(i int) {
+	_ = catchPanic(func() {
+		leaves := s.leavesForKeys(tx, keys)
+		runParallel((len(leaves)+leavesInRow-1)/leavesInRow, readers, func(i int) {
 			var b [1]byte
 			for _, id := range leaves[i*leavesInRow : min((i+1)*leavesInRow, len(leaves))] {
 				if !s.recent.has(id) {
@@ -41,21 +41,21 @@ func (s *Store) PrefetchPages(keys [][]byte) {
 // recentPages remembers the pages that were read in the last second; most of them are still cached.
 // A mount often changes a row soon after reading it, and the store then writes the row. Pages share
 // slots, so some are forgotten.
-type recentPages [1 << 14]atomic.Uint64 // page id<<16 | halfSeconds
+type recentPages [1 << 14]atomic.Uint64 // page id<<16 | nowInHalfSeconds
 
-func halfSeconds() uint64 { return uint64(time.Now().UnixMilli()) / 500 % (1 << 16) }
+func nowInHalfSeconds() uint64 { return uint64(time.Now().UnixMilli()) / 500 % (1 << 16) }
 
-func (l *recentPages) add(id uint64) { l[id%uint64(len(l))].Store(id<<16 | halfSeconds()) }
+func (l *recentPages) add(id uint64) { l[id%uint64(len(l))].Store(id<<16 | nowInHalfSeconds()) }
 
 func (l *recentPages) has(id uint64) bool {
 	at := l[id%uint64(len(l))].Load()
-	return at>>16 == id && (halfSeconds()-at)%(1<<16) <= 1
+	return at>>16 == id && (nowInHalfSeconds()-at)%(1<<16) <= 1
 }
 
 const leavesInRow = 8 // leaves that a goroutine reads in one go
 
-// leaves returns the leaves that would hold the sorted keys.
-func (s *Store) leaves(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
+// leavesForKeys returns the leaves that would hold the sorted keys.
+func (s *Store) leavesForKeys(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
 	top := uint64(tx.Bucket(bucketName).Root())
 	if top == 0 || len(keys) == 0 { // top 0: the bucket is inline
 		return nil

@@ -44,15 +44,15 @@ func TestPrefetchPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := 0
-	leaves := s.leaves(tx, keys)
+	leaves := s.leavesForKeys(tx, keys)
 	for _, id := range leaves {
-		for _, key := range pages.load(id, pageLeaf).keys(nil, nil) {
+		for _, key := range pages.loadPage(id, pageLeaf).checkedKeys(nil, nil) {
 			if _, ok := slices.BinarySearchFunc(keys, key, bytes.Compare); ok {
 				found++
 			}
 		}
 	}
-	if found != len(keys)/2 || len(s.leaves(tx, keys[7:8])) != 1 {
+	if found != len(keys)/2 || len(s.leavesForKeys(tx, keys[7:8])) != 1 {
 		t.Errorf("%d of %d rows were found, on %d pages", found, len(keys)/2, len(leaves))
 	}
 	s.PrefetchPages(keys[:2])

@@ -17,8 +17,8 @@ import (
 
 const growth = 16 << 20 // bytes by which the file grows, if the disk has room
 
-// freePages returns how many pages in the file the next transaction can use.
-func (s *Store) freePages() (int, error) {
+// countFreePages returns how many pages in the file the next transaction can use.
+func (s *Store) countFreePages() (int, error) {
 	tx, err := s.db.Begin(true)
 	if err != nil {
 		return 0, err
@@ -27,9 +27,9 @@ func (s *Store) freePages() (int, error) {
 	return s.db.Stats().FreePageN, err
 }
 
-// reserve allocates disk space for a transaction that has all its changes. added is the size of the
-// new rows. If reserve fails with ENOSPC, bbolt has written nothing and keeps its free list.
-func (s *Store) reserve(tx *bbolt.Tx, free, added int) error {
+// reserveSpace allocates disk space for a transaction that has all its changes. added is the size
+// of the new rows. If it fails with ENOSPC, bbolt has written nothing and keeps its free list.
+func (s *Store) reserveSpace(tx *bbolt.Tx, free, added int) error {
 	stats := tx.Stats()
 	pages := int(stats.GetNodeCount()) + int(float64(added)/fill)/s.page + 2
 	s.needs = max(int64(pages)*int64(s.page), 2*s.missed)
@@ -43,15 +43,15 @@ func (s *Store) reserve(tx *bbolt.Tx, free, added int) error {
 	if end <= max(tx.Size(), s.reserved) {
 		return nil
 	}
-	err := s.allocate(tx.Size(), end+growth)
+	err := s.allocateBlocks(tx.Size(), end+growth)
 	if lcfs.KindOf(err) == lcfs.NoSpace {
-		err = s.allocate(tx.Size(), end)
+		err = s.allocateBlocks(tx.Size(), end)
 	}
 	return err
 }
 
-// allocate extends the file to offset to, and allocates the blocks in [from, to).
-func (s *Store) allocate(from, to int64) error {
+// allocateBlocks extends the file to offset to, and allocates the blocks in [from, to).
+func (s *Store) allocateBlocks(from, to int64) error {
 	err := unix.EINTR
 	for err == unix.EINTR {
 		err, _ = unix.Fallocate(int(s.file.Fd()), 0, from, to-from).(unix.Errno)

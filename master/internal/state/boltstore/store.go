@@ -58,7 +58,7 @@ type Store struct {
 	writing sync.Mutex // held over transactions that write
 	seen    []byte     // guarded by writing: Verify has read the rows below this key
 	seenSum uint64     // guarded by writing: sum over the current rows below seen
-	ahead   ahead      // of Verify
+	ahead   readAhead  // of Verify
 
 	reserved int64 // guarded by writing: the file has blocks up to here
 	needs    int64 // guarded by writing: estimated bytes of the last transaction
@@ -150,7 +150,7 @@ func (s *Store) Write(f func(b Batch) error) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	b := &boltBatch{seen: s.seen, seenSum: s.seenSum}
-	free, err := s.freePages()
+	free, err := s.countFreePages()
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (s *Store) Write(f func(b Batch) error) error {
 		if err := sum.Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
 			return err
 		}
-		err := s.reserve(tx, free, b.added)
+		err := s.reserveSpace(tx, free, b.added)
 		reserved = err == nil
 		return err
 	})
@@ -185,10 +185,10 @@ type boltView struct {
 	gets *bbolt.Cursor
 }
 
-func (v *boltView) Get(key []byte) []byte { return get(v.gets, key) }
+func (v *boltView) Get(key []byte) []byte { return getWithCursor(v.gets, key) }
 
-// get is Bucket.Get without a new cursor for each row.
-func get(c *bbolt.Cursor, key []byte) []byte {
+// getWithCursor is Bucket.Get without a new cursor for each row.
+func getWithCursor(c *bbolt.Cursor, key []byte) []byte {
 	if k, val := c.Seek(key); bytes.Equal(k, key) {
 		return val
 	}
@@ -200,7 +200,7 @@ func (v *boltView) Release() { _ = v.tx.Rollback() } // fails only if called twi
 func (v *boltView) Seek(key []byte) Cursor {
 	c := &boltCursor{c: v.b.Cursor()}
 	if c.key, c.val = c.c.Seek(key); c.key != nil {
-		c.ahead.begin(c.key)
+		c.ahead.beginScan(c.key)
 	}
 	return c
 }
@@ -208,14 +208,14 @@ func (v *boltView) Seek(key []byte) Cursor {
 type boltCursor struct {
 	c        *bbolt.Cursor
 	key, val []byte
-	ahead    ahead
+	ahead    readAhead
 }
 
 func (c *boltCursor) Row() (key, val []byte) { return c.key, c.val }
 
 func (c *boltCursor) Next() {
 	if c.key, c.val = c.c.Next(); c.key != nil {
-		c.ahead.read(c.key)
+		c.ahead.noteRowAndPrefetch(c.key)
 	}
 }
 
@@ -238,28 +238,28 @@ type boltBatch struct {
 
 func (b *boltBatch) Put(key, val []byte) error {
 	b.added += len(key) + len(val) + pageElement
-	b.leave(key)
-	b.count(key, RowSum(key, val))
+	b.subtractOldRow(key)
+	b.addToSums(key, RowSum(key, val))
 	return b.b.Put(key, val)
 }
 
 func (b *boltBatch) Delete(key []byte) error {
-	if !b.leave(key) { // many rows come and go between two transactions
+	if !b.subtractOldRow(key) { // many rows come and go between two transactions
 		return nil
 	}
 	return b.b.Delete(key)
 }
 
-// leave subtracts a key's current row from the sums, and reports whether there is one.
-func (b *boltBatch) leave(key []byte) (found bool) {
-	val := get(b.gets, key)
+// subtractOldRow subtracts a key's current row from the sums, and reports whether there is one.
+func (b *boltBatch) subtractOldRow(key []byte) (found bool) {
+	val := getWithCursor(b.gets, key)
 	if val != nil {
-		b.count(key, -RowSum(key, val))
+		b.addToSums(key, -RowSum(key, val))
 	}
 	return val != nil
 }
 
-func (b *boltBatch) count(key []byte, sum uint64) {
+func (b *boltBatch) addToSums(key []byte, sum uint64) {
 	b.sum += sum
 	if bytes.Compare(key, b.seen) < 0 {
 		b.seenSum += sum

@@ -18,7 +18,7 @@ import (
 func (s *Store) Verify(limit int) (more bool, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file is mapped
 	err = s.db.View(func(tx *bbolt.Tx) error {               // fills the cache before writes are locked out
-		return try(func() { sumFrom(tx, s.seen, limit, s.ahead.read) })
+		return catchPanic(func() { sumFrom(tx, s.seen, limit, s.ahead.noteRowAndPrefetch) })
 	})
 	if err != nil {
 		return false, lcfs.E("check state", lcfs.Corrupt, err)
@@ -26,7 +26,7 @@ func (s *Store) Verify(limit int) (more bool, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		return try(func() {
+		return catchPanic(func() {
 			sum, next := sumFrom(tx, s.seen, limit, func([]byte) {})
 			s.seen, s.seenSum = next, s.seenSum+sum
 			if more = next != nil; more {
@@ -44,29 +44,29 @@ func (s *Store) Verify(limit int) (more bool, err error) {
 	return more, nil
 }
 
-// ahead asks the kernel to read ahead where leaves follow one another in the file, as most do.
+// readAhead asks the kernel to read ahead where leaves follow one another in the file, as most do.
 // bbolt turns the kernel's own read-ahead off, which suits the random reads of commands.
-type ahead struct {
+type readAhead struct {
 	end  uintptr // end address of the last request
 	size uintptr
 }
 
 const maxAhead = 1 << 20
 
-// begin records the first row of a scan.
-func (a *ahead) begin(key []byte) { a.next(address(key)) }
+// beginScan records the first row of a scan.
+func (a *readAhead) beginScan(key []byte) { a.rangeToPrefetch(memoryAddress(key)) }
 
-func address(key []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(key))) }
+func memoryAddress(key []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(key))) }
 
-// read records the next row of a scan, and prefetches the pages behind it.
-func (a *ahead) read(key []byte) {
-	if at, size := a.next(address(key)); size > 0 {
+// noteRowAndPrefetch records the next row of a scan, and prefetches the pages behind it.
+func (a *readAhead) noteRowAndPrefetch(key []byte) {
+	if at, size := a.rangeToPrefetch(memoryAddress(key)); size > 0 {
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, size, unix.MADV_WILLNEED) // only advice
 	}
 }
 
-// next returns the range to prefetch for a row at this address; size 0 means none.
-func (a *ahead) next(row uintptr) (at, size uintptr) {
+// rangeToPrefetch returns the range to prefetch for a row at this address; size 0 means none.
+func (a *readAhead) rangeToPrefetch(row uintptr) (at, size uintptr) {
 	page := uintptr(os.Getpagesize())
 	at = row &^ (page - 1)
 	switch {

@@ -19,11 +19,11 @@ func TestAhead(t *testing.T) {
 		{"with gaps", 2, 2*pages/(maxAhead/page) + 10, 2*pages + maxAhead/page},
 		{"in no order", pages - 7777, pages, pages},
 	} {
-		var a ahead
+		var a readAhead
 		asked, all, place := uintptr(0), uintptr(0), uintptr(0)
 		for range pages {
 			for row := range uintptr(3) {
-				if at, size := a.next((1<<20+place)*page + 16 + row*100); size > 0 {
+				if at, size := a.rangeToPrefetch((1<<20+place)*page + 16 + row*100); size > 0 {
 					asked, all = asked+1, all+size/page
 					if at != (1<<20+place)*page {
 						t.Fatalf("%s: asked for %#x, where page %d is read", test.name, at, place)

@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// underRoot links the tree into the root directory, and stores the root's record in t.root.
-func (t *tree) underRoot() error {
+// linkIntoRoot links the tree into the root directory, and stores the root's record in t.root.
+func (t *tree) linkIntoRoot() error {
 	var ok bool
 	t.View(func(v *state.View) { t.root, ok = v.Inode(lcfs.RootIno) })
 	if !ok {
@@ -22,14 +22,14 @@ func (t *tree) underRoot() error {
 	}
 	t.sums[lcfs.RootIno] = &sums
 	top := meta.Dentry{Parent: lcfs.RootIno, Ino: t.first, FID: fidOf(t.first), Type: meta.TypeDir >> 12}
-	if err := t.name(&top, t.root.FID, "made"); err != nil {
+	if err := t.sealName(&top, t.root.FID, "made"); err != nil {
 		return err
 	}
-	return t.row(meta.DentryKey(lcfs.RootIno, top.Name), &top)
+	return t.putRow(meta.DentryKey(lcfs.RootIno, top.Name), &top)
 }
 
-// name seals a name in a directory, and adds it to the directory's digest.
-func (t *tree) name(d *meta.Dentry, dir lcfs.FID, name string) (err error) {
+// sealName seals a name in a directory, and adds it to the directory's digest.
+func (t *tree) sealName(d *meta.Dentry, dir lcfs.FID, name string) (err error) {
 	if d.Name, err = t.Keys.SealName(dir, name); err != nil {
 		return err
 	}
@@ -42,16 +42,16 @@ func (t *tree) name(d *meta.Dentry, dir lcfs.FID, name string) (err error) {
 	return nil
 }
 
-// rootInode replaces the root directory's record.
-func (t *tree) rootInode() error {
+// putRootInode replaces the root directory's record.
+func (t *tree) putRootInode() error {
 	n := &t.root
 	n.V, n.SID, n.Seq = n.V+1, t.sid, uint64(n.Ino)
 	n.Nlink++
-	t.authenticate(n)
-	return t.row(meta.Inodes.Key(n.Ino), n)
+	t.authenticateInode(n)
+	return t.putRow(meta.Inodes.Key(n.Ino), n)
 }
 
-func (t *tree) authenticate(n *meta.Inode) {
+func (t *tree) authenticateInode(n *meta.Inode) {
 	var sums seal.Sums
 	if s := t.sums[n.Ino]; s != nil {
 		sums = *s

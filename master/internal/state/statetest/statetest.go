@@ -45,7 +45,7 @@ func Fill(m *state.Machine, size Size) error {
 		f.PerDirectory = 1000
 	}
 	f.Files = max(f.Files, (size.Chunks+1023)/1024)
-	for _, step := range []func() error{f.servers, f.sessions, f.chunks, f.files, f.end} {
+	for _, step := range []func() error{f.enrolServers, f.beginSessions, f.createChunks, f.createFiles, f.endSession} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -62,8 +62,8 @@ type filler struct {
 	firstChunk lcfs.ChunkID
 }
 
-// do applies commands, 256 at a time.
-func (f *filler) do(n int, command func(i int) state.Command) (err error) {
+// applyCommands applies commands, 256 at a time.
+func (f *filler) applyCommands(n int, command func(i int) state.Command) (err error) {
 	for from := 0; from < n && err == nil; from += 256 {
 		f.Load(Time, func(l *state.Loader) {
 			for i := from; i < min(from+256, n) && err == nil; i++ {
@@ -74,8 +74,8 @@ func (f *filler) do(n int, command func(i int) state.Command) (err error) {
 	return err
 }
 
-func (f *filler) servers() error {
-	return f.do(3*f.Servers, func(i int) state.Command {
+func (f *filler) enrolServers() error {
+	return f.applyCommands(3*f.Servers, func(i int) state.Command {
 		s := state.Server{ID: Server(i / 3), Role: lcfs.RoleChunkserver, State: state.ServerAlive, Boot: 1,
 			Addr: fmt.Sprintf("%s:9410", Server(i/3)), Gossip: fmt.Sprintf("%s:9411", Server(i/3)), Capacity: 1 << 44}
 		token := [32]byte{1}
@@ -89,39 +89,39 @@ func (f *filler) servers() error {
 	})
 }
 
-// sessions begins the requested sessions, and one more that creates the files.
-func (f *filler) sessions() error {
-	return f.do(f.Sessions+1, func(i int) state.Command {
+// beginSessions begins the requested sessions, and one more that creates the files.
+func (f *filler) beginSessions() error {
+	return f.applyCommands(f.Sessions+1, func(i int) state.Command {
 		s := state.Session{Client: fmt.Sprintf("made-%d", i), Host: fmt.Sprintf("host-%d", i), MountPoint: "/mnt"}
-		f.random(s.SID[:])
+		f.fillRandom(s.SID[:])
 		f.sid = s.SID
 		return &state.BeginSession{Session: s}
 	})
 }
 
-func (f *filler) end() error {
-	return f.do(1, func(int) state.Command { return &state.EndSession{SID: f.sid} })
+func (f *filler) endSession() error {
+	return f.applyCommands(1, func(int) state.Command { return &state.EndSession{SID: f.sid} })
 }
 
-func (f *filler) random(b []byte) { _, _ = f.rnd.Read(b) }
+func (f *filler) fillRandom(b []byte) { _, _ = f.rnd.Read(b) }
 
-// pieces returns the number of extents. Each file and each chunk has at least one.
-func (f *filler) pieces() int { return max(f.Files, f.Chunks) }
+// countExtents returns the number of extents. Each file and each chunk has at least one.
+func (f *filler) countExtents() int { return max(f.Files, f.Chunks) }
 
-// firstOf returns the first of all pieces that belongs to the i-th of n files or chunks.
-func (f *filler) firstOf(i, n int) int { return (i*f.pieces() + n - 1) / n }
+// firstExtentOf returns the first of all pieces that belongs to the i-th of n files or chunks.
+func (f *filler) firstExtentOf(i, n int) int { return (i*f.countExtents() + n - 1) / n }
 
-// piece returns the length of a piece in a file and in a chunk.
-func (f *filler) piece() (plain, sealed uint32) {
-	plain = uint32(lcfs.WindowSize / max(1, (f.pieces()+f.Chunks-1)/f.Chunks))
+// extentLengths returns the length of a piece in a file and in a chunk.
+func (f *filler) extentLengths() (plain, sealed uint32) {
+	plain = uint32(lcfs.WindowSize / max(1, (f.countExtents()+f.Chunks-1)/f.Chunks))
 	return plain, plain + (plain+lcfs.BlockSize-1)/lcfs.BlockSize*lcfs.BlockOverhead
 }
 
-func (f *filler) chunks() error {
+func (f *filler) createChunks() error {
 	if f.Chunks == 0 {
 		return nil
 	}
-	if plain, _ := f.piece(); plain < 4096 {
+	if plain, _ := f.extentLengths(); plain < 4096 {
 		return fmt.Errorf("%d files do not fit into %d chunks", f.Files, f.Chunks)
 	}
 	var on []lcfs.ServerID
@@ -138,7 +138,7 @@ func (f *filler) chunks() error {
 	for from := 0; from < f.Chunks; from += 1024 {
 		f.Load(Time, func(l *state.Loader) {
 			for i := from; i < min(from+1024, f.Chunks); i++ {
-				if id := f.chunk(l, i, on); i == 0 {
+				if id := f.createChunk(l, i, on); i == 0 {
 					f.firstChunk = id
 				}
 			}
@@ -147,30 +147,31 @@ func (f *filler) chunks() error {
 	return nil
 }
 
-// chunk creates the i-th chunk. Over all chunks, every server shares some with every other server.
-func (f *filler) chunk(l *state.Loader, i int, on []lcfs.ServerID) lcfs.ChunkID {
+// createChunk creates the i-th chunk. Over all chunks, every server shares some with every other
+// server.
+func (f *filler) createChunk(l *state.Loader, i int, on []lcfs.ServerID) lcfs.ChunkID {
 	open := &state.OpenChunk{E: 1, Suite: seal.SuiteAES256GCM}
-	f.random(open.Salt[:])
+	f.fillRandom(open.Salt[:])
 	n := len(on)
 	for r := range f.Replicas {
 		open.Servers = append(open.Servers, on[(i%n+r*(1+i/n%max(1, (n-1)/max(1, f.Replicas-1))))%n])
 	}
 	return l.Chunk(f.sid, open, func(c *state.Chunk) {
-		pieces := f.firstOf(i+1, f.Chunks) - f.firstOf(i, f.Chunks)
-		plain, sealed := f.piece()
+		pieces := f.firstExtentOf(i+1, f.Chunks) - f.firstExtentOf(i, f.Chunks)
+		plain, sealed := f.extentLengths()
 		c.State, c.Live = state.ChunkClosed, int64(pieces)*int64(plain)
 		c.Length = lcfs.ChunkHeaderSize + uint32(pieces)*sealed
 		c.Synced = c.Length
-		f.random(c.Root[:])
-		f.random(c.MAC[:])
+		f.fillRandom(c.Root[:])
+		f.fillRandom(c.MAC[:])
 		for r := range c.Replicas {
 			c.Replicas[r].State = state.ReplicaGood
 		}
 	})
 }
 
-// numbers returns the first of n new inode numbers.
-func (f *filler) numbers(n int) (first lcfs.Ino, err error) {
+// allocateInodes returns the first of n new inode numbers.
+func (f *filler) allocateInodes(n int) (first lcfs.Ino, err error) {
 	for have := 0; have < n && err == nil; {
 		f.Load(Time, func(l *state.Loader) {
 			r := l.NewRange(f.sid, uint32(min(n-have, state.MaxRange)))

@@ -23,19 +23,19 @@ func main() {
 	dir := flag.String("dir", "", "where the master keeps its state: DIR/state.db")
 	key := flag.String("key", "", "the volume.key of a machine that mounts: for files that mounts can use, in /made")
 	flag.Parse()
-	if err := fill(*dir, *key, size); err != nil {
+	if err := fillState(*dir, *key, size); err != nil {
 		fmt.Fprintln(os.Stderr, "fill:", err)
 		os.Exit(1)
 	}
 }
 
-func fill(dir, key string, size statetest.Size) error {
+func fillState(dir, key string, size statetest.Size) error {
 	m, err := state.Open(state.Config{Dir: dir, Log: slog.Default()})
 	if err != nil {
 		return err
 	}
 	if key != "" {
-		if size.Keys, err = unlock(m, key); err != nil {
+		if size.Keys, err = unlockVolumeKeys(m, key); err != nil {
 			return err
 		}
 	}
@@ -45,8 +45,8 @@ func fill(dir, key string, size statetest.Size) error {
 	return m.Close()
 }
 
-// unlock returns the keys that new files of the volume are sealed with.
-func unlock(m *state.Machine, path string) (*seal.Keys, error) {
+// unlockVolumeKeys returns the keys that new files of the volume are sealed with.
+func unlockVolumeKeys(m *state.Machine, path string) (*seal.Keys, error) {
 	id, err := keys.LoadIdentity(path)
 	if err != nil {
 		return nil, err
