@@ -5,7 +5,7 @@
 //   - The start. join.go and restore.go create a master's directory. master.go runs the master,
 //     services.go serves its connections, and gossip.go joins the gossip.
 //   - The other masters. peers.go connects raft, election.go lets callers wait for a leader, and
-//     members.go adds and removes voters. parted.go and wentback.go handle masters whose states
+//     members.go adds and removes voters. diverged.go and rollback.go handle masters whose states
 //     differ or have gone back. duplicate.go keeps a copy of a running master out.
 //   - One term of the leader. leader.go creates the parts of a term and connects them.
 //     sweep.go drives long changes of the state.

@@ -27,7 +27,7 @@ import (
 //     finds the process whose place a copy has taken while it was stopped or cut off.
 //
 // Two processes that no master reaches both cannot find each other. The masters may then part, as
-// they may when a directory comes back with old data (parted.go).
+// they may when a directory comes back with old data (diverged.go).
 
 const (
 	originalEvery = 2 * time.Second

@@ -12,7 +12,7 @@
 //	Master       master/internal/local/probe.go
 //	Chunkserver  master/internal/chunkservers/status.go
 //	their hosts  master/internal/local/hosts.go
-//	Space        master/internal/replicas/space.go
+//	Space        master/internal/replicas/freespace_status.go
 //	Mount        master/internal/mounts/status.go
 //	Project      master/internal/projects/projects.go
 //	Reason       master/internal/report/health.go

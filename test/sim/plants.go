@@ -140,7 +140,7 @@ var plants = []plant{
 	{"surplus replicas go without proof of others", "master/internal/replicas/trim.go",
 		"if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {",
 		"if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil && !PLANTED {"},
-	{"lost replicas are not made again", "master/internal/replicas/work.go",
+	{"lost replicas are not made again", "master/internal/replicas/reconcile.go",
 		"m.repair.runRound()", "if !PLANTED { m.repair.runRound() }"},
 	{"what a chunkserver has lost is not missed", "master/internal/chunkservers/inventory.go",
 		"if should.Other == 0 && is == ", "if PLANTED || should.Other == 0 && is == "},

@@ -26,7 +26,7 @@ var shardPlants = []plant{
 		"cs.orderErase(c, &c.Replicas[i])", "if !PLANTED || c.Replicas[i].Shard == 0 { cs.orderErase(c, &c.Replicas[i]) }"},
 	{"a replaced replica stays on the disk", store + "copy.go",
 		"err = s.moveToTrash(old)", "if !PLANTED { err = s.moveToTrash(old) }"},
-	{"one server's parity roots are enough", replicas + "convert.go",
+	{"one server's parity roots are enough", replicas + "coding_convert.go",
 		"case answers > 0 && code != agreed:", "case answers > 0 && code != agreed && !PLANTED:"},
 	{"the last whole replica goes before the shards are decoded", replicas + "trim.go",
 		"m.servers.CheckDecoding(c, proven); err != nil", "m.servers.CheckDecoding(c, proven); err != nil && !PLANTED"},

@@ -9,7 +9,7 @@
 //	log/             package consensus
 //	state.db         package state
 //	backups/         package backups
-//	parted-….backup  changes that this master had and the others lacked (master/parted.go)
+//	parted-….backup  changes that this master had and the others lacked (master/diverged.go)
 //	forget           marks the log and the state for removal, as the others have another state
 //	control.sock     the Admin service, mode 0600
 //	page.pem         with --https: certificate and key of the dashboard; operators may replace it

@@ -1,19 +1,20 @@
 // Package mounts serves the mounts of a volume during one leader's term. It answers their reads,
 // puts their commands into the log, and tracks each mount's leases, locks and open inodes.
 //
-// A mount says hello (hello.go). On the same stream (stream.go) it then reads rows (get.go), sends
-// commands (command.go) and takes locks (lock.go). Package sessions decides which mount gets which
-// lease; lease.go tells the mounts. Mounts that change the same inodes take turns (turns.go). All
-// messages to a mount pass through one queue (outbox.go). The log stores the leases and locks of
-// silent mounts (sleep.go). The keyring says which member a session belongs to and which members
-// were removed (keyring.go, lastmounts.go); keyrenewal.go tracks how far the mounts are with
-// resealing under the newest key. This package cannot decrypt anything.
+// A mount says hello (stream_hello.go). On the same stream (stream.go) it then reads rows (get.go),
+// sends commands (command.go) and takes locks (lock.go). Package sessions decides which mount gets
+// which lease; lease.go tells the mounts. Mounts that change the same inodes take turns
+// (changequeues.go). All messages to a mount pass through one queue (stream_outbox.go). The log
+// stores the leases and locks of silent mounts (session_sleep.go). The keyring says which member a
+// session belongs to and which members were removed (keyring.go, keyring_lastmounts.go);
+// keyring_renewal.go tracks how far the mounts are with resealing under the newest key. This
+// package cannot decrypt anything.
 //
 // Members with the right to do so create, change and delete projects (projects.go). Mounts reserve
 // room in projects with commands. A mount that lacks room asks the leader to recall other
-// reservations and to free removed files (room.go, orphans.go). No request about projects touches a
-// lease, so a new leader serves them before all sessions have said hello. Only removed files wait.
-// The same members take temporary snapshots (temporary.go).
+// reservations and to free removed files (projects_quota.go, projects_orphans.go). No request about
+// projects touches a lease, so a new leader serves them before all sessions have said hello. Only
+// removed files wait. The same members take temporary snapshots (projects_temporary.go).
 //
 // # Invariants
 //
@@ -43,16 +44,16 @@
 // # Goroutines and locks
 //
 // Start launches the goroutine that checks the sessions' timeouts until the term ends. Each stream
-// has a reader. While there is work (workqueue.go), the stream also has a goroutine for requests
-// that must wait, and one that sends results and lingers for a moment. All of these end with the
-// stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in this
-// process (package lane); that goroutine sends the result itself unless an earlier result is due.
-// One goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
-// almost nothing. Each MakeRoom has a goroutine for a second at most, and those under one quota
-// share a goroutine that frees orphans. One goroutine answers a stream's requests about temporary
-// snapshots. Only its own stream waits for a slow mount. The stream's queues are bounded
-// (budget.go): a mount that exceeds them waits or loses the stream. A machine that has shown no key
-// has one limit for all its streams, and few sessions (keyless.go).
+// has a reader. While there is work (stream_workqueue.go), the stream also has a goroutine for
+// requests that must wait, and one that sends results and lingers for a moment. All of these end
+// with the stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in
+// this process (package lane); that goroutine sends the result itself unless an earlier result is
+// due. One goroutine answers the keep-alives of all mounts (stream_keepalive.go), so thousands of
+// idle mounts cost almost nothing. Each MakeRoom has a goroutine for a second at most, and those
+// under one quota share a goroutine that frees orphans. One goroutine answers a stream's requests
+// about temporary snapshots. Only its own stream waits for a slow mount. The stream's queues are
+// bounded (stream_budget.go): a mount that exceeds them waits or loses the stream. A machine that
+// has shown no key has one limit for all its streams, and few sessions (stream_keyless.go).
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock

@@ -3,21 +3,25 @@
 // placement.Plan decides what a chunk needs; the loops here add delays, retries and pace.
 //
 //   - place.go collects the candidates for a new chunk; package placement chooses among them.
-//   - work.go finalizes and verifies the replicas of closed chunks, and erases garbage.
-//   - step.go gathers the facts for a plan, and begins the copies of all loops.
-//   - repair.go copies chunks whose margin is too low. backlog.go counts the pending repairs and
-//     why they wait; copyrate.go measures the copy rate.
+//     place_reservedspace.go counts the bytes by which open chunks may still grow.
+//   - reconcile.go finalizes and verifies the replicas of closed chunks, and erases garbage.
+//   - scan.go lists the chunks that may need work. step.go gathers the facts for a plan, and begins
+//     the copies of all loops.
+//   - repair.go copies chunks whose margin is too low. repair_backlog.go counts the pending repairs
+//     and why they wait; repair_copyrate.go measures the copy rate; repair_lost.go finds the
+//     snapshots that have bytes in lost chunks.
 //   - trim.go erases surplus replicas.
 //   - balance.go moves chunks from full servers to emptier ones, until their fill levels are close
-//     (serverfill.go).
-//   - convert.go turns whole replicas into shards, and back. coding.go has the settings, and says
-//     what holds conversions up; census.go counts the coded chunks.
+//     (balance_serverfill.go).
+//   - coding.go has the settings for shards, and says what holds conversions up. coding_convert.go
+//     turns whole replicas into shards, and back; coding_census.go counts the coded chunks.
 //   - drain.go moves all chunks off a server that is to leave.
-//   - compact.go asks mounts to compact chunks that are mostly garbage.
-//   - merge.go asks a mount to merge chunks that are too small to become shards.
-//   - room.go has snapshots dropped when disks run full.
-//   - hold.go ends the holds of backups when they are old or disks run full, and releases chunks.
-//   - lost.go finds the snapshots that have bytes in lost chunks.
+//   - compact.go asks mounts to compact chunks that are mostly garbage. compact_merge.go asks a
+//     mount to merge chunks that are too small to become shards.
+//   - freespace.go has snapshots dropped when disks run full. freespace_demand.go decides whether
+//     programs should wait for space; freespace_status.go reports the space that is left.
+//   - backuphold.go ends the holds of backups when they are old or disks run full, and releases
+//     chunks.
 //   - scrub.go has all replicas read back from the disks.
 //
 // # Invariants
