@@ -8,7 +8,7 @@
 // The path of a command: Node.Propose → raft's main loop → logstore.Store.StoreLogs (one write and
 // one sync for all waiting commands) → a majority has it → applier → Machine.Apply → the answer
 // goes back to Propose. While the node is the only member, the goroutine that waits in Propose does
-// all that itself (lone.go).
+// all that itself (singlevoter.go).
 //
 // # Invariants
 //
@@ -20,7 +20,7 @@
 //   - Each command reaches the Machine once and in order, even if the state was saved up to a
 //     different entry than the log.
 //   - No leader can take back an entry that this node knows to be committed. A node whose state
-//     differs from the other masters' leads for a few seconds at most (parted.go).
+//     differs from the other masters' leads for a few seconds at most (diverged.go).
 //   - After a crash, every synced entry is there or the node refuses to open. The one exception is
 //     a damaged last write, which looks like a write that the crash has torn. The node refuses
 //     that, too, if the state has already applied it.
@@ -52,7 +52,7 @@
 // before the last one was written.
 //
 // Nor does the node trust that its directory is current. Before it takes part, it asks the other
-// masters for anything that it may have forgotten (arrival.go).
+// masters for anything that it may have forgotten (rejoin.go).
 //
 // # Goroutines and locks
 //

@@ -25,7 +25,7 @@ import (
 // The answer is 1 byte: 1 for yes, 0 if the name is not this master's. So a master whose directory
 // was emptied is never taken for the voter that it was. For 'i', the indexes of the last entry and
 // of the last applied entry follow, 8 bytes each, and the connection ends. For 'c' see reach.go,
-// for 'p' promises.go.
+// for 'p' progress.go.
 const (
 	greeting        = "lcfs-rft\x01"
 	wantRaft        = 'r'

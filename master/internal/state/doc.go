@@ -37,13 +37,14 @@
 // is created and removed between two snapshots leaves no rows.
 //
 // A snapshot lacks the projects whose rule is NoSnapshots when it is taken, for ever. Taking it
-// writes a row for each of them (omission.go), and nothing else decides later: not the project's
-// row, and not the place of an inode. At that moment the border makes the inodes with these numbers
-// exactly those below the top directories. Old rows are saved for, and pass on to, the newest
-// snapshot that does not lack them. A lacking snapshot would so read rows of a later time, and the
-// reader hides them. The record and the attributes of a top directory count as rows of the outer
-// project, so the directory above stays whole. If an inode moves into another project (move.go), an
-// old row keeps its former project for the earlier snapshots (former.go).
+// writes a row for each of them (snapshot_omission.go), and nothing else decides later: not the
+// project's row, and not the place of an inode. At that moment the border makes the inodes with
+// these numbers exactly those below the top directories. Old rows are saved for, and pass on to,
+// the newest snapshot that does not lack them. A lacking snapshot would so read rows of a later
+// time, and the reader hides them. The record and the attributes of a top directory count as rows
+// of the outer project, so the directory above stays whole. If an inode moves into another project
+// (project_move.go), an old row keeps its former project for the earlier snapshots
+// (snapshot_formerproject.go).
 //
 // A dropped snapshot is unreadable at once. Its old rows pass in steps to the previous snapshot,
 // unless that snapshot has its own row for the key or cannot reach the row.
@@ -62,34 +63,40 @@
 //
 // # Metadata of projects
 //
-// A project's row sums the costs of its rows (metadata.go). After an upgrade, CountMetadata passes
-// over the volume in the order of the keys, and a change counts only if that pass has reached its
-// row. So the sum is exact at every moment for the rows up to there.
+// A project's row sums the costs of its rows (project_metadata.go). After an upgrade, CountMetadata
+// passes over the volume in the order of the keys, and a change counts only if that pass has
+// reached its row. So the sum is exact at every moment for the rows up to there.
 //
 // # Replicas of projects
 //
-// A stake (stake.go) counts one project's bytes in one chunk, old extents included, under the
-// number of replicas that the project asks for. The chunk's row sums its stakes by that number, and
-// Chunk.Wanted (rule.go) derives the chunk's number from the row and the settings alone.
+// A stake (project_stake.go) counts one project's bytes in one chunk, old extents included, under
+// the number of replicas that the project asks for. The chunk's row sums its stakes by that number,
+// and Chunk.Wanted (chunk_rule.go) derives the chunk's number from the row and the settings alone.
 // When a project's number changes, Sweep passes over its stakes. No replica is trimmed or replaced
 // until Sweep is done, so no trim rests on an outdated number. A file that moves takes its extents
 // into the stakes of its new project, and leaves those of the snapshots behind.
 //
 // # Files and layers
 //
-// A command passes codec_command.go, machine.go, fetch.go and apply.go. It then reaches one of
-// sessioncommand.go (sessions, exactly once), commit.go and volume.go (changes of the volume;
-// package meta has the rules), snapshots.go, replica.go (servers and replicas), shards.go, sweep.go
-// (work in steps), events.go, orphan.go and incarnation.go. Its rows go through writer.go into
-// overlay.go and the store; reader.go and view.go read them. The caches in recentwindows.go,
-// sums.go and written.go are not replicated.
+// A command passes codec_command.go, machine.go, prefetch.go and apply.go. It then reaches one of:
+//
+//   - sessioncommand.go: sessions, exactly once.
+//   - commit*.go and volume.go: changes of the volume; package meta has the rules.
+//   - chunk*.go: chunks, their replicas, shards and indexes; servers; work in steps (Sweep).
+//   - project*.go: projects, their quotas, reservations and numbers of replicas.
+//   - snapshot*.go: snapshots of the volume. Raft's snapshots of the state are in raftsnapshot.go.
+//   - backup.go, events.go, options.go, orphan.go and incarnation.go.
+//
+// The command's rows go through writer.go into overlay.go and the store; reader.go and view.go read
+// them. The caches in caches.go are not replicated.
 //
 // Five layers apply commands. Each layer embeds the previous one and knows nothing of the next:
 //
 //  1. reader looks rows up.
 //  2. writer changes rows and undoes changes.
 //  3. chunkSet (chunk.go) runs the life cycle of chunks and updates the rows that depend on them.
-//  4. history (history.go) makes every change to a row of the volume, and saves the old rows.
+//  4. history (snapshot_history.go) makes every change to a row of the volume, and saves the old
+//     rows.
 //  5. tx runs the commands.
 //
 // # Goroutines and locks

@@ -132,39 +132,3 @@ func (v *View) Samples(since time.Time) []Sample {
 	slices.SortFunc(samples, func(a, b Sample) int { return cmp.Compare(a.At, b.At) })
 	return samples
 }
-
-// setOption stores an option. An empty value deletes the row, which restores the default.
-func (t *tx) setOption(k *SetOption) *Result {
-	if k.Name == "" || len(k.Name) > maxText || len(k.Value) > maxText {
-		return refuseCommand(lcfs.Invalid, "not an option")
-	}
-	if k.Value == "" {
-		t.del(tableKey(tOption, []byte(k.Name)))
-	} else {
-		t.putRecord(tableKey(tOption, []byte(k.Name)), k)
-	}
-	return &Result{}
-}
-
-// Options returns the values of all options whose names begin with prefix, by name.
-func (v *View) Options(prefix string) map[string]string {
-	values := map[string]string{}
-	for _, o := range readAllRows(v.r, tableKey(tOption, []byte(prefix)), parseRecord[SetOption]) {
-		values[o.Name] = o.Value
-	}
-	return values
-}
-
-// Option returns the value that SetOption has stored under a name, or "".
-func (v *View) Option(name string) string {
-	o, _ := readRow(v.r, tableKey(tOption, []byte(name)), parseRecord[SetOption])
-	return o.Value
-}
-
-// TimeOption returns the time that SetOption has stored under a name, or else the default.
-func (v *View) TimeOption(name string, otherwise time.Duration) time.Duration {
-	if d, err := time.ParseDuration(v.Option(name)); err == nil {
-		return d
-	}
-	return otherwise
-}

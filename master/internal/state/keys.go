@@ -34,13 +34,13 @@ const (
 	// → number: term of the first leader of this incarnation; no row in the first incarnation
 	tBegan table = 'B'
 
-	// See index.go.
+	// See chunk_index.go.
 	tClass    table = 'K' // class, chunk: the chunk is in that class
 	tUses     table = 'f' // chunk, inode, window → version, number of extents in that chunk
 	tRangeSum table = 'R' // server, 0, range of chunk ids → HeldRange
 	tOpenOn   table = 'y' // server, 0, chunk: the chunk is OPEN and has a replica there
 
-	// Snapshots: see history.go.
+	// Snapshots: see snapshot_history.go.
 	tSnapshot table = 'P' // number → Snapshot
 	tOldRow   table = 'A' // snapshot, key of the volume → its old row, or present
 	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
@@ -53,7 +53,7 @@ const (
 	tProject     table = 'J' // project → Project
 	tReservation table = 'j' // project, session → Reservation
 
-	// The numbers of replicas that projects ask for: see stake.go and rule.go.
+	// The numbers of replicas that projects ask for: see project_stake.go and chunk_rule.go.
 	tStake      table = 'G' // project, chunk → stake
 	tKeptFile   table = 'g' // inode → keptFile
 	tLeftBehind table = 'F' // snapshot, key of an extent → former: the project of that old extent

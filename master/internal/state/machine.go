@@ -58,7 +58,7 @@ type totals struct {
 	Kept      int64  // bytes in chunks that only snapshots have
 
 	// From format indexedFormat on.
-	Indexed     lcfs.ChunkID   // chunks up to this one are in the indexes of index.go
+	Indexed     lcfs.ChunkID   // chunks up to this one are in the indexes of chunk_index.go
 	UsesTo      meta.ExtentKey // extents up to this one are counted in tUses
 	Transitions uint64         // rows in tTransition
 
@@ -115,7 +115,7 @@ func (s *totals) fields(c *codec) {
 const (
 	versionedFormat = 2 // the row tClusterVersion exists
 	snapshotFormat  = 3 // a snapshot exists or has existed
-	indexedFormat   = 4 // the indexes of index.go exist or are being built
+	indexedFormat   = 4 // the indexes of chunk_index.go exist or are being built
 	codedFormat     = 5 // a chunk has or has had a shard
 	projectFormat   = 6 // a project exists or has existed
 	backupFormat    = 7 // a backup has had a row, or a chunk has been ForMoves

@@ -10,7 +10,7 @@ import (
 )
 
 // Project is the row of a project. Each inode has the number of its project, which only a move
-// changes (move.go). A number without a row stands for the volume.
+// changes (project_move.go). A number without a row stands for the volume.
 type Project struct {
 	ID      lcfs.ProjectID
 	Outer   lcfs.ProjectID // 0: the volume
@@ -25,7 +25,7 @@ type Project struct {
 	Own     Rules       // see View.Rules for the rules that hold
 	// These totals include the inner projects.
 	Used, Reserved lcfs.Amount
-	Metadata       int64 // see metadata.go
+	Metadata       int64 // see project_metadata.go
 }
 
 // Rules are the rules of a project besides its quota.
@@ -183,7 +183,7 @@ func (r *reader) effectiveRules(id lcfs.ProjectID) (rules Rules) {
 	return rules
 }
 
-// projectLedger changes the rows of projects and of their reservations (reservation.go).
+// projectLedger changes the rows of projects and of their reservations (project_reservation.go).
 type projectLedger struct{ *history }
 
 func (l projectLedger) putProject(p *Project) { l.putRecord(projectKey(p.ID), p) }

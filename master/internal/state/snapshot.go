@@ -1,236 +1,189 @@
 package state
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/binary"
-	"io"
-	"os"
-	"path/filepath"
+	"strings"
+	"unicode/utf8"
 
-	"github.com/klauspost/compress/zstd"
-	"lukechampine.com/blake3"
-
-	"lcfs/master/internal/consensus"
-	"lcfs/master/internal/state/boltstore"
-	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
 
-// A raft snapshot of the state is snapshotMagic, a version byte, and a zstd stream of all rows in
-// order. Each row is the key's length u16, the value's length u32, the key and the value. A zero
-// u16 ends the rows. The BLAKE3-256 of the uncompressed stream up to here follows.
 const (
-	snapshotMagic   = "LCFSSNAP"
-	snapshotVersion = 1
+	// MaxSnapshots is the greatest number of snapshots at one time.
+	MaxSnapshots = 500
+	// SnapshotSlots is the number of snapshots that a mount can tell apart. No two existing
+	// snapshots have the same Number modulo SnapshotSlots.
+	SnapshotSlots = 65533
+
+	freeStep = 1000 // rows that one FreeSnapshot frees
+
+	// Each incarnation has its own range of this many snapshot numbers, because mounts may remember
+	// snapshots that are newer than the restored backup. The next range begins half way round the
+	// slots.
+	numbers = 1 << 31
 )
 
-type stateSnapshot struct {
-	gens []*generation
-	base boltstore.View
+// Snapshot is the row of a snapshot: the read-only state of the volume at one moment.
+type Snapshot struct {
+	Number    uint64 // rises with each snapshot
+	Name      string
+	Taken     int64
+	Scheduled bool  // the schedule took it and will drop it
+	Going     bool  // it is dropped, and its rows are being freed
+	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
 }
 
-// Snapshot captures the current state without copying it: it freezes the overlay and opens a view
-// of the store.
-func (m *Machine) Snapshot() (consensus.Snapshot, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	base, err := m.store.Read()
-	if err != nil {
-		return nil, lcfs.E("snapshot", lcfs.IO, err)
-	}
-	return &stateSnapshot{m.freezeGeneration(), base}, nil
+// TemporaryPrefix begins the names of temporary snapshots. No release lets a person give such a
+// name.
+const TemporaryPrefix = "-"
+
+// IsTemporary reports whether the snapshot belongs to a session; see package snapshots. Applying a
+// command must not depend on that, because older masters do not know it.
+func (s *Snapshot) IsTemporary() bool { return strings.HasPrefix(s.Name, TemporaryPrefix) }
+
+// IsManual reports whether a person took the snapshot, so that only a person may drop it.
+func (s *Snapshot) IsManual() bool { return !s.Scheduled && !s.IsTemporary() }
+
+func (s *Snapshot) fields(c *codec) {
+	u64Field(c, &s.Number)
+	stringField(c, &s.Name)
+	u64Field(c, &s.Taken)
+	c.boolField(&s.Scheduled)
+	c.boolField(&s.Going)
+	u64Field(c, &s.Bytes)
 }
 
-func (s *stateSnapshot) Release() { s.base.Release() }
-
-func (s *stateSnapshot) Stream(w io.Writer) error {
-	if err := s.write(w); err != nil {
-		return lcfs.E("write snapshot", lcfs.Other, err)
-	}
-	return nil
+// Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
+// all three are 0, the leader takes none.
+type Schedule struct {
+	Hourly, Daily, Weekly uint32
+	Dir                   string // name of the directory that shows the snapshots in every directory
 }
 
-func (s *stateSnapshot) write(w io.Writer) error {
-	if _, err := w.Write(append([]byte(snapshotMagic), snapshotVersion)); err != nil {
-		return err
-	}
-	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
-	if err != nil {
-		return err
-	}
-	sum := blake3.New(32, nil)
-	out := bufio.NewWriterSize(io.MultiWriter(z, sum), 256<<10)
-	var head [6]byte
-	scanOverlayAndStore(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
-		binary.BigEndian.PutUint16(head[:], uint16(len(key)))
-		binary.BigEndian.PutUint32(head[2:], uint32(len(val)))
-		out.Write(head[:]) // Flush returns the error
-		out.Write(key)
-		_, err := out.Write(val)
-		return err == nil
-	})
-	out.Write([]byte{0, 0})
-	if err := out.Flush(); err != nil {
-		return err
-	}
-	if _, err := z.Write(sum.Sum(nil)); err != nil {
-		return err
-	}
-	return z.Close()
+// DefaultSchedule applies until SetSchedule replaces it.
+var DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
+
+func (s *Schedule) fields(c *codec) {
+	u32Field(c, &s.Hourly)
+	u32Field(c, &s.Daily)
+	u32Field(c, &s.Weekly)
+	stringField(c, &s.Dir)
 }
 
-// Restore replaces the state with the content of a raft snapshot. It builds the new file beside the
-// old one, so the old state stays valid until the new one is complete.
-func (m *Machine) Restore(r io.Reader) error {
-	path := filepath.Join(m.cfg.Dir, fileName)
-	if err := os.Remove(path + newSuffix); err != nil && !os.IsNotExist(err) {
-		return lcfs.E("restore state", lcfs.Other, err)
+func (r *reader) schedule() Schedule {
+	if s, ok := readRow(r, tableKey(tSchedule), parseRecord[Schedule]); ok {
+		return s
 	}
-	if err := fillStore(path+newSuffix, r); err != nil {
-		return lcfs.E("restore state", lcfs.Other, err)
-	}
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	if err := m.swapInRestoredStore(); err != nil {
-		return err
-	}
-	m.markIntact(true)
-	return nil
+	return DefaultSchedule
 }
 
-// swapInRestoredStore replaces the store and the overlay with the new file. The caller holds
-// writing.
-func (m *Machine) swapInRestoredStore() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	old := m.store
-	err := m.cfg.Fault.At("state.restore")
-	var s store
-	if err == nil {
-		s, err = replaceStoreFile(filepath.Join(m.cfg.Dir, fileName))
+// snapshots returns all snapshots, oldest first, including dropped ones.
+func (r *reader) snapshots() []Snapshot {
+	return readAllRows(r, tableKey(tSnapshot), parseRecord[Snapshot])
+}
+
+func (r *reader) snapshot(n uint64) (Snapshot, bool) {
+	return readRow(r, idKey(tSnapshot, n), parseRecord[Snapshot])
+}
+
+func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
+	if !isValidSnapshotName(k.Name) {
+		return refuseCommand(lcfs.Invalid, "not a name for a snapshot")
 	}
-	if err == nil {
-		err = m.useStore(s)
+	there := t.snapshots()
+	if len(there) >= MaxSnapshots {
+		return refuseCommand(lcfs.Limit, "there are as many snapshots as there can be")
 	}
-	if err != nil {
-		return lcfs.E("restore state", lcfs.Other, err)
-	}
-	m.running.Go(func() { // a raft snapshot may still be reading the old store
-		if err := old.Close(); err != nil {
-			m.cfg.Log.Warn("close the replaced state", "err", err)
+	slots := map[uint64]bool{}
+	for _, s := range there {
+		if s.Name == k.Name && !s.Going {
+			return refuseCommand(lcfs.Exist, "there is a snapshot of this name")
 		}
-	})
-	return nil
+		slots[s.Number%SnapshotSlots] = true
+	}
+	totals := &t.m.totals
+	cluster, _ := t.cluster()
+	totals.Snapshots = max(totals.Snapshots, uint64(cluster.Incarnation)*numbers)
+	for totals.Snapshots++; slots[totals.Snapshots%SnapshotSlots]; totals.Snapshots++ {
+	}
+	totals.format, totals.Latest = max(totals.format, snapshotFormat), totals.Snapshots
+	t.putSnapshot(&Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled})
+	t.omitProjects(totals.Latest, there)
+	return &Result{}
 }
 
-// replaceStoreFile renames the new file over the old one, syncs the directory, and opens the file.
-func replaceStoreFile(path string) (store, error) {
-	if err := os.Rename(path+newSuffix, path); err != nil {
-		return nil, err
-	}
-	if err := disk.SyncDir(filepath.Dir(path)); err != nil {
-		return nil, err
-	}
-	return boltstore.OpenUnchecked(path)
+// isValidSnapshotName reports whether name is a valid file name.
+func isValidSnapshotName(name string) bool {
+	return name != "" && len(name) <= lcfs.MaxName && name != "." && name != ".." && utf8.ValidString(name) &&
+		!strings.ContainsAny(name, "/\x00")
 }
 
-// fillStore builds a synced store from a raft snapshot.
-func fillStore(path string, r io.Reader) error {
-	rows, err := openSnapshot(r)
-	if err != nil {
-		return err
+func (t *tx) putSnapshot(s *Snapshot) { t.putRecord(idKey(tSnapshot, s.Number), s) }
+
+func (t *tx) dropSnapshot(k *DropSnapshot) *Result {
+	s, ok := t.snapshot(k.Number)
+	if !ok || s.Going {
+		return &Result{}
 	}
-	defer rows.z.Close()
-	b, err := boltstore.NewBuilder(path)
-	if err != nil {
-		return err
-	}
-	for {
-		key, val, err := rows.nextRow()
-		if err == nil && key == nil {
-			return b.Finish()
-		}
-		if err == nil {
-			err = b.Put(key, val)
-		}
-		if err != nil {
-			b.Abandon()
-			return err
+	s.Going = true
+	t.putSnapshot(&s)
+	if t.m.totals.Latest == s.Number {
+		t.m.totals.Latest = 0
+		for _, s := range t.snapshots() {
+			if !s.Going {
+				t.m.totals.Latest = s.Number
+			}
 		}
 	}
+	return &Result{}
 }
 
-// snapshotReader parses and verifies the output of stateSnapshot.write.
-type snapshotReader struct {
-	z    *zstd.Decoder
-	in   *bufio.Reader
-	sum  *blake3.Hasher
-	last []byte // key
+func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
+	s, ok := t.snapshot(k.Number)
+	if !ok {
+		return &Result{}
+	}
+	if !s.Going {
+		return refuseCommand(lcfs.Invalid, "the snapshot has not been dropped")
+	}
+	t.freeing = s.Number
+	var before, heir Snapshot
+	for _, other := range t.snapshots() {
+		if other.Number < s.Number {
+			before, heir = other, other
+		} else if other.Number > s.Number && heir.Number == 0 {
+			heir = other
+		}
+	}
+	if t.freeOldRows(s.Number, before.Number, t.step) {
+		return &Result{More: true}
+	}
+	t.delAll(t.keysWithPrefix(idKey(tOmission, s.Number), lcfs.MaxProjects))
+	t.del(idKey(tSnapshot, s.Number))
+	if t.freeing = heir.Number; heir.Number != 0 {
+		heir.Bytes += s.Bytes
+		t.putSnapshot(&heir)
+	}
+	return &Result{}
 }
 
-func openSnapshot(r io.Reader) (*snapshotReader, error) {
-	const op = "read snapshot"
-	var head [len(snapshotMagic) + 1]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return nil, lcfs.E(op, lcfs.Corrupt, err)
+// chargeKeptBytes adds a change of the bytes that only snapshots keep to one snapshot: the one that
+// is being freed, or else the newest. So the Bytes of all snapshots add up to totals.Kept.
+func (t *tx) chargeKeptBytes(bytes int64) {
+	if bytes == 0 {
+		return
 	}
-	if string(head[:len(snapshotMagic)]) != snapshotMagic {
-		return nil, lcfs.Errorf(op, lcfs.Corrupt, "this is no snapshot")
+	number := t.freeing
+	if number == 0 {
+		number = t.m.totals.Latest
 	}
-	if v := head[len(snapshotMagic)]; v != snapshotVersion {
-		return nil, lcfs.Errorf(op, lcfs.VersionMismatch, "snapshot has format %d, this lcfs knows %d", v,
-			snapshotVersion)
-	}
-	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
-	if err != nil {
-		return nil, lcfs.E(op, lcfs.Corrupt, err)
-	}
-	return &snapshotReader{z: z, in: bufio.NewReaderSize(z, 256<<10), sum: blake3.New(32, nil)}, nil
-}
-
-// nextRow returns the next row in fresh memory. A nil key means that the stream has ended and its
-// checksum is right.
-func (s *snapshotReader) nextRow() (key, val []byte, err error) {
-	const op = "read snapshot"
-	n, err := s.read(2)
-	if err != nil {
-		return nil, nil, err
-	}
-	if klen := int(be.Uint16(n)); klen > 0 {
-		if n, err = s.read(4); err != nil {
-			return nil, nil, err
+	s, ok := t.snapshot(number)
+	if !ok { // all have been dropped
+		if all := t.snapshots(); len(all) > 0 {
+			s, ok = all[len(all)-1], true
 		}
-		vlen := be.Uint32(n)
-		if vlen == 0 || vlen > boltstore.MaxValue {
-			return nil, nil, lcfs.Errorf(op, lcfs.Corrupt, "a row of %d bytes", vlen)
-		}
-		row, err := s.read(klen + int(vlen))
-		if err != nil {
-			return nil, nil, err
-		}
-		if key, val = row[:klen:klen], row[klen:]; bytes.Compare(key, s.last) <= 0 {
-			return nil, nil, lcfs.Errorf(op, lcfs.Corrupt, "rows are out of order")
-		}
-		s.last = key
-		return key, val, nil
 	}
-	want := s.sum.Sum(nil)
-	got, err := s.read(len(want))
-	if err != nil {
-		return nil, nil, err
+	if ok {
+		s.Bytes += bytes
+		t.putSnapshot(&s)
 	}
-	if !bytes.Equal(got, want) {
-		return nil, nil, lcfs.Errorf(op, lcfs.Corrupt, "checksum does not fit")
-	}
-	return nil, nil, nil
-}
-
-func (s *snapshotReader) read(n int) ([]byte, error) {
-	p := make([]byte, n)
-	if _, err := io.ReadFull(s.in, p); err != nil {
-		return nil, lcfs.E("read snapshot", lcfs.Corrupt, err)
-	}
-	s.sum.Write(p)
-	return p, nil
 }

@@ -11,7 +11,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// indexRows are the rows of index.go and sweep.go, to compare with what follows from the others.
+// indexRows are the rows of chunk_index.go and chunk_sweep.go, to compare with what follows from
+// the others.
 type indexRows struct {
 	totals totals
 	have   map[string]string

@@ -32,9 +32,10 @@ import (
 //     committed entry, so this rule never keeps healthy masters from electing a leader.
 //   - For a while the same holds for the newest entry that any peer has (preferred): if all masters
 //     have just started, that entry may be committed without any of them knowing.
-//   - Entries of a peer whose log has diverged from this node's count for neither rule (parted.go):
-//     if the majority lacks them, no master could lead any more. The node then compares states
-//     before it takes part, so that it does not lead if its own log is the diverged one.
+//   - Entries of a peer whose log has diverged from this node's count for neither rule
+//     (diverged.go): if the majority lacks them, no master could lead any more. The node then
+//     compares states before it takes part, so that it does not lead if its own log is the diverged
+//     one.
 //
 // The node waits for all peers, or for a while after it has heard from a majority, itself included:
 // without a majority no leader is possible. The peers ask this node, too, so it also hears from

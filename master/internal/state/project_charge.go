@@ -22,8 +22,8 @@ type charger struct {
 }
 
 // chargeCommit gives the new inodes their projects, checks the borders, charges the growth, and
-// moves the crossers that the Commit renames (move.go). It returns nil unless it refuses. grown is
-// as in metadataMeter.
+// moves the crossers that the Commit renames (project_move.go). It returns nil unless it refuses.
+// grown is as in metadataMeter.
 func chargeCommit(v volume, c *meta.Commit, changes []meta.Change, crossers map[lcfs.Ino]bool,
 	grown map[lcfs.Ino]int64) *Result {
 	k := &charger{projectLedger: projectLedger{v.history}, volume: v, at: make(map[lcfs.Ino]*meta.Change, len(changes)),

@@ -10,7 +10,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// stakeRows holds the rows of stake.go and rule.go, and those from which they follow.
+// stakeRows holds the rows of project_stake.go and chunk_rule.go, and those from which they follow.
 type stakeRows struct {
 	uses     []extentUse
 	projects map[lcfs.Ino]lcfs.ProjectID
@@ -55,7 +55,8 @@ func readStakeRows(m *Machine) stakeRows {
 	return r
 }
 
-// checkStakes recomputes the rows of stake.go and rule.go from the extents, old ones included.
+// checkStakes recomputes the rows of project_stake.go and chunk_rule.go from the extents, old ones
+// included.
 func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) int) {
 	t.Helper()
 	r := readStakeRows(m)
