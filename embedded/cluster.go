@@ -45,7 +45,7 @@ type Config struct {
 	Locked bool
 }
 
-func (c *Config) disk() string { return Disk(c.Dir) }
+func (c *Config) diskDir() string { return Disk(c.Dir) }
 
 // Disk returns the chunkserver's directory in the data directory dir.
 func Disk(dir string) string { return filepath.Join(dir, "chunkserver-1") }
@@ -80,12 +80,12 @@ func Exists(dir string) bool {
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	err := outside(cfg.Dir)
+	err := refuseServerDir(cfg.Dir)
 	if err == nil && !cfg.Locked {
-		err = c.own(cfg.Dir)
+		err = c.lockDir(cfg.Dir)
 	}
 	if err == nil {
-		err = sameCluster(filepath.Join(cfg.Dir, "master"), cfg.disk())
+		err = refuseForeignChunkserver(filepath.Join(cfg.Dir, "master"), cfg.diskDir())
 	}
 	if err == nil {
 		err = c.startMaster(ctx, cfg)
@@ -99,17 +99,18 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// outside refuses the data directory of a single server: a cluster inside it would be overlooked.
-func outside(dir string) error {
+// refuseServerDir refuses the data directory of a single server: a cluster inside it would be
+// overlooked.
+func refuseServerDir(dir string) error {
 	if !Exists(dir) && (master.Exists(dir) || chunkserver.Exists(dir)) {
 		return lcfs.Errorf("start cluster", lcfs.NotPermitted, "the directory holds the data of a single server")
 	}
 	return nil
 }
 
-// own creates the directory and locks it until Stop or the end of the process. Otherwise two
+// lockDir creates the directory and locks it until Stop or the end of the process. Otherwise two
 // simultaneous starts would both create a cluster there. Kind Busy.
-func (c *Cluster) own(dir string) error {
+func (c *Cluster) lockDir(dir string) error {
 	const op = "start cluster"
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return lcfs.E(op, lcfs.KindOf(err), err)
@@ -126,8 +127,9 @@ func (c *Cluster) own(dir string) error {
 	return nil
 }
 
-// sameCluster refuses a chunkserver of another cluster, which would never find its masters.
-func sameCluster(masterDir, disk string) error {
+// refuseForeignChunkserver refuses a chunkserver of another cluster, which would never find its
+// masters.
+func refuseForeignChunkserver(masterDir, disk string) error {
 	if !master.Exists(masterDir) || !chunkserver.Exists(disk) {
 		return nil
 	}
@@ -145,9 +147,9 @@ func sameCluster(masterDir, disk string) error {
 func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	m := master.Default()
 	m.Dir, m.Log, m.Fault = filepath.Join(cfg.Dir, "master"), cfg.Log, cfg.Fault
-	m.Listen, m.Gossip, m.HTTP = lastAddress(cfg.Dir), "", ""
+	m.Listen, m.Gossip, m.HTTP = previousAddressIfFree(cfg.Dir), "", ""
 	m.Private, m.Lives = true, cfg.Lives
-	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.disk()) // otherwise a mount has run here, and may have died
+	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.diskDir()) // otherwise a mount has run here, and may have died
 	if cfg.Replicas > 0 {
 		m.Replicas = cfg.Replicas
 	}
@@ -157,7 +159,7 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 		}
 	}
 	m.ID = ""
-	err := c.run(ctx, func(ready func()) error {
+	err := c.startServer(ctx, func(ready func()) error {
 		return master.Run(c.ctx, m, func(r *master.Master) { c.master = r; ready() })
 	})
 	if lcfs.KindOf(err) == lcfs.Busy && !Exists(cfg.Dir) { // a service runs the master: waiting is useless
@@ -169,9 +171,9 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	return err
 }
 
-// lastAddress returns the master's previous address if it is free, because other mounts on this
-// machine look for the master there. Otherwise it returns an address with port 0.
-func lastAddress(dir string) string {
+// previousAddressIfFree returns the master's previous address if it is free, because other mounts
+// on this machine look for the master there. Otherwise it returns an address with port 0.
+func previousAddressIfFree(dir string) string {
 	last, _ := os.ReadFile(filepath.Join(dir, addressFile)) // missing at the first start
 	for _, addr := range []string{string(last), quiet} {
 		if !strings.HasPrefix(addr, "127.") {
@@ -187,7 +189,7 @@ func lastAddress(dir string) string {
 
 func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 	s := chunkserver.Default()
-	s.Disks, s.Log, s.Fault = []string{cfg.disk()}, cfg.Log, cfg.Fault
+	s.Disks, s.Log, s.Fault = []string{cfg.diskDir()}, cfg.Log, cfg.Fault
 	s.Listen, s.Gossip, s.HTTP = loopback, "", ""
 	s.Masters, s.Network = []string{c.Addr()}, c.Network()
 	if !chunkserver.Exists(s.Disks[0]) || chunkserver.Ended(s.Disks[0]) {
@@ -202,14 +204,14 @@ func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
-	return c.run(ctx, func(ready func()) error {
+	return c.startServer(ctx, func(ready func()) error {
 		return chunkserver.Run(c.ctx, s, func(*chunkserver.Server) { ready() })
 	})
 }
 
-// run starts a server and waits until it is ready. If the server ends by itself, the whole cluster
-// ends.
-func (c *Cluster) run(ctx context.Context, part func(ready func()) error) error {
+// startServer starts a server and waits until it is ready. If the server ends by itself, the whole
+// cluster ends.
+func (c *Cluster) startServer(ctx context.Context, part func(ready func()) error) error {
 	ready, ended := make(chan struct{}), make(chan struct{})
 	c.parts = append(c.parts, ended)
 	go func() {

@@ -75,7 +75,7 @@ func begin(t *testing.T, cfg Config) {
 func TestLostBeside(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Replicas: 1}
 	begin(t, cfg)
-	if err := os.RemoveAll(cfg.disk()); err != nil {
+	if err := os.RemoveAll(cfg.diskDir()); err != nil {
 		t.Fatal(err)
 	}
 	c, err := Start(t.Context(), cfg)

@@ -23,7 +23,7 @@ func TestServicesBeside(t *testing.T) {
 	if err := c.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(cfg.disk(), filepath.Join(cfg.Dir, "chunkserver")); err != nil {
+	if err := os.Rename(cfg.diskDir(), filepath.Join(cfg.Dir, "chunkserver")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(filepath.Join(cfg.Dir, addressFile)); err != nil { // only mounts make it
@@ -35,7 +35,7 @@ func TestServicesBeside(t *testing.T) {
 			_ = c.Stop() // it must not have started
 		}
 	}
-	if chunkserver.Exists(cfg.disk()) {
+	if chunkserver.Exists(cfg.diskDir()) {
 		t.Error("there is another chunkserver now")
 	}
 }

@@ -89,7 +89,7 @@ type slab struct {
 	idle   time.Time
 }
 
-func word(b []byte, i int) *atomic.Uint64 { return (*atomic.Uint64)(unsafe.Pointer(&b[8*i])) }
+func atomicWord(b []byte, i int) *atomic.Uint64 { return (*atomic.Uint64)(unsafe.Pointer(&b[8*i])) }
 
 // New creates an empty Memory. If the system refuses shared memory, the Memory is private: it
 // works, but is not Whole.
@@ -98,15 +98,15 @@ func New() *Memory {
 	if err := m.create(); err != nil {
 		m.file.Close()
 		m.file, m.header = nil, make([]byte, headSize)
-		word(m.header, partialWord).Store(1)
+		atomicWord(m.header, partialWord).Store(1)
 	}
-	word(m.header, layoutWord).Store(plainLayout)
+	atomicWord(m.header, layoutWord).Store(plainLayout)
 	return m
 }
 
 // Require makes releases that read only earlier layouts than n refuse a new Memory.
 func (m *Memory) Require(n uint64) {
-	w := word(m.header, layoutWord)
+	w := atomicWord(m.header, layoutWord)
 	w.Store(max(w.Load(), n))
 }
 
@@ -119,7 +119,7 @@ func (m *Memory) create() error {
 	// A mapping beyond the end of a shortened file would kill the process.
 	_, err = unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, unix.F_SEAL_SHRINK|unix.F_SEAL_SEAL)
 	if err = errors.Join(err, m.file.Chmod(0o600), m.file.Truncate(headerSize)); err == nil {
-		m.header, err = m.attach(0, headerSize)
+		m.header, err = m.mapRange(0, headerSize)
 	}
 	return err
 }
@@ -127,7 +127,7 @@ func (m *Memory) create() error {
 // Inherit takes over the file of a Memory whose process has ended. It changes nothing in the file.
 func Inherit(file *os.File) (*Memory, error) {
 	m := &Memory{file: file, inherited: map[Kind][]Record{}, notes: map[uint64]*Note{}}
-	if err := m.read(); err != nil {
+	if err := m.readInherited(); err != nil {
 		file.Close()
 		return nil, fmt.Errorf("read the memory of the previous process: %w", err)
 	}
@@ -144,7 +144,7 @@ var ErrPartial = errors.New("the system has refused the mount shared memory")
 
 var errDamaged = errors.New("it is damaged")
 
-func (m *Memory) read() error {
+func (m *Memory) readInherited() error {
 	info, err := m.file.Stat()
 	if err != nil {
 		return err
@@ -152,20 +152,20 @@ func (m *Memory) read() error {
 	if info.Size() < headerSize {
 		return errDamaged
 	}
-	if m.header, err = m.attach(0, headerSize); err != nil {
+	if m.header, err = m.mapRange(0, headerSize); err != nil {
 		return err
 	}
-	if n := word(m.header, layoutWord).Load(); n == 0 || n > layout {
+	if n := atomicWord(m.header, layoutWord).Load(); n == 0 || n > layout {
 		return fmt.Errorf("it has layout %d, and this release of lcfs reads only up to %d", n, layout)
 	}
-	if word(m.header, partialWord).Load() != 0 {
+	if atomicWord(m.header, partialWord).Load() != 0 {
 		return ErrPartial
 	}
-	for ; m.end() < info.Size(); m.segments++ {
-		if m.end()+segmentSize > info.Size() {
+	for ; m.endOffset() < info.Size(); m.segments++ {
+		if m.endOffset()+segmentSize > info.Size() {
 			return errDamaged
 		}
-		b, err := m.attach(m.end(), segmentSize)
+		b, err := m.mapRange(m.endOffset(), segmentSize)
 		if err != nil {
 			return err
 		}
@@ -179,16 +179,16 @@ func (m *Memory) read() error {
 }
 
 func (m *Memory) readSlab(s *slab) error {
-	class, used := word(s.b, bitsWord).Load(), word(s.b, usedWord).Load()
-	if used > 0 && (class < minBits || class > maxBits || used > uint64(slots(int(class)))) {
+	class, used := atomicWord(s.b, bitsWord).Load(), atomicWord(s.b, usedWord).Load()
+	if used > 0 && (class < minBits || class > maxBits || used > uint64(slotsPerSlab(int(class)))) {
 		return errDamaged
 	}
 	s.class, s.used = int(class), int(used)
 	for i := range s.used {
-		switch r := (Record{s, s.slot(i)}); {
+		switch r := (Record{s, s.slotOffset(i)}); {
 		case r.kind() == 0:
 			s.free = append(s.free, r.at)
-		case word(r.head(), lengthWord).Load() > uint64(bodySize(s.class)):
+		case atomicWord(r.head(), lengthWord).Load() > uint64(bodySize(s.class)):
 			return errDamaged
 		default:
 			m.inherited[r.kind()] = append(m.inherited[r.kind()], r)
@@ -201,18 +201,18 @@ func (m *Memory) readSlab(s *slab) error {
 	case s.live == 0:
 		s.idle = time.Now()
 		m.empty = append(m.empty, s)
-	case s.live < slots(s.class):
-		m.offer(s)
+	case s.live < slotsPerSlab(s.class):
+		m.addPartialSlab(s)
 	}
 	return nil
 }
 
-// end returns the offset behind the last segment.
-func (m *Memory) end() int64 { return headerSize + int64(m.segments)*segmentSize }
+// endOffset returns the offset behind the last segment.
+func (m *Memory) endOffset() int64 { return headerSize + int64(m.segments)*segmentSize }
 
-// attach maps a part of the file. The mapping lasts until no Record of m is left: goroutines that
+// mapRange maps a part of the file. The mapping lasts until no Record of m is left: goroutines that
 // refuse the requests of a seized mount outlive Close.
-func (m *Memory) attach(off int64, size int) ([]byte, error) {
+func (m *Memory) mapRange(off int64, size int) ([]byte, error) {
 	b, err := unix.Mmap(int(m.file.Fd()), off, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, err
@@ -233,7 +233,7 @@ func (m *Memory) Share(holder Holder) error {
 // Close closes the file, and frees the pages that hold no records. Records stay usable.
 func (m *Memory) Close() {
 	if m != nil {
-		m.trim(0)
+		m.releaseIdleSlabs(0)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.file.Close()
@@ -270,9 +270,9 @@ func bodySize(class int) int {
 	return 1 << class
 }
 
-func slots(class int) int { return (slabSize - headSize) / (headSize + bodySize(class)) }
+func slotsPerSlab(class int) int { return (slabSize - headSize) / (headSize + bodySize(class)) }
 
-func (s *slab) slot(i int) uint32 { return uint32(headSize + i*(headSize+bodySize(s.class))) }
+func (s *slab) slotOffset(i int) uint32 { return uint32(headSize + i*(headSize+bodySize(s.class))) }
 
 // Alloc returns a record with a body of n bytes, at most MaxBody. The body has arbitrary content
 // and the words are 0. The next process gets the record only after Show.
@@ -283,63 +283,63 @@ func (m *Memory) Alloc(n int) Record {
 	if n > MaxBody {
 		panic(fmt.Sprintf("handover: a record of %d bytes", n))
 	}
-	r := m.take(min(max(minBits, bits.Len(uint(max(n, 1)-1))), maxBits))
+	r := m.allocateRecord(min(max(minBits, bits.Len(uint(max(n, 1)-1))), maxBits))
 	*(*[headSize / 8]uint64)(unsafe.Pointer(&r.head()[0])) = [headSize / 8]uint64{lengthWord: uint64(n)}
 	return r
 }
 
-func (m *Memory) take(class int) Record {
+func (m *Memory) allocateRecord(class int) Record {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.partial[class]) == 0 {
-		s := m.emptySlab()
-		word(s.b, usedWord).Store(0)
-		word(s.b, bitsWord).Store(uint64(class))
+		s := m.takeEmptySlab()
+		atomicWord(s.b, usedWord).Store(0)
+		atomicWord(s.b, bitsWord).Store(uint64(class))
 		s.class, s.used, s.free = class, 0, s.free[:0]
-		m.offer(s)
+		m.addPartialSlab(s)
 	}
 	s := m.partial[class][len(m.partial[class])-1]
 	r := Record{slab: s}
 	if n := len(s.free); n > 0 {
 		r.at, s.free = s.free[n-1], s.free[:n-1]
 	} else {
-		r.at = s.slot(s.used)
-		word(r.head(), tagWord).Store(0) // the body of an earlier record may have been here
+		r.at = s.slotOffset(s.used)
+		atomicWord(r.head(), tagWord).Store(0) // the body of an earlier record may have been here
 		s.used++
-		word(s.b, usedWord).Store(uint64(s.used))
+		atomicWord(s.b, usedWord).Store(uint64(s.used))
 	}
-	if s.live++; s.live == slots(class) {
-		m.withdraw(s)
+	if s.live++; s.live == slotsPerSlab(class) {
+		m.removePartialSlab(s)
 	}
 	return r
 }
 
-// emptySlab returns the empty slab that was used last. mu is held.
-func (m *Memory) emptySlab() (s *slab) {
+// takeEmptySlab returns the empty slab that was used last. mu is held.
+func (m *Memory) takeEmptySlab() (s *slab) {
 	if n := len(m.empty); n > 0 {
 		s, m.empty = m.empty[n-1], m.empty[:n-1]
 		return s
 	}
 	if len(m.bare) == 0 {
-		m.grow()
+		m.addSegment()
 	}
 	n := len(m.bare)
 	s, m.bare = m.bare[n-1], m.bare[:n-1]
 	return s
 }
 
-// grow adds a segment. If a limit of the process forbids that, the mount goes on with private
+// addSegment adds a segment. If a limit of the process forbids that, the mount goes on with private
 // memory, and the next process refuses to take over. mu is held.
-func (m *Memory) grow() {
-	err := m.file.Truncate(m.end() + segmentSize)
+func (m *Memory) addSegment() {
+	err := m.file.Truncate(m.endOffset() + segmentSize)
 	var b []byte
 	if err == nil {
-		b, err = m.attach(m.end(), segmentSize)
+		b, err = m.mapRange(m.endOffset(), segmentSize)
 	}
 	if err == nil {
 		m.segments++
 	} else {
-		word(m.header, partialWord).Store(1)
+		atomicWord(m.header, partialWord).Store(1)
 		b = make([]byte, slabSize)
 	}
 	for part := range slices.Chunk(b, slabSize) {
@@ -348,32 +348,32 @@ func (m *Memory) grow() {
 }
 
 // Whole reports whether the next process can inherit all records.
-func (m *Memory) Whole() bool { return m != nil && word(m.header, partialWord).Load() == 0 }
+func (m *Memory) Whole() bool { return m != nil && atomicWord(m.header, partialWord).Load() == 0 }
 
-// offer adds a slab to partial, and withdraw takes it out. mu is held.
-func (m *Memory) offer(s *slab) {
+// addPartialSlab adds a slab to partial, and removePartialSlab takes it out. mu is held.
+func (m *Memory) addPartialSlab(s *slab) {
 	s.place = len(m.partial[s.class])
 	m.partial[s.class] = append(m.partial[s.class], s)
 }
 
-func (m *Memory) withdraw(s *slab) {
+func (m *Memory) removePartialSlab(s *slab) {
 	list := m.partial[s.class]
 	last := list[len(list)-1]
 	list[s.place], last.place = last, s.place
 	m.partial[s.class] = list[:len(list)-1]
 }
 
-func (m *Memory) give(r Record) {
+func (m *Memory) freeRecord(r Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := r.slab
-	if s.live == slots(s.class) {
-		m.offer(s)
+	if s.live == slotsPerSlab(s.class) {
+		m.addPartialSlab(s)
 	}
 	s.free = append(s.free, r.at)
 	// The last slab of small slots stays: records of handles and notes come and go all the time.
 	if s.live--; s.live == 0 && (len(m.partial[s.class]) > 1 || s.used*bodySize(s.class) > headerSize) {
-		m.withdraw(s)
+		m.removePartialSlab(s)
 		s.idle = time.Now()
 		m.empty = append(m.empty, s)
 	}
@@ -383,18 +383,18 @@ func (m *Memory) give(r Record) {
 // every second.
 func (m *Memory) Trim() {
 	if m != nil {
-		m.trim(idleFor)
+		m.releaseIdleSlabs(idleFor)
 	}
 }
 
-func (m *Memory) trim(idle time.Duration) {
+func (m *Memory) releaseIdleSlabs(idle time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for len(m.empty) > 0 && time.Since(m.empty[0].idle) >= idle {
 		s := m.empty[0]
 		m.empty = m.empty[1:]
 		m.mu.Unlock()
-		word(s.b, usedWord).Store(0)
+		atomicWord(s.b, usedWord).Store(0)
 		_ = unix.Madvise(s.b, unix.MADV_REMOVE) // fails only for private memory
 		m.mu.Lock()
 		m.bare = append(m.bare, s)

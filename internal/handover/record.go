@@ -71,19 +71,19 @@ func (r Record) Exists() bool { return r.slab != nil }
 
 func (r Record) head() []byte { return r.slab.b[r.at : r.at+headSize] }
 
-func (r Record) kind() Kind { return Kind(word(r.head(), tagWord).Load()) }
+func (r Record) kind() Kind { return Kind(atomicWord(r.head(), tagWord).Load()) }
 
 // Show makes a record of Alloc visible to the next process, with all that it contains by now.
 func (r Record) Show(kind Kind) {
 	if r.slab != nil {
-		word(r.head(), tagWord).Store(r.slab.memory.order.Add(1)<<8 | uint64(kind))
+		atomicWord(r.head(), tagWord).Store(r.slab.memory.order.Add(1)<<8 | uint64(kind))
 	}
 }
 
 // Hide makes a record invisible to the next process. This process can go on using it until Drop.
 func (r Record) Hide() {
 	if r.slab != nil {
-		word(r.head(), tagWord).Store(0)
+		atomicWord(r.head(), tagWord).Store(0)
 	}
 }
 
@@ -91,7 +91,7 @@ func (r Record) Hide() {
 func (r *Record) Drop() {
 	if r.slab != nil {
 		r.Hide()
-		r.slab.memory.give(*r)
+		r.slab.memory.freeRecord(*r)
 		*r = Record{}
 	}
 }
@@ -108,7 +108,7 @@ func (r Record) Order() uint64 {
 	if r.slab == nil {
 		return 0
 	}
-	return word(r.head(), tagWord).Load() >> 8
+	return atomicWord(r.head(), tagWord).Load() >> 8
 }
 
 // Body returns the body itself, which is valid until Drop. Its capacity is the memory that it uses.
@@ -116,7 +116,7 @@ func (r Record) Body() []byte {
 	if r.slab == nil {
 		return nil
 	}
-	return r.slab.b[r.at+headSize:][:word(r.head(), lengthWord).Load():bodySize(r.slab.class)]
+	return r.slab.b[r.at+headSize:][:atomicWord(r.head(), lengthWord).Load():bodySize(r.slab.class)]
 }
 
 // Word returns word number i.
@@ -124,20 +124,20 @@ func (r Record) Word(i int) uint64 {
 	if r.slab == nil {
 		return 0
 	}
-	return word(r.head(), firstWord+i).Load()
+	return atomicWord(r.head(), firstWord+i).Load()
 }
 
 // Set changes word number i. A process that finds the new value finds all earlier changes, too.
 func (r Record) Set(i int, value uint64) {
 	if r.slab != nil {
-		word(r.head(), firstWord+i).Store(value)
+		atomicWord(r.head(), firstWord+i).Store(value)
 	}
 }
 
 // Init is like Set, but only for a record that is not shown yet. It is faster.
 func (r Record) Init(i int, value uint64) {
 	if r.slab != nil {
-		*(*uint64)(unsafe.Pointer(word(r.head(), firstWord+i))) = value
+		*(*uint64)(unsafe.Pointer(atomicWord(r.head(), firstWord+i))) = value
 	}
 }
 

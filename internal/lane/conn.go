@@ -23,7 +23,7 @@ const (
 	maxStall    = 15 * time.Second
 	// for the handshake and the greeting
 	openWithin = 5 * time.Second
-	// a goroutine waits this long for the next message in a system call; see conn.await
+	// a goroutine waits this long for the next message in a system call; see conn.pollReadable
 	soon = 2 * time.Millisecond
 )
 
@@ -53,8 +53,8 @@ func socketOf(c net.Conn) syscall.RawConn {
 	}
 }
 
-// abort closes the connection without a TLS close alert, which may block on the peer.
-func abort(c net.Conn) {
+// abortConn closes the connection without a TLS close alert, which may block on the peer.
+func abortConn(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
@@ -76,10 +76,10 @@ func (c *conn) write(m proto.Message) error {
 	return nil
 }
 
-// await waits a moment for a message, and reports whether one has begun to arrive. It waits in a
-// system call, so the kernel wakes this thread directly. Go's network poller would wake the
+// pollReadable waits a moment for a message, and reports whether one has begun to arrive. It waits
+// in a system call, so the kernel wakes this thread directly. Go's network poller would wake the
 // goroutine through other threads, and an idle runtime would restart its monitor each time.
-func (c *conn) await() (ready bool) {
+func (c *conn) pollReadable() (ready bool) {
 	if c.socket == nil {
 		return false
 	}

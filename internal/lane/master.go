@@ -67,7 +67,7 @@ func NewMasterEnd(ctx context.Context, cancel func(), stream inside.Stream,
 // Each delivers messages to take until the stream fails, and then ends the stream. take is not
 // called after Each has returned.
 func (e *MasterEnd) Each() {
-	e.order.end(inside.Each(e.stream, func(up *wire.Up, handed bool) (func(), error) {
+	e.order.endStream(inside.Each(e.stream, func(up *wire.Up, handed bool) (func(), error) {
 		return e.order.deliver(up, byStream, up.After, handed)
 	}))
 }
@@ -77,10 +77,10 @@ func (e *MasterEnd) Each() {
 // a copy, because they share bytes with the masters' state.
 func (e *MasterEnd) Send(d *wire.Down) error {
 	if d.Id != 0 && e.asked.CompareAndSwap(d.Id, 0) {
-		d.After = e.sent.next(byLane)
+		d.After = e.sent.countSent(byLane)
 		return e.lane.Load().write(d)
 	}
-	d.After = e.sent.next(byStream)
+	d.After = e.sent.countSent(byStream)
 	if r := d.GetResult(); r == nil || r.Rows != nil {
 		return e.stream.SendMsg(d)
 	}
@@ -100,16 +100,16 @@ func (e *MasterEnd) Serve(c net.Conn, token Token) error {
 	if subtle.ConstantTimeCompare(token[:], e.Token[:]) != 1 || !e.lane.CompareAndSwap(nil, lane) {
 		return lcfs.Errorf("open lane", lcfs.Unauthenticated, "no stream waits for a lane with this token")
 	}
-	defer context.AfterFunc(e.ctx, func() { abort(c) })()
+	defer context.AfterFunc(e.ctx, func() { abortConn(c) })()
 	_, err := c.Write([]byte{1})
 	for most := int32(runtime.GOMAXPROCS(0) / 2); err == nil; {
 		if awaiting.Add(1) <= most {
-			lane.await()
+			lane.pollReadable()
 		}
 		awaiting.Add(-1)
 		err = e.serveCommand(lane)
 	}
-	e.order.end(err)
+	e.order.endStream(err)
 	return err
 }
 

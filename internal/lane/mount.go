@@ -61,7 +61,7 @@ func (e *MountEnd) Each() error {
 	err := inside.Each(e.cfg.Stream, func(d *wire.Down, handed bool) (func(), error) {
 		return e.order.deliver(d, byStream, d.After, handed)
 	})
-	return e.order.stop(wire.FromStatus(err))
+	return e.order.stopDelivery(wire.FromStatus(err))
 }
 
 // Close ends the stream, and waits for the connecting goroutine. All sends must have returned.
@@ -72,7 +72,7 @@ func (e *MountEnd) Close() {
 
 // Send sends a message on the stream.
 func (e *MountEnd) Send(up *wire.Up) error {
-	up.After = e.sent.next(byStream)
+	up.After = e.sent.countSent(byStream)
 	return e.cfg.Stream.SendMsg(up)
 }
 
@@ -83,17 +83,17 @@ func (e *MountEnd) Hand(up *wire.Up) (rest func(), err error) {
 	c := e.free.Swap(nil)
 	if c == nil {
 		if e.waited++; e.waited%openEvery == openAt && !e.tried.Swap(true) {
-			e.opening.Go(e.open)
+			e.opening.Go(e.connect)
 		}
-		up.After = e.sent.next(byStream)
+		up.After = e.sent.countSent(byStream)
 		return inside.Hand(e.cfg.Stream, up)
 	}
-	up.After = e.sent.next(byLane)
+	up.After = e.sent.countSent(byLane)
 	if err := c.write(up); err != nil {
 		return nil, err
 	}
 	return func() {
-		if c.await() {
+		if c.pollReadable() {
 			e.readAnswer(c)
 		} else {
 			go e.readAnswer(c) // the caller may be interrupted
@@ -108,15 +108,15 @@ func (e *MountEnd) readAnswer(c *conn) {
 		_, err = e.order.deliver(d, byLane, d.After, false)
 	}
 	if err != nil {
-		_ = e.order.stop(err) // Each returns it
+		_ = e.order.stopDelivery(err) // Each returns it
 		e.cfg.Cancel()
 		return
 	}
 	e.free.Store(c)
 }
 
-// open connects the lane.
-func (e *MountEnd) open() {
+// connect connects the lane.
+func (e *MountEnd) connect() {
 	stream := e.cfg.Stream.Context()
 	ctx, cancel := context.WithTimeout(stream, openWithin)
 	defer cancel()
@@ -125,15 +125,15 @@ func (e *MountEnd) open() {
 		e.tried.Store(false)
 		return
 	}
-	inTime := context.AfterFunc(ctx, func() { abort(c) })
+	inTime := context.AfterFunc(ctx, func() { abortConn(c) })
 	if _, err = c.Write(append(e.cfg.Session[:], e.cfg.Token...)); err == nil {
 		_, err = io.ReadFull(c, make([]byte, 1))
 	}
 	if !inTime() || err != nil {
-		abort(c)
+		abortConn(c)
 		e.tried.Store(false)
 		return
 	}
-	context.AfterFunc(stream, func() { abort(c) })
+	context.AfterFunc(stream, func() { abortConn(c) })
 	e.free.Store(newConn(c))
 }

@@ -21,8 +21,8 @@ func (r route) other() route { return 1 - r }
 // counts are numbers of messages, by route.
 type counts [2]uint64
 
-// next counts a message that is about to be sent, and returns its field after.
-func (c *counts) next(r route) (after uint64) {
+// countSent counts a message that is about to be sent, and returns its field after.
+func (c *counts) countSent(r route) (after uint64) {
 	c[r]++
 	return c[r.other()]
 }
@@ -41,7 +41,7 @@ type order[M any] struct {
 // init readies o for a stream that ends with ctx.
 func (o *order[M]) init(ctx context.Context, cancel func(), take func(*M, bool) (func(), error)) {
 	o.take, o.cancel, o.changed.L = take, cancel, &o.mu
-	context.AfterFunc(ctx, func() { _ = o.stop(lcfs.E("read message", lcfs.Interrupted, ctx.Err())) })
+	context.AfterFunc(ctx, func() { _ = o.stopDelivery(lcfs.E("read message", lcfs.Interrupted, ctx.Err())) })
 }
 
 // deliver passes a message to take once all earlier messages have been delivered.
@@ -59,14 +59,14 @@ func (o *order[M]) deliver(m *M, by route, after uint64, handed bool) (rest func
 	return rest, o.err
 }
 
-// end ends the stream. When it returns, take is not running.
-func (o *order[M]) end(why error) {
+// endStream ends the stream. When it returns, take is not running.
+func (o *order[M]) endStream(why error) {
 	o.cancel() // first: take may wait for the stream
-	_ = o.stop(why)
+	_ = o.stopDelivery(why)
 }
 
-// stop ends delivery, and returns the first reason that it was given.
-func (o *order[M]) stop(why error) error {
+// stopDelivery ends delivery, and returns the first reason that it was given.
+func (o *order[M]) stopDelivery(why error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.err = cmp.Or(o.err, why)

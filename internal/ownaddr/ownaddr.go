@@ -7,7 +7,7 @@ const loopback = "127.0.0.1"
 // Default returns this machine's address on the default route. Without a default route it returns
 // the first global address, and without that the loopback address.
 func Default() string {
-	if host, ok := source("192.0.2.1:9"); ok { // an address for documentation (RFC 5737)
+	if host, ok := sourceAddressFor("192.0.2.1:9"); ok { // an address for documentation (RFC 5737)
 		return host
 	}
 	all, _ := net.InterfaceAddrs()
@@ -23,14 +23,14 @@ func Default() string {
 // route. Without such a peer it returns the loopback address.
 func Toward(peers []string) string {
 	for _, peer := range peers {
-		if host, ok := source(peer); ok {
+		if host, ok := sourceAddressFor(peer); ok {
 			return host
 		}
 	}
 	return loopback
 }
 
-func source(peer string) (host string, ok bool) {
+func sourceAddressFor(peer string) (host string, ok bool) {
 	conn, err := net.Dial("udp", peer)
 	if err != nil {
 		return "", false

@@ -33,7 +33,7 @@ type Server struct {
 // read the answers.
 func New(l net.Listener, h http.Handler) *Server {
 	if addr, ok := l.Addr().(*net.TCPAddr); ok && addr.IP.IsLoopback() {
-		h = refuseNames(h)
+		h = refuseForeignHosts(h)
 	}
 	return &Server{listener: limitedListener{l, pki.NewStrangers(places, life)},
 		http: http.Server{Handler: h, ReadHeaderTimeout: headerLife, MaxHeaderBytes: headerBytes}}
@@ -58,7 +58,7 @@ func (l limitedListener) Accept() (net.Conn, error) {
 	return l.strangers.Admit(conn), nil
 }
 
-func refuseNames(next http.Handler) http.Handler {
+func refuseForeignHosts(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// a browser always names the host, a health check may not
 		if r.Host != "" && !ByAddress(r.Host) && !isOwnName(r.Host, "/etc/hosts") {

@@ -82,7 +82,7 @@ func (p *Prober) SetServers(list *wire.Servers) {
 	for _, id := range change.Gone {
 		delete(p.targets, lcfs.ServerID(id))
 	}
-	p.add(addrs)
+	p.addTargets(addrs)
 }
 
 // SetAddrs replaces the servers. The Prober keeps its findings on a server whose address stays.
@@ -90,10 +90,10 @@ func (p *Prober) SetAddrs(addrs map[lcfs.ServerID]string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.targets, func(id lcfs.ServerID, _ *target) bool { return addrs[id] == "" })
-	p.add(addrs)
+	p.addTargets(addrs)
 }
 
-func (p *Prober) add(addrs map[lcfs.ServerID]string) {
+func (p *Prober) addTargets(addrs map[lcfs.ServerID]string) {
 	for id, addr := range addrs {
 		if t := p.targets[id]; id != p.self && addr != "" && (t == nil || t.addr != addr) {
 			p.targets[id] = &target{addr: addr}

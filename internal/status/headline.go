@@ -15,17 +15,17 @@ func (c *Cluster) Headline() string {
 	if Severity(c.Health) <= Severity(Healthy) || len(c.Reasons) == 0 {
 		return ""
 	}
-	parts := []string{c.withHost(c.Reasons[0])}
+	parts := []string{c.findingWithHost(c.Reasons[0])}
 	for _, r := range c.Reasons[1:] {
 		if c.Reasons[0].Server == "" && r.Server != "" && r.Health != Healthy && len(parts) <= maxCauses {
-			parts = append(parts, c.withHost(r))
+			parts = append(parts, c.findingWithHost(r))
 		}
 	}
 	return strings.Join(parts, "; ")
 }
 
-// withHost returns the finding of a reason, with the machine behind the name of its server.
-func (c *Cluster) withHost(r Reason) string {
+// findingWithHost returns the finding of a reason, with the machine behind the name of its server.
+func (c *Cluster) findingWithHost(r Reason) string {
 	name, words := c.nameOf(r.Server), strings.Split(r.What, " ")
 	onHost := strings.TrimPrefix(name, string(r.Server)) + " "
 	if strings.HasPrefix(r.What, "machine ") {

@@ -31,13 +31,13 @@ func CleanHost(name string) string {
 }
 
 // Name names the master in a message: "master-2 on b", or "master-2" if its machine is unknown.
-func (m *Master) Name() string { return nameOn(m.ID, m.Host) }
+func (m *Master) Name() string { return nameWithHost(m.ID, m.Host) }
 
 // Name names the chunkserver in a message: "chunkserver-2 on b", or "chunkserver-2" if its machine
 // is unknown.
-func (c *Chunkserver) Name() string { return nameOn(c.ID, c.Host) }
+func (c *Chunkserver) Name() string { return nameWithHost(c.ID, c.Host) }
 
-func nameOn(id lcfs.ServerID, host string) string {
+func nameWithHost(id lcfs.ServerID, host string) string {
 	if host == "" {
 		return string(id)
 	}

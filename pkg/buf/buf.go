@@ -23,18 +23,18 @@ type Pool struct {
 // New returns a pool that holds at most limit bytes of unused buffers.
 func New(limit int64) *Pool { return &Pool{limit: limit} }
 
-// class returns the smallest class with room for n bytes, and its size. Sizes are powers of
+// sizeClass returns the smallest class with room for n bytes, and its size. Sizes are powers of
 // two; from 32 KiB on there is 1/1024 more, so that sealed blocks do not need twice the
 // memory of their plaintext.
-func class(n int) (k, size int) {
+func sizeClass(n int) (k, size int) {
 	k = max(minBits, bits.Len(uint(max(n, 1)-1)))
-	if k > tagBits && n <= sizeOf(k-1) {
+	if k > tagBits && n <= classSize(k-1) {
 		k--
 	}
-	return k, sizeOf(k)
+	return k, classSize(k)
 }
 
-func sizeOf(k int) int {
+func classSize(k int) int {
 	if k < tagBits {
 		return 1 << k
 	}
@@ -43,7 +43,7 @@ func sizeOf(k int) int {
 
 // Get returns a buffer of length n with arbitrary content. Its capacity is the memory that it uses.
 func (p *Pool) Get(n int) []byte {
-	k, size := class(n)
+	k, size := sizeClass(n)
 	if k > maxBits {
 		return make([]byte, n)
 	}
@@ -70,7 +70,7 @@ func (p *Pool) take(k int) []byte {
 // Put returns a buffer from Get to the pool. The buffer may have any length, but must have its
 // whole capacity. The caller must not use it afterwards.
 func (p *Pool) Put(b []byte) {
-	k, size := class(cap(b))
+	k, size := sizeClass(cap(b))
 	if k > maxBits || size != cap(b) {
 		return
 	}

@@ -86,22 +86,22 @@ func (d *Data) Forward(ctx context.Context, chunk lcfs.ChunkID, salt uint32, hop
 		failed: make(chan struct{}), waits: map[uint64]chan []byte{}, lastID: 1,
 	}
 	first := hops.Hops[0].Server
-	conn, reused, err := d.acquire(ctx, first, false)
+	conn, reused, err := d.acquireConn(ctx, first, false)
 	if err == nil {
 		err = c.open(ctx, conn, hops)
 		if again := c.err == nil || lcfs.KindOf(err) == lcfs.Unauthenticated; err != nil && reused && again &&
 			ctx.Err() == nil {
 			c.err = nil // the connection was closed while idle, or its session has ended
-			if conn, _, err = d.acquire(ctx, first, true); err == nil {
+			if conn, _, err = d.acquireConn(ctx, first, true); err == nil {
 				err = c.open(ctx, conn, hops)
 			}
 		}
 	}
 	if err != nil {
-		return nil, c.wrap("open", err)
+		return nil, c.wrapError("open", err)
 	}
 	c.conn = conn
-	go c.receive()
+	go c.receiveReplies()
 	return c, nil
 }
 
@@ -116,7 +116,7 @@ func (c *Chain) open(ctx context.Context, conn *wire.DataConn, hops wire.Hops) e
 		return err
 	}
 	for {
-		f, b, err := readSmall(conn)
+		f, b, err := readSmallFrame(conn)
 		switch {
 		case err != nil:
 			conn.Close()
@@ -134,7 +134,7 @@ func (c *Chain) open(ctx context.Context, conn *wire.DataConn, hops wire.Hops) e
 // maxReply limits the size of a reply on a chain's connection: receipts or a failure.
 const maxReply = 8 << 10
 
-func readSmall(conn *wire.DataConn) (wire.Frame, []byte, error) {
+func readSmallFrame(conn *wire.DataConn) (wire.Frame, []byte, error) {
 	f, err := conn.ReadFrame(silence)
 	if err != nil {
 		return f, nil, err
@@ -146,8 +146,9 @@ func readSmall(conn *wire.DataConn) (wire.Frame, []byte, error) {
 	return f, b, conn.ReadPayload(b, silence)
 }
 
-// wrap adds the chunk and a server to err. It blames the first server unless err names another.
-func (c *Chain) wrap(op string, err error) error {
+// wrapError adds the chunk and a server to err. It blames the first server unless err names
+// another.
+func (c *Chain) wrapError(op string, err error) error {
 	e := &lcfs.Error{Op: op, Kind: lcfs.KindOf(err), Chunk: c.frame.Chunk, Server: c.hops[0].Server, Err: err}
 	if b := wire.Blamed(err); b != nil {
 		e.Server, e.Err = b.Server, b.Err
@@ -158,15 +159,16 @@ func (c *Chain) wrap(op string, err error) error {
 	return e
 }
 
-// receive handles the first server's replies until the chain is closed or its connection fails.
-func (c *Chain) receive() {
+// receiveReplies handles the first server's replies until the chain is closed or its connection
+// fails.
+func (c *Chain) receiveReplies() {
 	for {
-		f, b, err := readSmall(c.conn)
+		f, b, err := readSmallFrame(c.conn)
 		if err == nil && f.Op == wire.OpReply && f.Kind != 0 {
 			err = wire.ParseFailure(f.Kind, b)
 		}
 		if err != nil {
-			c.fail(c.wrap("write", err))
+			c.fail(c.wrapError("write", err))
 			c.conn.Close()
 			return
 		}
@@ -182,7 +184,7 @@ func (c *Chain) receive() {
 			wait <- b
 		}
 		if last {
-			c.d.release(c.hops[0].Server, c.conn)
+			c.d.releaseConn(c.hops[0].Server, c.conn)
 			return
 		}
 	}
@@ -226,16 +228,16 @@ func (c *Chain) append(off uint32, p []byte, root *lcfs.Hash) error {
 	f.Op = wire.OpAppend
 	for ; len(p) > lcfs.MaxAppend; off, p = off+lcfs.MaxAppend, p[lcfs.MaxAppend:] {
 		f.Offset = off
-		if err := c.write(f, p[:lcfs.MaxAppend], nil); err != nil {
+		if err := c.writeFrame(f, p[:lcfs.MaxAppend], nil); err != nil {
 			return err
 		}
 	}
 	f.Offset = off
-	return c.write(f, p, root)
+	return c.writeFrame(f, p, root)
 }
 
-// write sends a frame; root is that of an append, if it is known.
-func (c *Chain) write(f wire.Frame, payload []byte, root *lcfs.Hash) error {
+// writeFrame sends a frame; root is that of an append, if it is known.
+func (c *Chain) writeFrame(f wire.Frame, payload []byte, root *lcfs.Hash) error {
 	err := c.Err()
 	if err != nil {
 		return err
@@ -246,7 +248,7 @@ func (c *Chain) write(f wire.Frame, payload []byte, root *lcfs.Hash) error {
 		err = c.conn.WriteFrame(f, payload)
 	}
 	if err != nil {
-		c.fail(c.wrap("write", err))
+		c.fail(c.wrapError("write", err))
 		return c.Err()
 	}
 	return nil
@@ -295,7 +297,7 @@ func (c *Chain) StartSync(upTo uint32, root lcfs.Hash, nonce uint64) (wait func(
 	f.ID = c.lastID
 	c.waits[f.ID] = answer
 	c.mu.Unlock()
-	if err := c.write(f, binary.BigEndian.AppendUint64(root[:], nonce), nil); err != nil {
+	if err := c.writeFrame(f, binary.BigEndian.AppendUint64(root[:], nonce), nil); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) ([]byte, error) {
@@ -305,7 +307,7 @@ func (c *Chain) StartSync(upTo uint32, root lcfs.Hash, nonce uint64) (wait func(
 		case <-c.failed:
 			return nil, c.Err()
 		case <-ctx.Done():
-			return nil, c.wrap("sync", ctx.Err())
+			return nil, c.wrapError("sync", ctx.Err())
 		}
 	}, nil
 }

@@ -40,7 +40,7 @@ type Config struct {
 // Data is the client of all chunkservers. Data is safe for concurrent use.
 type Data struct {
 	cfg       Config
-	reporting chan struct{} // see reportBad
+	reporting chan struct{} // see reportBadReplica
 	files     files
 	buffers   *buf.Pool // for shards to decode from
 
@@ -89,20 +89,20 @@ func (d *Data) Close() {
 	defer d.mu.Unlock()
 	d.closed = true
 	for _, s := range d.servers {
-		s.drop()
+		s.closeIdleConns()
 	}
 }
 
-func (s *server) drop() {
+func (s *server) closeIdleConns() {
 	for _, c := range s.idle {
 		c.conn.Close()
 	}
 	s.idle = nil
 }
 
-// find returns a server with d.mu held, or nil with d.mu free. It waits a little for an unknown
-// server: a chunk's row may name the server before the server list does.
-func (d *Data) find(ctx context.Context, id lcfs.ServerID) *server {
+// awaitAndLockServer returns a server with d.mu held, or nil with d.mu free. It waits a little for
+// an unknown server: a chunk's row may name the server before the server list does.
+func (d *Data) awaitAndLockServer(ctx context.Context, id lcfs.ServerID) *server {
 	var late <-chan time.Time
 	for {
 		d.mu.Lock()
@@ -127,13 +127,14 @@ func (d *Data) find(ctx context.Context, id lcfs.ServerID) *server {
 	}
 }
 
-// acquire returns a connection to a server for one user. It reuses an idle connection unless fresh
-// is set. Errors name the server. Kind: Unavailable, or the kind of the server's refusal.
-func (d *Data) acquire(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wire.DataConn, reused bool, err error) {
+// acquireConn returns a connection to a server for one user. It reuses an idle connection unless
+// fresh is set. Errors name the server. Kind: Unavailable, or the kind of the server's refusal.
+func (d *Data) acquireConn(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wire.DataConn, reused bool,
+	err error) {
 	fail := func(kind lcfs.Kind, err error) (*wire.DataConn, bool, error) {
 		return nil, false, &lcfs.Error{Op: "connect", Kind: kind, Server: id, Err: err}
 	}
-	s := d.find(ctx, id)
+	s := d.awaitAndLockServer(ctx, id)
 	if s == nil {
 		return fail(lcfs.Unavailable, errUnknownServer)
 	}
@@ -165,8 +166,8 @@ func (d *Data) acquire(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wi
 	return c, false, nil
 }
 
-// release returns a connection to the idle pool. No request may be under way on it.
-func (d *Data) release(id lcfs.ServerID, c *wire.DataConn) {
+// releaseConn returns a connection to the idle pool. No request may be under way on it.
+func (d *Data) releaseConn(id lcfs.ServerID, c *wire.DataConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.servers[id]
@@ -181,8 +182,8 @@ func (d *Data) release(id lcfs.ServerID, c *wire.DataConn) {
 	s.idle = append(s.idle, idleConn{c, time.Now()})
 }
 
-// distrust makes reads prefer other servers for a while.
-func (d *Data) distrust(id lcfs.ServerID) {
+// deprioritizeServer makes reads prefer other servers for a while.
+func (d *Data) deprioritizeServer(id lcfs.ServerID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s := d.servers[id]; s != nil {

@@ -21,12 +21,12 @@ func (d *Data) readCoded(ctx context.Context, h seal.Header, row *wire.ChunkRow,
 	accept func([]byte) error) error {
 	set := d.newSourceSet(h, row)
 	if uint64(off)+uint64(len(dst)) > uint64(row.Length) {
-		return set.failure(ctx, errPastEnd)
+		return set.noSourceError(ctx, errPastEnd)
 	}
 	if set.readRange(ctx, off, dst, true) && accept(dst) == nil {
 		return nil
 	}
-	err := set.gather(ctx, row.Root, off, dst)
+	err := set.readVerifiedLeaves(ctx, row.Root, off, dst)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (d *Data) readCoded(ctx context.Context, h seal.Header, row *wire.ChunkRow,
 func (set *sourceSet) readRange(ctx context.Context, off uint32, dst []byte, hedge bool) bool {
 	for len(dst) > 0 {
 		s, within := set.code.Locate(set.length, off)
-		n := set.size(s, within, len(dst))
+		n := set.bytesInShard(s, within, len(dst))
 		p := piece{set: set, shard: s, within: within, size: n, hedge: hedge}
 		if p.read(ctx, dst[:n]) != nil {
 			return false
@@ -77,9 +77,9 @@ type pieceRequest struct {
 
 // read fills dst. While all is well, it sends one request from the caller's goroutine.
 func (p *piece) read(ctx context.Context, dst []byte) error {
-	first := p.cheapest(p.shard)
+	first := p.cheapestRequest(p.shard)
 	if first.from == nil || first.cost >= costSuspect {
-		return p.collect(ctx, dst)
+		return p.readInParallel(ctx, dst)
 	}
 	direct := func(ctx context.Context, dst []byte) error {
 		return p.set.read(ctx, first.from, p.shard, p.within, dst)
@@ -88,18 +88,18 @@ func (p *piece) read(ctx context.Context, dst []byte) error {
 	var both bool
 	var err error
 	if p.hedge {
-		both, err = p.set.d.race(ctx, first.from.Server, dst, direct, p.collect)
+		both, err = p.set.d.runHedged(ctx, first.from.Server, dst, direct, p.readInParallel)
 	} else {
 		err = direct(ctx, dst)
 	}
 	if err != nil && !both {
-		return p.collect(ctx, dst)
+		return p.readInParallel(ctx, dst)
 	}
 	return err
 }
 
-// cheapest returns the best request for a shard. Its source is nil if none is left.
-func (p *piece) cheapest(s erasure.Shard) (best pieceRequest) {
+// cheapestRequest returns the best request for a shard. Its source is nil if none is left.
+func (p *piece) cheapestRequest(s erasure.Shard) (best pieceRequest) {
 	for _, from := range p.set.sources {
 		if !from.has[s] || from.silent.Load() || slices.Contains(p.failed, from) {
 			continue
@@ -119,16 +119,16 @@ func (p *piece) cheapest(s erasure.Shard) (best pieceRequest) {
 	return best
 }
 
-// plan returns the requests whose answers would complete the piece: one for the shard itself, or
-// else for enough others. Decoding is chosen only if it avoids a doubtful source. If plan returns
-// nothing, the piece is complete or, without ok, out of reach.
-func (p *piece) plan() (requests []pieceRequest, ok bool) {
+// planRequests returns the requests whose answers would complete the piece: one for the shard
+// itself, or else for enough others. Decoding is chosen only if it avoids a doubtful source. If
+// planRequests returns nothing, the piece is complete or, without ok, out of reach.
+func (p *piece) planRequests() (requests []pieceRequest, ok bool) {
 	code := p.set.code
 	need := int(code.Data)
 	for s := erasure.Shard(1); s <= code.Shards(); s++ {
 		if p.got[s-1] != nil {
 			need--
-		} else if q := p.cheapest(s); q.from != nil && s != p.shard {
+		} else if q := p.cheapestRequest(s); q.from != nil && s != p.shard {
 			requests = append(requests, q)
 		}
 	}
@@ -138,15 +138,16 @@ func (p *piece) plan() (requests []pieceRequest, ok bool) {
 	// Load and zone do not count here: the lowest shards are the cheapest to decode from.
 	doubt := func(q pieceRequest) int { return q.cost / costWrong }
 	slices.SortStableFunc(requests, func(a, b pieceRequest) int { return cmp.Compare(doubt(a), doubt(b)) })
-	direct := p.cheapest(p.shard)
+	direct := p.cheapestRequest(p.shard)
 	if len(requests) >= need && (direct.from == nil || requests[need-1].cost/costSuspect < direct.cost/costSuspect) {
 		return requests[:need], true
 	}
 	return []pieceRequest{direct}, direct.from != nil
 }
 
-// collect fills dst from parallel requests. It plans again whenever a request ends or is late.
-func (p *piece) collect(ctx context.Context, dst []byte) error {
+// readInParallel fills dst from parallel requests. It plans again whenever a request ends or is
+// late.
+func (p *piece) readInParallel(ctx context.Context, dst []byte) error {
 	set := p.set
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -159,25 +160,25 @@ func (p *piece) collect(ctx context.Context, dst []byte) error {
 		}
 	}()
 	for s := erasure.Shard(1); s <= erasure.Shard(set.code.Data); s++ {
-		if set.size(s, p.within, p.size) == 0 {
+		if set.bytesInShard(s, p.within, p.size) == 0 {
 			p.got[s-1] = []byte{} // the last data shard ends before the range
 		}
 	}
 	ended := make(chan *pieceRequest)
 	for {
-		requests, ok := p.plan()
+		requests, ok := p.planRequests()
 		if !ok {
 			return errFewShards
 		}
 		if len(requests) == 0 {
-			return p.finish(dst)
+			return p.assembleAnswers(dst)
 		}
 		for _, q := range requests {
 			same := func(o *pieceRequest) bool { return o.from == q.from && o.shard == q.shard }
 			if slices.ContainsFunc(p.pending, same) {
 				continue
 			}
-			q.bytes = set.d.buffers.Get(set.size(q.shard, p.within, p.size))
+			q.bytes = set.d.buffers.Get(set.bytesInShard(q.shard, p.within, p.size))
 			p.pending, buffers = append(p.pending, &q), append(buffers, q.bytes)
 			running.Go(func() {
 				q.err = set.read(ctx, q.from, q.shard, p.within, q.bytes)
@@ -187,14 +188,14 @@ func (p *piece) collect(ctx context.Context, dst []byte) error {
 				}
 			})
 		}
-		if err := p.wait(ctx, ended); err != nil {
+		if err := p.awaitRequest(ctx, ended); err != nil {
 			return err
 		}
 	}
 }
 
-// wait waits until a pending request ends or is late.
-func (p *piece) wait(ctx context.Context, ended <-chan *pieceRequest) error {
+// awaitRequest waits until a pending request ends or is late.
+func (p *piece) awaitRequest(ctx context.Context, ended <-chan *pieceRequest) error {
 	var delay time.Duration
 	for _, q := range p.pending {
 		if p.hedge && !q.late {
@@ -223,11 +224,11 @@ func (p *piece) wait(ctx context.Context, ended <-chan *pieceRequest) error {
 	return nil
 }
 
-// finish fills dst from the answers.
-func (p *piece) finish(dst []byte) error {
+// assembleAnswers fills dst from the answers.
+func (p *piece) assembleAnswers(dst []byte) error {
 	for _, q := range p.pending {
 		if q.late {
-			p.set.d.distrust(q.from.Server) // the server lost the race, and may be stopped
+			p.set.d.deprioritizeServer(q.from.Server) // the server lost the race, and may be stopped
 		}
 	}
 	if b := p.got[p.shard-1]; b != nil {

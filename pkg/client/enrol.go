@@ -30,10 +30,10 @@ const (
 	electionTime   = 5 * time.Second // reachable masters elect a leader within this time
 )
 
-func options(creds credentials.TransportCredentials, n Network) []grpc.DialOption {
-	return append(withReasons(creds, n),
+func masterDialOptions(creds credentials.TransportCredentials, n Network) []grpc.DialOption {
+	return append(explainingDialOptions(creds, n),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
-		connectWithin(connectTimeout, 100*time.Millisecond, 2*time.Second),
+		connectBackoffOption(connectTimeout, 100*time.Millisecond, 2*time.Second),
 		// ping idle connections, too: a spare connection must work when it is needed
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second,
 			PermitWithoutStream: true}),
@@ -41,9 +41,9 @@ func options(creds credentials.TransportCredentials, n Network) []grpc.DialOptio
 	)
 }
 
-// connectWithin sets the time limit of a connection attempt, and the first and the longest pause
-// after a failed attempt.
-func connectWithin(limit, first, later time.Duration) grpc.DialOption {
+// connectBackoffOption sets the time limit of a connection attempt, and the first and the longest
+// pause after a failed attempt.
+func connectBackoffOption(limit, first, later time.Duration) grpc.DialOption {
 	return grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: limit,
 		Backoff: backoff.Config{BaseDelay: first, Multiplier: 1.6, Jitter: 0.2, MaxDelay: later}})
 }
@@ -60,7 +60,7 @@ func (n Network) DialMaster(addr string, id *pki.Identity) (*grpc.ClientConn, er
 // Search replaces a failed connection anyway, and a spare connection is in no hurry.
 func (n Network) Master(id *pki.Identity) func(addr string) (Conn, error) {
 	return func(addr string) (Conn, error) {
-		return n.dialMaster(addr, id, connectWithin(time.Minute, spareEvery, spareEvery))
+		return n.dialMaster(addr, id, connectBackoffOption(time.Minute, spareEvery, spareEvery))
 	}
 }
 
@@ -88,7 +88,7 @@ func (n Network) Lane(id *pki.Identity) func(ctx context.Context, addr string) (
 
 func (n Network) dialMaster(addr string, id *pki.Identity, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	config := func() *tls.Config { return id.ClientTLS(lcfs.RoleMaster, "") }
-	opts := append(options(newTLS(config), n), more...)
+	opts := append(masterDialOptions(newTLS(config), n), more...)
 	if master := n.Inside[addr]; master != nil {
 		opts = append(opts, grpc.WithStreamInterceptor(func(ctx context.Context, _ *grpc.StreamDesc, _ *grpc.ClientConn,
 			method string, _ grpc.Streamer, _ ...grpc.CallOption) (grpc.ClientStream, error) {
@@ -217,7 +217,7 @@ func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enro
 func askMaster[Q, R any](ctx context.Context, n Network, master string, ca [32]byte, call enrolmentCall[Q, R],
 	req Q) (*R, error) {
 	conn, err := grpc.NewClient("passthrough:///"+master,
-		options(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)...)
+		masterDialOptions(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)...)
 	if err != nil {
 		return nil, lcfs.E("connect to master", lcfs.Invalid, err)
 	}
@@ -237,7 +237,7 @@ const ControlSocket = "control.sock"
 // DialLocal returns a connection to the control socket of a master on this machine. The socket's
 // permissions are the only access check. The caller closes the connection.
 func DialLocal(socket string) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("unix:"+socket, options(insecure.NewCredentials(), Network{})...)
+	conn, err := grpc.NewClient("unix:"+socket, masterDialOptions(insecure.NewCredentials(), Network{})...)
 	if err != nil {
 		return nil, lcfs.E("connect to master", lcfs.Invalid, err)
 	}

@@ -81,7 +81,7 @@ func (fs *files) forget(id lcfs.ChunkID) {
 	f := fs.open[id]
 	delete(fs.open, id)
 	fs.mu.Unlock()
-	f.discard()
+	f.closeInBackground()
 }
 
 func (fs *files) close() {
@@ -90,12 +90,13 @@ func (fs *files) close() {
 	clear(fs.open)
 	fs.mu.Unlock()
 	for _, f := range open {
-		f.discard()
+		f.closeInBackground()
 	}
 }
 
-// discard closes a file in the background: the process that sent it can make closing slow.
-func (f *file) discard() {
+// closeInBackground closes a file in the background: the process that sent it can make closing
+// slow.
+func (f *file) closeInBackground() {
 	if f != nil {
 		go f.Close()
 	}
@@ -107,7 +108,7 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 	if err != nil {
 		return
 	}
-	for _, r := range d.candidates(h, row) {
+	for _, r := range d.rankReplicas(h, row) {
 		f := d.shareFile(r)
 		if f == nil {
 			continue
@@ -117,7 +118,7 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 		defer d.files.mu.Unlock()
 		came := &file{File: f, raw: raw}
 		if old, asked := d.files.open[id]; err != nil || !asked || old != nil { // the descriptor comes too late
-			came.discard()
+			came.closeInBackground()
 			return
 		}
 		d.files.open[id] = came
@@ -129,7 +130,7 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 func (d *Data) shareFile(r Replica) *os.File {
 	ctx, cancel := context.WithTimeout(context.Background(), fileTimeout)
 	defer cancel()
-	s := d.find(ctx, r.Server)
+	s := d.awaitAndLockServer(ctx, r.Server)
 	if s == nil {
 		return nil
 	}
@@ -142,14 +143,14 @@ func (d *Data) shareFile(r Replica) *os.File {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	conn, err := wire.ConnectData(raw, d.cfg.CID, ticket, secret)
 	if lcfs.KindOf(err) == lcfs.Unavailable {
-		d.distrust(r.Server) // the server may hang
+		d.deprioritizeServer(r.Server) // the server may hang
 	}
 	if err != nil {
 		return nil
 	}
 	defer conn.Close()
 	ask := wire.Frame{Op: wire.OpFile, Chunk: r.Chunk, Salt: r.Salt}
-	if _, _, err = exchange(conn, ask, r.Capability, nil, fileTimeout); err != nil {
+	if _, _, err = roundTrip(conn, ask, r.Capability, nil, fileTimeout); err != nil {
 		return nil
 	}
 	f := conn.Descriptor()
@@ -184,7 +185,7 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 					return // even a prefetch may block if the disk hangs
 				}
 				asked = time.Now()
-				f.fetch(int(fd), off, int64(len(dst)))
+				f.prefetch(int(fd), off, int64(len(dst)))
 			}
 			if patience > moment {
 				_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(pause)}, nil)
@@ -196,8 +197,8 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 	return ok
 }
 
-// fetch starts a prefetch from the disk, and does not wait for it.
-func (f *file) fetch(fd int, off, size int64) {
+// prefetch starts a prefetch from the disk, and does not wait for it.
+func (f *file) prefetch(fd int, off, size int64) {
 	end := off + size
 	if f.waited[off/region].Add(1) > regionAfter {
 		off = off / region * region

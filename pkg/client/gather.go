@@ -17,10 +17,10 @@ import (
 
 var errNoLeaves = errors.New("no chunkserver has sent the committed leaf hashes")
 
-// gather reads from a closed chunk leaf by leaf, and asks each server that sends a wrong leaf to
-// check its replica. Kinds: as for LeafReader.Read.
-func (set *sourceSet) gather(ctx context.Context, root []byte, off uint32, dst []byte) error {
-	set.rank()
+// readVerifiedLeaves reads from a closed chunk leaf by leaf, and asks each server that sends a
+// wrong leaf to check its replica. Kinds: as for LeafReader.Read.
+func (set *sourceSet) readVerifiedLeaves(ctx context.Context, root []byte, off uint32, dst []byte) error {
+	set.sortByCost()
 	r, err := set.newReader(ctx, root)
 	if err != nil {
 		return err
@@ -28,11 +28,11 @@ func (set *sourceSet) gather(ctx context.Context, root []byte, off uint32, dst [
 	defer func() {
 		for _, bad := range r.Bad() {
 			set.d.cfg.Log.Error("bad replica", "chunk", bad.Chunk, "server", bad.Server)
-			set.d.reportBad(bad)
+			set.d.reportBadReplica(bad)
 		}
 	}()
 	if uint64(off)+uint64(len(dst)) > uint64(set.length) {
-		return set.failure(ctx, errPastEnd)
+		return set.noSourceError(ctx, errPastEnd)
 	}
 	b := make([]byte, lcfs.LeafSize)
 	for len(dst) > 0 {
@@ -57,7 +57,7 @@ func (set *sourceSet) newReader(ctx context.Context, root []byte) (*LeafReader, 
 		ask, cancel := context.WithTimeout(ctx, readSilence)
 		tree, length, leaves, err := set.d.ReplicaLeaves(ask, from.Replica, wire.LeavesNoted)
 		if ask.Err() != nil && ctx.Err() == nil {
-			set.d.distrust(from.Server)
+			set.d.deprioritizeServer(from.Server)
 		}
 		cancel()
 		if err != nil {
@@ -66,7 +66,7 @@ func (set *sourceSet) newReader(ctx context.Context, root []byte) (*LeafReader, 
 			return &LeafReader{set: set, tree: tree, leaves: leaves}, nil
 		}
 	}
-	return nil, set.failure(ctx, errNoLeaves)
+	return nil, set.noSourceError(ctx, errNoLeaves)
 }
 
 // CheckDecoding shows that the shards of a row give the chunk without its whole replicas. It
@@ -111,7 +111,7 @@ func (r *LeafReader) checkLeaf(ctx context.Context, i int) error {
 			Err: fmt.Errorf("its shard gives a wrong leaf %d", i)}
 	}
 	if right == 0 || wrong > 0 || len(set.failures) > 0 || ctx.Err() != nil {
-		return set.failure(ctx, fmt.Errorf("leaf %d cannot be decoded with each parity shard", i))
+		return set.noSourceError(ctx, fmt.Errorf("leaf %d cannot be decoded with each parity shard", i))
 	}
 	return nil
 }

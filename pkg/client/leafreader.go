@@ -56,20 +56,20 @@ func (r *LeafReader) Read(ctx context.Context, first int, dst []byte) error {
 		end < length && end%lcfs.LeafSize != 0 || len(dst) > lcfs.MaxDataFrame {
 		return lcfs.Errorf("read", lcfs.Invalid, "%d bytes from leaf %d of %d", len(dst), first, len(r.leaves))
 	}
-	r.set.rank()
+	r.set.sortByCost()
 	count := int(merkle.LeafCount(int64(len(dst))))
 	part := func(from, to int) []byte { return dst[from*lcfs.LeafSize : min(to*lcfs.LeafSize, len(dst))] }
 	good := make([]bool, count+1)
 	good[count] = true // ends the last run
 	for i := 0; i < count && r.local != nil; i++ {
 		b := part(i, i+1)
-		good[i] = r.local.ReadAt(b, uint32(first+i)*lcfs.LeafSize) == nil && r.matches(first+i, b)
+		good[i] = r.local.ReadAt(b, uint32(first+i)*lcfs.LeafSize) == nil && r.matchesLeafHash(first+i, b)
 	}
 	for i := 0; i < count; i++ {
 		n := slices.Index(good[i:], true)
 		read := n > 0 && r.set.readRange(ctx, uint32(first+i)*lcfs.LeafSize, part(i, i+n), false)
 		for end := i + n; i < end; i++ {
-			if b := part(i, i+1); !read || !r.matches(first+i, b) {
+			if b := part(i, i+1); !read || !r.matchesLeafHash(first+i, b) {
 				if err := r.readLeaf(ctx, first+i, b); err != nil {
 					return err
 				}
@@ -90,7 +90,7 @@ func (r *LeafReader) Bad() (bad []Replica) {
 	return bad
 }
 
-func (r *LeafReader) matches(i int, leaf []byte) bool {
+func (r *LeafReader) matchesLeafHash(i int, leaf []byte) bool {
 	return merkle.LeafHash(r.tree, leaf) == r.leaves[i]
 }
 
@@ -115,7 +115,7 @@ func (r *LeafReader) readLeaf(ctx context.Context, i int, dst []byte) error {
 			return nil
 		}
 	}
-	return r.set.failure(ctx, fmt.Errorf("leaf %d can be neither read nor decoded", i))
+	return r.set.noSourceError(ctx, fmt.Errorf("leaf %d can be neither read nor decoded", i))
 }
 
 // copyLeaf reads leaf i from the first source that has it intact.
@@ -125,7 +125,7 @@ func (r *LeafReader) copyLeaf(ctx context.Context, i int, dst []byte, ask source
 		if ctx.Err() != nil || !ask(from, s) || from.silent.Load() || r.set.read(ctx, from, s, within, dst) != nil {
 			continue
 		}
-		if r.matches(i, dst) {
+		if r.matchesLeafHash(i, dst) {
 			return true
 		}
 		from.wrong = true
@@ -160,7 +160,7 @@ func (r *LeafReader) decodeLeaf(ctx context.Context, i int, dst []byte, ask sour
 			if pieces[first-1], pieces[first] = p.bytes, q.bytes; code.Decode(s, leaf, pieces) != nil {
 				continue
 			}
-			ok := r.matches(i, leaf)
+			ok := r.matchesLeafHash(i, leaf)
 			if ok {
 				right++
 				copy(dst, leaf)
@@ -189,7 +189,7 @@ func (r *LeafReader) readSiblings(ctx context.Context, s erasure.Shard, within u
 			continue
 		}
 		off, _ := code.Range(r.set.length, other)
-		b := make([]byte, r.set.size(other, within, lcfs.LeafSize))
+		b := make([]byte, r.set.bytesInShard(other, within, lcfs.LeafSize))
 		if len(b) == 0 || r.copyLeaf(ctx, int((off+within)/lcfs.LeafSize), b, ask) {
 			pieces[other-1] = b
 		} else {

@@ -106,8 +106,8 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 	pause func(rounds int) time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { m.keepSpares(ctx) })
-	defer m.hangUp(nil)
+	running.Go(func() { m.keepSpareConns(ctx) })
+	defer m.closeSparesExcept(nil)
 	defer running.Wait()
 	defer cancel()
 	gone := "" // an unreachable master, which may have been the leader
@@ -115,13 +115,13 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 		// Finish one list before taking the next: each master may list the addresses in another
 		// order. If a master names the leader, ask the leader next. maxHints ends redirections in a
 		// circle.
-		for next, hints := m.round(), 0; len(next) > 0; {
-			v, ctx := m.visit(ctx, next[0])
+		for next, hints := m.nextRoundAddrs(), 0; len(next) > 0; {
+			v, ctx := m.beginVisit(ctx, next[0])
 			if gone != "" {
 				ctx = wire.SayGone(ctx, gone)
 			}
 			again := serve(ctx, v)
-			v.leave()
+			v.releaseConn()
 			switch {
 			case v.at == connecting:
 				gone = v.Addr
@@ -148,8 +148,8 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 	}
 }
 
-// round returns the addresses of the next round, in order.
-func (m *Masters) round() []string {
+// nextRoundAddrs returns the addresses of the next round, in order.
+func (m *Masters) nextRoundAddrs() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	addrs := slices.Clone(m.addrs)
@@ -160,7 +160,7 @@ func (m *Masters) round() []string {
 	return addrs
 }
 
-func (m *Masters) visit(ctx context.Context, addr string) (*Visit, context.Context) {
+func (m *Masters) beginVisit(ctx context.Context, addr string) (*Visit, context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	v := &Visit{Addr: addr, m: m, end: cancel}
 	m.mu.Lock()
@@ -169,11 +169,11 @@ func (m *Masters) visit(ctx context.Context, addr string) (*Visit, context.Conte
 		v.Conn, v.Err = m.dial(addr)
 	}
 	delete(m.spare, addr)
-	v.watch = time.AfterFunc(reachFor, v.giveUp)
+	v.watch = time.AfterFunc(reachFor, v.timeOut)
 	return v, ctx
 }
 
-func (v *Visit) giveUp() {
+func (v *Visit) timeOut() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.late = true
@@ -204,8 +204,8 @@ func (v *Visit) Leads() {
 	}
 }
 
-// leave keeps the connection as a spare, unless it has failed or led to the leader.
-func (v *Visit) leave() {
+// releaseConn keeps the connection as a spare, unless it has failed or led to the leader.
+func (v *Visit) releaseConn() {
 	v.end()
 	v.watch.Stop()
 	m := v.m
@@ -224,8 +224,8 @@ func (v *Visit) leave() {
 	}
 }
 
-// hangUp closes all spare connections except to the addresses in but.
-func (m *Masters) hangUp(but []string) {
+// closeSparesExcept closes all spare connections except to the addresses in but.
+func (m *Masters) closeSparesExcept(but []string) {
 	m.mu.Lock()
 	var over []Conn
 	for addr, conn := range m.spare {
@@ -240,9 +240,9 @@ func (m *Masters) hangUp(but []string) {
 	}
 }
 
-// keepSpares keeps connections to all followers while there is a leader, until ctx ends. It makes
-// none just after a leader change, when the new leader has thousands of peers to welcome.
-func (m *Masters) keepSpares(ctx context.Context) {
+// keepSpareConns keeps connections to all followers while there is a leader, until ctx ends. It
+// makes none just after a leader change, when the new leader has thousands of peers to welcome.
+func (m *Masters) keepSpareConns(ctx context.Context) {
 	for {
 		select {
 		case <-time.After(spareEvery/2 + rand.N(spareEvery)): // spread the processes' handshakes
@@ -266,6 +266,6 @@ func (m *Masters) keepSpares(ctx context.Context) {
 			}
 		}
 		m.mu.Unlock()
-		m.hangUp(addrs)
+		m.closeSparesExcept(addrs)
 	}
 }

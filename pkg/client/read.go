@@ -71,7 +71,7 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 	if row.Code.Erasure(row.Length).Valid() {
 		return d.readCoded(ctx, h, row, off, dst, accept)
 	}
-	replicas := d.candidates(h, row)
+	replicas := d.rankReplicas(h, row)
 	several, garbled := len(replicas) > 1, false
 	var failures []error
 	for len(replicas) > 0 {
@@ -82,7 +82,7 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 			}
 			err = &lcfs.Error{Op: op, Kind: lcfs.Corrupt, Chunk: h.Chunk, Server: replicas[tried-1].Server, Err: err}
 			d.cfg.Log.Error("bad replica", "chunk", h.Chunk, "server", replicas[tried-1].Server, "err", err)
-			d.reportBad(replicas[tried-1])
+			d.reportBadReplica(replicas[tried-1])
 			// The replica that lost the race may still be good.
 			replicas[0], replicas[tried-1] = replicas[tried-1], replicas[0]
 			tried, garbled = 1, true
@@ -93,15 +93,16 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 		failures = append(failures, err)
 		replicas = replicas[tried:]
 	}
-	if several && garbled && d.newSourceSet(h, row).gather(ctx, row.Root, off, dst) == nil && accept(dst) == nil {
+	if several && garbled && d.newSourceSet(h, row).readVerifiedLeaves(ctx, row.Root, off, dst) == nil &&
+		accept(dst) == nil {
 		return nil
 	}
-	return &lcfs.Error{Op: op, Kind: verdict(failures), Chunk: h.Chunk, Err: errors.Join(failures...)}
+	return &lcfs.Error{Op: op, Kind: kindOfFailedRead(failures), Chunk: h.Chunk, Err: errors.Join(failures...)}
 }
 
-// reportBad asks a server, in the background, to check its replica. The server reports damage to
-// the masters, which repair it. The masters do not trust a reader's report.
-func (d *Data) reportBad(r Replica) {
+// reportBadReplica asks a server, in the background, to check its replica. The server reports
+// damage to the masters, which repair it. The masters do not trust a reader's report.
+func (d *Data) reportBadReplica(r Replica) {
 	select {
 	case d.reporting <- struct{}{}:
 	default:
@@ -115,9 +116,9 @@ func (d *Data) reportBad(r Replica) {
 	}()
 }
 
-// verdict returns the Kind of a read that has failed on all replicas. It prefers a kind that the
-// caller can act on.
-func verdict(failures []error) lcfs.Kind {
+// kindOfFailedRead returns the Kind of a read that has failed on all replicas. It prefers a kind
+// that the caller can act on.
+func kindOfFailedRead(failures []error) lcfs.Kind {
 	worst := lcfs.Corrupt
 	for _, err := range failures {
 		switch lcfs.KindOf(err) {
@@ -144,8 +145,8 @@ const (
 	costLate    = 1 << 21 // the server has not answered this read in time
 )
 
-// cost returns how much a reader should avoid a replica. d.mu is held.
-func (d *Data) cost(r *wire.Replica, now time.Time) (cost int) {
+// replicaCost returns how much a reader should avoid a replica. d.mu is held.
+func (d *Data) replicaCost(r *wire.Replica, now time.Time) (cost int) {
 	if r.State == uint32(meta.ReplicaStale) || r.State == uint32(meta.ReplicaCopying) {
 		cost = costStale
 	}
@@ -162,8 +163,8 @@ func (d *Data) cost(r *wire.Replica, now time.Time) (cost int) {
 	return cost + min(s.busy, 1<<10)*2
 }
 
-// candidates returns the whole replicas that can be read, the most promising first.
-func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
+// rankReplicas returns the whole replicas that can be read, the most promising first.
+func (d *Data) rankReplicas(h seal.Header, row *wire.ChunkRow) []Replica {
 	type choice struct {
 		Replica
 		cost int
@@ -175,7 +176,7 @@ func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
 		// an erasing replica stays: the masters list it only while it is still readable
 		if r.State != uint32(meta.ReplicaCopying) && r.Shard == uint32(erasure.Whole) {
 			choices = append(choices,
-				choice{Replica{h.Chunk, h.Salt.Tag(), lcfs.ServerID(r.Server), r.Capability}, d.cost(r, now)})
+				choice{Replica{h.Chunk, h.Salt.Tag(), lcfs.ServerID(r.Server), r.Capability}, d.replicaCost(r, now)})
 		}
 	}
 	d.mu.Unlock()
@@ -193,7 +194,7 @@ func (d *Data) readHedged(ctx context.Context, r []Replica, off uint32, dst []by
 	if len(r) == 1 {
 		return 1, d.ReadReplica(ctx, r[0], off, dst)
 	}
-	both, err := d.race(ctx, r[0].Server, dst,
+	both, err := d.runHedged(ctx, r[0].Server, dst,
 		func(ctx context.Context, dst []byte) error { return d.ReadReplica(ctx, r[0], off, dst) },
 		func(ctx context.Context, dst []byte) error { return d.ReadReplica(ctx, r[1], off, dst) })
 	if both {
@@ -202,9 +203,9 @@ func (d *Data) readHedged(ctx context.Context, r []Replica, off uint32, dst []by
 	return 1, err
 }
 
-// race fills dst with read, which asks one server. If that takes long, race also runs other, in
-// another goroutine. both says that the result is that of other.
-func (d *Data) race(ctx context.Context, server lcfs.ServerID, dst []byte,
+// runHedged fills dst with read, which asks one server. If that takes long, runHedged also runs
+// other, in another goroutine. both says that the result is that of other.
+func (d *Data) runHedged(ctx context.Context, server lcfs.ServerID, dst []byte,
 	read, other func(context.Context, []byte) error) (both bool, err error) {
 	first, cancelFirst := context.WithCancel(ctx)
 	defer cancelFirst()
@@ -233,7 +234,7 @@ func (d *Data) race(ctx context.Context, server lcfs.ServerID, dst []byte,
 		return true, errors.Join(err, err2)
 	}
 	if first.Err() != nil {
-		d.distrust(server) // the server lost the race, and may be stopped
+		d.deprioritizeServer(server) // the server lost the race, and may be stopped
 	}
 	copy(dst, b)
 	return true, nil
@@ -326,7 +327,7 @@ func (d *Data) DescribeReplica(ctx context.Context, r Replica, which uint32) (De
 	if len(b) == 0 || !merkle.Algo(b[0]).Valid() || int64(len(b)-1) != 32*merkle.LeafCount(int64(f.Offset)) {
 		return Description{}, &lcfs.Error{Op: "read leaves", Kind: lcfs.Corrupt, Chunk: r.Chunk, Server: r.Server}
 	}
-	return Description{f.Form, merkle.Algo(b[0]), f.Offset, hashes(b[1:])}, nil
+	return Description{f.Form, merkle.Algo(b[0]), f.Offset, parseHashes(b[1:])}, nil
 }
 
 // request sends one request and reads the answer. If dst is not nil, it receives the answer and
@@ -335,21 +336,21 @@ func (d *Data) DescribeReplica(ctx context.Context, r Replica, which uint32) (De
 func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte, quiet time.Duration) (wire.Frame,
 	[]byte, error) {
 	for fresh := false; ; fresh = true {
-		conn, reused, err := d.acquire(ctx, r.Server, fresh)
+		conn, reused, err := d.acquireConn(ctx, r.Server, fresh)
 		if err != nil {
 			if lcfs.KindOf(err) != lcfs.Unauthenticated && ctx.Err() == nil {
 				// Unauthenticated only means that the session has ended
-				d.distrust(r.Server)
+				d.deprioritizeServer(r.Server)
 			}
 			return f, nil, err
 		}
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
-		answer, b, err := exchange(conn, f, r.Capability, dst, quiet)
+		answer, b, err := roundTrip(conn, f, r.Capability, dst, quiet)
 		over := reused && err == nil && answer.Kind == lcfs.Unauthenticated
 		if !stop() || err != nil || over {
 			conn.Close()
 		} else {
-			d.release(r.Server, conn)
+			d.releaseConn(r.Server, conn)
 		}
 		switch {
 		case over && ctx.Err() == nil:
@@ -363,15 +364,15 @@ func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte,
 			continue // the connection was closed while idle
 		}
 		if ctx.Err() == nil {
-			d.distrust(r.Server)
+			d.deprioritizeServer(r.Server)
 		}
 		return answer, nil, &lcfs.Error{Op: "read", Kind: lcfs.Unavailable, Chunk: r.Chunk, Server: r.Server, Err: err}
 	}
 }
 
-// exchange sends one request on a connection and reads the answer. After an error the connection is
-// unusable.
-func exchange(conn *wire.DataConn, f wire.Frame, capability, dst []byte, quiet time.Duration) (wire.Frame, []byte,
+// roundTrip sends one request on a connection and reads the answer. After an error the connection
+// is unusable.
+func roundTrip(conn *wire.DataConn, f wire.Frame, capability, dst []byte, quiet time.Duration) (wire.Frame, []byte,
 	error) {
 	f.ID = 1
 	if err := conn.WriteFrame(f, capability); err != nil {

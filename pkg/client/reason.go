@@ -16,17 +16,17 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// reasons makes calls fail with the reason why their connection could not be made. gRPC itself
-// reports Unavailable for every failure, so callers would retry a server of another cluster for
-// ever.
-type reasons struct {
+// explainingCreds makes calls fail with the reason why their connection could not be made. gRPC
+// itself reports Unavailable for every failure, so callers would retry a server of another cluster
+// for ever.
+type explainingCreds struct {
 	credentials.TransportCredentials
 	network Network
 	last    *atomic.Pointer[lcfs.Error] // of the last attempt, nil if it succeeded
 }
 
-func withReasons(creds credentials.TransportCredentials, n Network) []grpc.DialOption {
-	r := reasons{creds, n, &atomic.Pointer[lcfs.Error]{}}
+func explainingDialOptions(creds credentials.TransportCredentials, n Network) []grpc.DialOption {
+	r := explainingCreds{creds, n, &atomic.Pointer[lcfs.Error]{}}
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(r),
 		grpc.WithContextDialer(r.dial),
@@ -34,18 +34,18 @@ func withReasons(creds credentials.TransportCredentials, n Network) []grpc.DialO
 			method string,
 			streamer grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 			s, err := streamer(ctx, desc, conn, method, opts...)
-			return s, r.explain(err)
+			return s, r.explainUnavailable(err)
 		}),
 		grpc.WithUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
 			invoker grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			return r.explain(invoker(ctx, method, req, reply, conn, opts...))
+			return r.explainUnavailable(invoker(ctx, method, req, reply, conn, opts...))
 		}),
 	}
 }
 
 // ClientHandshake shakes hands, and records the reason of a failure.
-func (r reasons) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo,
-	error) {
+func (r explainingCreds) ClientHandshake(ctx context.Context, authority string,
+	raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := r.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	var why *lcfs.Error
 	errors.As(err, &why)
@@ -54,7 +54,7 @@ func (r reasons) ClientHandshake(ctx context.Context, authority string, raw net.
 }
 
 // dial connects to HOST:PORT or to unix:PATH, and records the reason of a failure.
-func (r reasons) dial(ctx context.Context, addr string) (conn net.Conn, err error) {
+func (r explainingCreds) dial(ctx context.Context, addr string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
@@ -69,11 +69,11 @@ func (r reasons) dial(ctx context.Context, addr string) (conn net.Conn, err erro
 }
 
 // Clone returns credentials that share the recorded reasons.
-func (r reasons) Clone() credentials.TransportCredentials {
-	return reasons{r.TransportCredentials.Clone(), r.network, r.last}
+func (r explainingCreds) Clone() credentials.TransportCredentials {
+	return explainingCreds{r.TransportCredentials.Clone(), r.network, r.last}
 }
 
-func (r reasons) explain(err error) error {
+func (r explainingCreds) explainUnavailable(err error) error {
 	if why := r.last.Load(); why != nil && status.Code(err) == codes.Unavailable {
 		return wire.ToStatus(why)
 	}

@@ -26,7 +26,7 @@ func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, 
 			// one, this process gets its own.
 			_ = id.Adopt(kept, time.Now())
 		}
-		next, err := n.renewed(ctx, id, masters())
+		next, err := n.fetchRenewedIdentity(ctx, id, masters())
 		if err == nil && next != nil {
 			if err = id.Adopt(next, time.Now()); err == nil {
 				err = next.Save(dir) // if this fails, the next start uses the old certificate
@@ -47,9 +47,9 @@ func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, 
 	}
 }
 
-// renewed asks one master after another until the leader answers. It returns nil if the present
-// certificate needs no renewal yet.
-func (n Network) renewed(ctx context.Context, id *pki.Identity, masters []string) (*pki.Identity, error) {
+// fetchRenewedIdentity asks one master after another until the leader answers. It returns nil if
+// the present certificate needs no renewal yet.
+func (n Network) fetchRenewedIdentity(ctx context.Context, id *pki.Identity, masters []string) (*pki.Identity, error) {
 	key, csr, err := pki.NewKeyAndCSR()
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ func (d *Data) SetServers(list *wire.Servers) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.change(change)
+	d.applyServersChange(change)
 	if known := list.GetKnown(); known != nil {
 		d.setSecrets(known.Ticket, list.Secrets, change.Servers)
 	} else {
@@ -30,8 +30,8 @@ func (d *Data) SetServers(list *wire.Servers) {
 	d.changed = make(chan struct{})
 }
 
-// change adds and removes servers, and replaces the suspects. mu is held.
-func (d *Data) change(c *wire.ServersChange) {
+// applyServersChange adds and removes servers, and replaces the suspects. mu is held.
+func (d *Data) applyServersChange(c *wire.ServersChange) {
 	gone := map[lcfs.ServerID]bool{}
 	for _, id := range c.Gone {
 		gone[lcfs.ServerID(id)] = true
@@ -53,7 +53,7 @@ func (d *Data) change(c *wire.ServersChange) {
 			d.servers[id] = s
 		}
 		if s.addr != in.Addr {
-			s.drop()
+			s.closeIdleConns()
 		}
 		s.addr, s.zone = in.Addr, in.Zone
 		if len(in.Secret) == len(s.secret) { // only older masters send a ticket for each server
@@ -63,7 +63,7 @@ func (d *Data) change(c *wire.ServersChange) {
 	}
 	for id := range gone {
 		if s := d.servers[id]; s != nil {
-			s.drop()
+			s.closeIdleConns()
 			delete(d.servers, id)
 		}
 	}

@@ -40,10 +40,10 @@ func (d *Data) ParityRoots(ctx context.Context, r Replica, code erasure.Code) ([
 	if len(b) != 32*int(code.Parity) {
 		return nil, &lcfs.Error{Op: "compute parity", Kind: lcfs.Corrupt, Chunk: r.Chunk, Server: r.Server}
 	}
-	return hashes(b), nil
+	return parseHashes(b), nil
 }
 
-func hashes(b []byte) []lcfs.Hash {
+func parseHashes(b []byte) []lcfs.Hash {
 	list := make([]lcfs.Hash, len(b)/32)
 	for i := range list {
 		list[i] = lcfs.Hash(b[32*i:])

@@ -65,7 +65,7 @@ func (d *Data) newSourceSet(h seal.Header, row *wire.ChunkRow) *sourceSet {
 		}
 		set.sources = append(set.sources, from)
 	}
-	set.rank()
+	set.sortByCost()
 	return set
 }
 
@@ -78,13 +78,13 @@ func (set *sourceSet) addLocal(local Local) {
 	set.sources = append(set.sources, from)
 }
 
-// rank sorts the sources by their present cost.
-func (set *sourceSet) rank() {
+// sortByCost sorts the sources by their present cost.
+func (set *sourceSet) sortByCost() {
 	now := time.Now()
 	set.d.mu.Lock()
 	for _, from := range set.sources {
 		if from.cost = 0; from.local == nil {
-			from.cost = 1 + set.d.cost(from.entry, now)
+			from.cost = 1 + set.d.replicaCost(from.entry, now)
 		}
 		if from.entry.GetShard() != uint32(erasure.Whole) {
 			from.cost++
@@ -97,8 +97,8 @@ func (set *sourceSet) rank() {
 	slices.SortStableFunc(set.sources, func(a, b *source) int { return cmp.Compare(a.cost, b.cost) })
 }
 
-// size returns how many bytes a shard has of the n bytes from offset within on.
-func (set *sourceSet) size(s erasure.Shard, within uint32, n int) int {
+// bytesInShard returns how many bytes a shard has of the n bytes from offset within on.
+func (set *sourceSet) bytesInShard(s erasure.Shard, within uint32, n int) int {
 	_, length := set.code.Range(set.length, s)
 	return min(n, int(length-min(within, length)))
 }
@@ -147,9 +147,9 @@ func (set *sourceSet) noteFailure(from *source, err error, start time.Time) {
 	}
 }
 
-// failure returns the error of a read that no source could serve. Kind Unavailable if a source that
-// did not answer may have the bytes; otherwise Corrupt.
-func (set *sourceSet) failure(ctx context.Context, why error) error {
+// noSourceError returns the error of a read that no source could serve. Kind Unavailable if a
+// source that did not answer may have the bytes; otherwise Corrupt.
+func (set *sourceSet) noSourceError(ctx context.Context, why error) error {
 	if ctx.Err() != nil {
 		return &lcfs.Error{Op: "read", Kind: lcfs.KindOf(ctx.Err()), Chunk: set.chunk, Err: ctx.Err()}
 	}

@@ -146,7 +146,7 @@ func (f osFile) Sync() error {
 }
 
 func (f osFile) Preallocate(size int64) error {
-	f.writeInPlace()
+	f.disableCopyOnWrite()
 	for {
 		err := unix.Fallocate(int(f.Fd()), 0, 0, size)
 		switch err {

@@ -17,10 +17,10 @@ const (
 	bcachefs     = 0xCA451A4E
 )
 
-// writeInPlace makes btrfs overwrite a file's blocks in place, as a full disk has no space for
-// copy-on-write. Btrfs then keeps no checksums of the file, and accepts the flag only for an empty
-// file. Other filesystems refuse the flag; most write in place anyway.
-func (f osFile) writeInPlace() {
+// disableCopyOnWrite makes btrfs overwrite a file's blocks in place, as a full disk has no space
+// for copy-on-write. Btrfs then keeps no checksums of the file, and accepts the flag only for an
+// empty file. Other filesystems refuse the flag; most write in place anyway.
+func (f osFile) disableCopyOnWrite() {
 	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyFlag))
 	}
@@ -43,12 +43,12 @@ func Copies(f io.ReaderAt, off, n int64) bool {
 			return true
 		}
 	}
-	return shared(of.Fd(), off, n)
+	return hasSharedExtents(of.Fd(), off, n)
 }
 
-// shared reports whether one of the first extents of a range is shared. See struct fiemap in
-// linux/fiemap.h.
-func shared(fd uintptr, off, n int64) bool {
+// hasSharedExtents reports whether one of the first extents of a range is shared. See struct fiemap
+// in linux/fiemap.h.
+func hasSharedExtents(fd uintptr, off, n int64) bool {
 	const head, extent, most = 32, 56, 64
 	var p [head + most*extent]byte
 	native := binary.NativeEndian

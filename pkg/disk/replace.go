@@ -30,17 +30,17 @@ func Replace(path string, content []byte) error {
 // path with ".tmp-" and a number, and the next Rewrite removes leftovers.
 func Rewrite(path string, write func(io.Writer) error) error {
 	dir := filepath.Dir(path)
-	removeLeft(dir, filepath.Base(path)+beside)
-	f, err := unnamed(dir)
+	removeLeftovers(dir, filepath.Base(path)+beside)
+	f, err := createUnnamedTemp(dir)
 	name := ""
 	if err != nil {
-		f, name, err = named(path)
+		f, name, err = createNamedTemp(path)
 	}
 	if err != nil {
 		return err
 	}
 	if err = write(f); err == nil && name == "" {
-		name, err = link(f, path)
+		name, err = linkBeside(f, path)
 	}
 	if err == nil {
 		err = f.Sync() // sync after linking: from here on it is an ordinary file
@@ -58,29 +58,29 @@ func Rewrite(path string, write func(io.Writer) error) error {
 	return SyncDir(dir)
 }
 
-// unnamed makes a file without a name, and locks it.
-func unnamed(dir string) (*os.File, error) {
+// createUnnamedTemp makes a file without a name, and locks it.
+func createUnnamedTemp(dir string) (*os.File, error) {
 	f, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	_, err = os.Stat(self(f)) // link needs /proc
-	if err = errors.Join(err, flock(f)); err != nil {
+	_, err = os.Stat(procFDPath(f)) // link needs /proc
+	if err = errors.Join(err, lockFile(f)); err != nil {
 		f.Close()
 		return nil, err
 	}
 	return f, nil
 }
 
-func self(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
+func procFDPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
-func flock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
+func lockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
-// link gives an unnamed file a name beside path.
-func link(f *os.File, path string) (name string, err error) {
+// linkBeside gives an unnamed file a name beside path.
+func linkBeside(f *os.File, path string) (name string, err error) {
 	for {
 		name = path + beside + strconv.Itoa(int(rand.Uint32()))
-		err = unix.Linkat(unix.AT_FDCWD, self(f), unix.AT_FDCWD, name, unix.AT_SYMLINK_FOLLOW)
+		err = unix.Linkat(unix.AT_FDCWD, procFDPath(f), unix.AT_FDCWD, name, unix.AT_SYMLINK_FOLLOW)
 		if err == nil {
 			return name, nil
 		}
@@ -90,14 +90,14 @@ func link(f *os.File, path string) (name string, err error) {
 	}
 }
 
-// named creates a file beside path, and locks it. Before the lock, another process may remove the
-// file as a leftover; named then creates another.
-func named(path string) (f *os.File, name string, err error) {
+// createNamedTemp creates a file beside path, and locks it. Before the lock, another process may
+// remove the file as a leftover; createNamedTemp then creates another.
+func createNamedTemp(path string) (f *os.File, name string, err error) {
 	for {
 		if f, err = os.CreateTemp(filepath.Dir(path), filepath.Base(path)+beside+"*"); err != nil { // mode 0600
 			return nil, "", err
 		}
-		err = flock(f)
+		err = lockFile(f)
 		if _, gone := os.Lstat(f.Name()); gone == nil && !errors.Is(err, unix.EWOULDBLOCK) {
 			return f, f.Name(), nil // unlocked if the filesystem has no locks
 		}
@@ -105,9 +105,9 @@ func named(path string) (f *os.File, name string, err error) {
 	}
 }
 
-// removeLeft removes the files whose name is begin and a number, if they belong to this user and no
-// process has locked them.
-func removeLeft(dir, begin string) {
+// removeLeftovers removes the files whose name is begin and a number, if they belong to this user
+// and no process has locked them.
+func removeLeftovers(dir, begin string) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return
@@ -126,7 +126,7 @@ func removeLeft(dir, begin string) {
 		}
 		var st unix.Stat_t
 		if unix.Fstat(int(f.Fd()), &st) == nil && st.Mode == unix.S_IFREG|0o600 && int(st.Uid) == os.Geteuid() &&
-			flock(f) == nil {
+			lockFile(f) == nil {
 			_ = os.Remove(path)
 		}
 		_ = Unlock(f)

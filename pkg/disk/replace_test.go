@@ -48,7 +48,7 @@ func TestRewriteKilled(t *testing.T) {
 	if b, err := os.ReadFile(path); err != nil || string(b) != "old" {
 		t.Fatalf("the file has %q, %v", b, err)
 	}
-	if f, err := unnamed(dir); err == nil { // else it stays until the next write
+	if f, err := createUnnamedTemp(dir); err == nil { // else it stays until the next write
 		f.Close()
 		left("a")
 	}
@@ -57,7 +57,7 @@ func TestRewriteKilled(t *testing.T) {
 	must(t, os.WriteFile(path+".tmp-notes", nil, 0o600))
 	must(t, os.WriteFile(path+".tmp-18", nil, 0o644))
 	must(t, os.Symlink(path, path+".tmp-19"))
-	busy, name, err := named(path)
+	busy, name, err := createNamedTemp(path)
 	must(t, err)
 	must(t, Replace(path, []byte("new")))
 	want := []string{"a", "a.tmp-18", "a.tmp-19", "a.tmp-notes", filepath.Base(name)}

@@ -28,7 +28,7 @@ func (r *Room) Of(dir string) unix.Statfs_t {
 	if answer == nil {
 		answer = make(chan struct{})
 		r.answer = answer
-		go r.ask(dir, answer)
+		go r.runStatfs(dir, answer)
 	}
 	r.mu.Unlock()
 	late := time.NewTimer(patience)
@@ -42,7 +42,7 @@ func (r *Room) Of(dir string) unix.Statfs_t {
 	return r.last
 }
 
-func (r *Room) ask(dir string, answer chan struct{}) {
+func (r *Room) runStatfs(dir string, answer chan struct{}) {
 	statfs := r.statfs
 	if statfs == nil {
 		statfs = unix.Statfs

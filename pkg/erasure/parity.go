@@ -13,9 +13,9 @@ import (
 func (c Code) Encode(s Shard, dst []byte, data [][]byte) {
 	clear(dst)
 	for i := int(c.Data) - 1; i >= 0; i-- {
-		addTo(dst, data[i])
+		xorInto(dst, data[i])
 		if s > Shard(c.Data)+1 && i > 0 { // Q, by Horner's rule
-			double(dst)
+			doubleBytes(dst)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func (c Code) Decode(s Shard, dst []byte, pieces [][]byte) error {
 	// rest returns the share of the missing data shards in a parity shard.
 	rest := func(dst []byte, shard Shard, parity []byte) []byte {
 		c.Encode(shard, dst, data[:])
-		addTo(dst, parity[:len(dst)])
+		xorInto(dst, parity[:len(dst)])
 		return dst
 	}
 	first := Shard(c.Data) + 1
@@ -51,23 +51,23 @@ func (c Code) Decode(s Shard, dst []byte, pieces [][]byte) error {
 	case missing == 0 && p != nil:
 		rest(dst, first, p)
 	case missing == 0 && q != nil:
-		scale(rest(dst, first+1, q), inverse(1<<want))
+		scaleBytes(rest(dst, first+1, q), gfInverse(1<<want))
 	case missing == 1 && p != nil && q != nil:
 		// With x wanted and y missing: P' = x ⊕ y and Q' = a·x ⊕ b·y, so Q' ⊕ b·P' = (a ⊕ b)·x.
 		sum := rest(make([]byte, len(dst)), first, p)
-		scale(sum, 1<<other)
-		addTo(rest(dst, first+1, q), sum)
-		scale(dst, inverse(1<<want^1<<other))
+		scaleBytes(sum, 1<<other)
+		xorInto(rest(dst, first+1, q), sum)
+		scaleBytes(dst, gfInverse(1<<want^1<<other))
 	default:
 		return lcfs.Errorf("decode", lcfs.Unavailable, "fewer than %d shards can be read", c.Data)
 	}
 	return nil
 }
 
-func addTo(dst, src []byte) { subtle.XORBytes(dst, dst, src[:min(len(src), len(dst))]) }
+func xorInto(dst, src []byte) { subtle.XORBytes(dst, dst, src[:min(len(src), len(dst))]) }
 
-// double multiplies each byte by 2, eight bytes at a time.
-func double(b []byte) {
+// doubleBytes multiplies each byte by 2, eight bytes at a time.
+func doubleBytes(b []byte) {
 	for ; len(b) >= 32; b = b[32:] {
 		doubleWord(b[0:8])
 		doubleWord(b[8:16])
@@ -75,7 +75,7 @@ func double(b []byte) {
 		doubleWord(b[24:32])
 	}
 	for i := range b {
-		b[i] = multiply(b[i], 2)
+		b[i] = gfMultiply(b[i], 2)
 	}
 }
 
@@ -85,14 +85,14 @@ func doubleWord(b []byte) {
 	binary.LittleEndian.PutUint64(b, (v&^high)<<1^(v&high)>>7*0x1d)
 }
 
-// scale multiplies each byte by a factor.
-func scale(b []byte, by byte) {
+// scaleBytes multiplies each byte by a factor.
+func scaleBytes(b []byte, by byte) {
 	if by == 1 {
 		return
 	}
 	var table [256]byte
 	for i := range table {
-		table[i] = multiply(byte(i), by)
+		table[i] = gfMultiply(byte(i), by)
 	}
 	for ; len(b) >= 4; b = b[4:] {
 		b[0], b[1], b[2], b[3] = table[b[0]], table[b[1]], table[b[2]], table[b[3]]
@@ -102,7 +102,7 @@ func scale(b []byte, by byte) {
 	}
 }
 
-func multiply(a, b byte) (product byte) {
+func gfMultiply(a, b byte) (product byte) {
 	for ; b != 0; b >>= 1 {
 		product ^= a * (b & 1)
 		a = a<<1 ^ a>>7*0x1d
@@ -110,10 +110,10 @@ func multiply(a, b byte) (product byte) {
 	return product
 }
 
-// inverse returns 1/a; a is not 0.
-func inverse(a byte) byte {
+// gfInverse returns 1/a; a is not 0.
+func gfInverse(a byte) byte {
 	b := byte(1)
-	for multiply(a, b) != 1 {
+	for gfMultiply(a, b) != 1 {
 		b++
 	}
 	return b

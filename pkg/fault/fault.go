@@ -19,11 +19,11 @@ var ErrInjected = errors.New("injected fault")
 type Set struct {
 	dir    string // see Watch
 	mu     sync.Mutex
-	hits   map[string]int     // guarded by mu
-	points map[string][]armed // guarded by mu
+	hits   map[string]int          // guarded by mu
+	points map[string][]armedFault // guarded by mu
 }
 
-type armed struct {
+type armedFault struct {
 	hit int // fires at this hit, counted from 1; 0 fires at each
 	do  func() error
 }
@@ -48,7 +48,7 @@ func (s *Set) At(point string) error {
 	first := s.hits[point] == 1
 	s.mu.Unlock()
 	if s.dir != "" {
-		s.ask(point, first)
+		s.killIfRequested(point, first)
 	}
 	for _, f := range do {
 		if err := f(); err != nil {
@@ -76,10 +76,10 @@ func (s *Set) Fail(point string, hit int, err error) {
 
 // Kill makes the given hit end the process as kill -9 does.
 func (s *Set) Kill(point string, hit int) {
-	s.arm(point, hit, func() error { kill(); return nil })
+	s.arm(point, hit, func() error { killSelf(); return nil })
 }
 
-func kill() {
+func killSelf() {
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 	select {} // until the signal arrives
 }
@@ -93,13 +93,13 @@ const Passed = ".passed"
 // one dies.
 func Watch(dir string) *Set { return &Set{dir: dir} }
 
-func (s *Set) ask(point string, first bool) {
+func (s *Set) killIfRequested(point string, first bool) {
 	path := filepath.Join(s.dir, point)
 	if first {
 		_ = os.WriteFile(path+Passed, nil, 0o600) // a test that misses the file reports that
 	}
 	if os.Rename(path, fmt.Sprint(path, ".", os.Getpid())) == nil {
-		kill()
+		killSelf()
 	}
 }
 
@@ -120,9 +120,9 @@ func (s *Set) arm(point string, hit int, do func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.points == nil {
-		s.points = map[string][]armed{}
+		s.points = map[string][]armedFault{}
 	}
-	s.points[point] = append(s.points[point], armed{hit, do})
+	s.points[point] = append(s.points[point], armedFault{hit, do})
 }
 
 // Parse reads "point=fail@3,other=kill@1": comma-separated points, each with fail, kill or panic,

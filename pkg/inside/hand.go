@@ -19,7 +19,7 @@ type endKey struct{}
 // then may take return a function: the rest of its work, which the sender runs.
 func Each[M any](s Stream, take func(m *M, handed bool) (rest func(), err error)) error {
 	recv := s.RecvMsg
-	if e, ok := s.Context().Value(endKey{}).(*end); ok {
+	if e, ok := s.Context().Value(endKey{}).(*streamEnd); ok {
 		direct := func(m any) (func(), error) { return take(m.(*M), true) }
 		recv = func(m any) error { return e.in.take(m, direct) }
 	}
@@ -41,8 +41,8 @@ func Each[M any](s Stream, take func(m *M, handed bool) (rest func(), err error)
 // The caller must run rest unless it is nil. rest may take as long as a disk sync, so the caller
 // first lets other goroutines send.
 func Hand(s Stream, m any) (rest func(), err error) {
-	if e, ok := s.Context().Value(endKey{}).(*end); ok && e.ctx.Err() == nil {
-		if rest, ok := e.out.hand(m); ok {
+	if e, ok := s.Context().Value(endKey{}).(*streamEnd); ok && e.ctx.Err() == nil {
+		if rest, ok := e.out.deliverDirectly(m); ok {
 			return rest, nil
 		}
 	}

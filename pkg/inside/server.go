@@ -75,7 +75,7 @@ func (s *Server) NewStream(ctx context.Context, caller *tls.Config, name string)
 	if !ok {
 		return nil, status.Errorf(codes.Unimplemented, "there is no stream %s", name)
 	}
-	who, err := meet(ctx, caller, s.cfg.TLS)
+	who, err := handshakeInMemory(ctx, caller, s.cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
@@ -94,14 +94,14 @@ func (s *Server) NewStream(ctx context.Context, caller *tls.Config, name string)
 	s.running.Go(func() {
 		defer forget()
 		defer cancel()
-		down.end(outcome(s.cfg.Interceptor(m.service, newEnd(serving, up, down),
+		down.end(errorForCaller(s.cfg.Interceptor(m.service, newStreamEnd(serving, up, down),
 			&grpc.StreamServerInfo{FullMethod: name, IsClientStream: true, IsServerStream: true}, m.serve)))
 	})
-	return newEnd(ctx, down, up), nil
+	return newStreamEnd(ctx, down, up), nil
 }
 
-// outcome returns the error that the caller receives after a handler has returned err.
-func outcome(err error) error {
+// errorForCaller returns the error that the caller receives after a handler has returned err.
+func errorForCaller(err error) error {
 	if err == nil {
 		return io.EOF
 	}
@@ -112,9 +112,9 @@ func outcome(err error) error {
 	return s.Err()
 }
 
-// meet runs a TLS handshake in memory, so both ends check each other's certificates. The error is a
-// gRPC status.
-func meet(ctx context.Context, caller, server *tls.Config) (who credentials.TLSInfo, err error) {
+// handshakeInMemory runs a TLS handshake in memory, so both ends check each other's certificates.
+// The error is a gRPC status.
+func handshakeInMemory(ctx context.Context, caller, server *tls.Config) (who credentials.TLSInfo, err error) {
 	here, there := net.Pipe()
 	answering, refused := tls.Server(there, server), make(chan error, 1)
 	go func() { refused <- answering.HandshakeContext(ctx) }()

@@ -55,9 +55,9 @@ func (q *queue) put(m any) error {
 	return q.err
 }
 
-// hand runs the receiver on m in this goroutine. ok is false if the receiver does not wait in Each,
-// or if earlier messages are queued.
-func (q *queue) hand(m any) (rest func(), ok bool) {
+// deliverDirectly runs the receiver on m in this goroutine. ok is false if the receiver does not
+// wait in Each, or if earlier messages are queued.
+func (q *queue) deliverDirectly(m any) (rest func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	direct := q.direct
@@ -119,31 +119,31 @@ func (q *queue) abort(err error) {
 	q.waiting, q.size = nil, 0
 }
 
-// end is the caller's or the handler's side of a stream.
-type end struct {
+// streamEnd is the caller's or the handler's side of a stream.
+type streamEnd struct {
 	ctx     context.Context
 	in, out *queue
 }
 
-func newEnd(ctx context.Context, in, out *queue) *end {
-	e := &end{in: in, out: out}
+func newStreamEnd(ctx context.Context, in, out *queue) *streamEnd {
+	e := &streamEnd{in: in, out: out}
 	e.ctx = context.WithValue(ctx, endKey{}, e)
 	return e
 }
 
-func (e *end) Context() context.Context { return e.ctx }
-func (e *end) SendMsg(m any) error      { return e.out.put(m) }
-func (e *end) RecvMsg(m any) error      { return e.in.take(m, nil) }
+func (e *streamEnd) Context() context.Context { return e.ctx }
+func (e *streamEnd) SendMsg(m any) error      { return e.out.put(m) }
+func (e *streamEnd) RecvMsg(m any) error      { return e.in.take(m, nil) }
 
-func (e *end) CloseSend() error {
+func (e *streamEnd) CloseSend() error {
 	e.out.end(io.EOF)
 	return nil
 }
 
 // Streams in a process carry no metadata.
 
-func (e *end) Header() (metadata.MD, error) { return nil, nil }
-func (e *end) Trailer() metadata.MD         { return nil }
-func (e *end) SetHeader(metadata.MD) error  { return nil }
-func (e *end) SendHeader(metadata.MD) error { return nil }
-func (e *end) SetTrailer(metadata.MD)       {}
+func (e *streamEnd) Header() (metadata.MD, error) { return nil, nil }
+func (e *streamEnd) Trailer() metadata.MD         { return nil }
+func (e *streamEnd) SetHeader(metadata.MD) error  { return nil }
+func (e *streamEnd) SendHeader(metadata.MD) error { return nil }
+func (e *streamEnd) SetTrailer(metadata.MD)       {}

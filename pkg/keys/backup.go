@@ -61,17 +61,17 @@ func (k *Keyring) Restored(root *Identity) (*Keyring, error) { return k.Restored
 // be nil. The result has the slots and keys of seen, so a member who was removed since stays out.
 // The restored data keeps the keys with which it was sealed.
 func (k *Keyring) RestoredAfter(seen *Keyring, root *Identity) (*Keyring, error) {
-	if !k.rootOf(root) {
-		return nil, k.noRoot("restore keyring")
+	if !k.isRoot(root) {
+		return nil, k.notRootError("restore keyring")
 	}
 	next := *k
 	switch {
-	case seen == nil || seen.vid != k.vid || !k.before(seen):
-	case seen.continues(k):
+	case seen == nil || seen.vid != k.vid || !k.isOlderThan(seen):
+	case seen.hasKeysOf(k):
 		next, next.domains = *seen, slices.Clone(seen.domains)
 		next.domains[0].oldest = min(k.domains[0].oldest, seen.domains[0].oldest)
 	default: // seen descends from another backup, and lacks keys of this one
-		own, err := k.next("restore keyring", root, func(next *Keyring, set keySet) error {
+		own, err := k.deriveNext("restore keyring", root, func(next *Keyring, set keySet) error {
 			next.slots, next.generation = seen.Slots(), seen.generation
 			return next.beginEpoch(set)
 		})
@@ -87,8 +87,8 @@ func (k *Keyring) RestoredAfter(seen *Keyring, root *Identity) (*Keyring, error)
 	return &next, nil
 }
 
-// continues reports whether k has the keys of an older keyring, and maybe later ones.
-func (k *Keyring) continues(old *Keyring) bool {
+// hasKeysOf reports whether k has the keys of an older keyring, and maybe later ones.
+func (k *Keyring) hasKeysOf(old *Keyring) bool {
 	newest := old.domains[0].epochs[len(old.domains[0].epochs)-1].commitment
 	return slices.ContainsFunc(k.domains[0].epochs, func(e epoch) bool { return e.commitment == newest })
 }

@@ -17,11 +17,11 @@ func (k *Keyring) AddPassphrase(root *Identity, label, passphrase string) (*Keyr
 		return nil, err
 	}
 	id.Volume = k.vid
-	locked, err := lock(id, passphrase, workFactor)
+	locked, err := encryptIdentity(id, passphrase, workFactor)
 	if err != nil {
 		return nil, err
 	}
-	return k.with(root, Slot{Label: label, Rights: RightRead | RightWrite, Recipient: id.Recipient(),
+	return k.withSlot(root, Slot{Label: label, Rights: RightRead | RightWrite, Recipient: id.Recipient(),
 		member: [32]byte(id.member.Public().(ed25519.PublicKey)), locked: locked})
 }
 
@@ -34,7 +34,7 @@ func (k *Keyring) OpenPassphrase(passphrase string) (*Identity, error) {
 		if !s.Passphrase() {
 			continue
 		}
-		if id, err := unlock(s.locked, passphrase); err == nil && id.Recipient() == s.Recipient {
+		if id, err := decryptIdentity(s.locked, passphrase); err == nil && id.Recipient() == s.Recipient {
 			return id, nil
 		}
 	}

@@ -50,7 +50,7 @@ func (k *Keyring) encode() []byte {
 	b = be.AppendUint16(b, uint16(len(k.slots)))
 	for _, s := range k.slots {
 		b = be.AppendUint64(b, s.ID)
-		b = fields.AppendBytes(b, []byte(s.marked()))
+		b = fields.AppendBytes(b, []byte(s.labelWithTime()))
 		b = fields.AppendBytes(b, []byte(s.Recipient))
 		b = append(b, s.member[:]...)
 		b = append(b, s.Rights)
@@ -60,16 +60,16 @@ func (k *Keyring) encode() []byte {
 	return b
 }
 
-// marked returns the label, followed by a line with the slot's creation time. The format has no
-// field for that time.
-func (s *Slot) marked() string {
+// labelWithTime returns the label, followed by a line with the slot's creation time. The format has
+// no field for that time.
+func (s *Slot) labelWithTime() string {
 	if s.Since.IsZero() {
 		return s.Label
 	}
 	return s.Label + "\n" + strconv.FormatInt(s.Since.Unix(), 10)
 }
 
-func (s *Slot) mark(label string) {
+func (s *Slot) parseLabelWithTime(label string) {
 	s.Label = label
 	if i := strings.LastIndexByte(label, '\n'); i >= 0 {
 		if at, err := strconv.ParseInt(label[i+1:], 10, 64); err == nil {
@@ -101,7 +101,7 @@ func ParseKeyring(b []byte) (*Keyring, error) {
 	}
 	for n := r.U16(); n > 0 && !r.Failed(); n-- {
 		s := Slot{ID: r.U64()}
-		s.mark(string(r.Bytes()))
+		s.parseLabelWithTime(string(r.Bytes()))
 		s.Recipient = string(r.Bytes())
 		r.Fixed(s.member[:])
 		s.Rights, s.keys, s.locked = r.U8(), r.Bytes(), r.Bytes()
@@ -110,15 +110,15 @@ func ParseKeyring(b []byte) (*Keyring, error) {
 	if r.Failed() || len(r.Rest()) != signatureSize {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "lengths in it do not fit")
 	}
-	if !k.ordered() {
+	if !k.isWellOrdered() {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "its key domains make no sense")
 	}
 	return k, nil
 }
 
-// ordered reports whether domain 0 comes first, parents stand before their children, and each
+// isWellOrdered reports whether domain 0 comes first, parents stand before their children, and each
 // domain has epochs, in ascending order.
-func (k *Keyring) ordered() bool {
+func (k *Keyring) isWellOrdered() bool {
 	if len(k.domains) == 0 || k.domains[0].id != 0 {
 		return false
 	}

@@ -38,8 +38,8 @@ func DefaultParams() Params {
 	}
 }
 
-// valid reports whether this version can work with p.
-func (p Params) valid() bool {
+// isSupported reports whether this version can work with p.
+func (p Params) isSupported() bool {
 	return seal.ValidSuite(p.Suite) && p.Tree.Valid() && p.NamePadding == seal.NamePadding &&
 		p.BlockSize >= 4<<10 && p.BlockSize <= 1<<20 && p.BlockSize&(p.BlockSize-1) == 0
 }
@@ -146,7 +146,7 @@ func volumeID(rootKey []byte) lcfs.VolumeID {
 // An id that already has a root key keeps it, so an interrupted format can be repeated. A second
 // volume needs an identity of its own.
 func Format(id *Identity, p Params) (*Keyring, error) {
-	if !p.valid() {
+	if !p.isSupported() {
 		return nil, lcfs.Errorf("format volume", lcfs.Invalid, "parameters %+v", p)
 	}
 	if id.root == nil {
@@ -165,30 +165,30 @@ func Format(id *Identity, p Params) (*Keyring, error) {
 	}
 	slot := Slot{Label: "creator", Rights: RightRead | RightWrite, Recipient: id.Recipient(),
 		member: [32]byte(id.member.Public().(ed25519.PublicKey))}
-	if err := k.add(slot, keySet{{0, 1}: &key}); err != nil {
+	if err := k.addSlot(slot, keySet{{0, 1}: &key}); err != nil {
 		return nil, err
 	}
 	k.sign(id.root)
 	return k, nil
 }
 
-// add gives the slot the newest keys of set, and appends the slot to k.
-func (k *Keyring) add(s Slot, set keySet) error {
+// addSlot gives the slot the newest keys of set, and appends the slot to k.
+func (k *Keyring) addSlot(s Slot, set keySet) error {
 	s.ID, s.Since = k.serial, time.Now().Truncate(time.Second)
-	if err := k.give(&s, set); err != nil {
+	if err := k.fillSlot(&s, set); err != nil {
 		return err
 	}
 	k.slots = append(k.slots, s)
 	return nil
 }
 
-// give puts the newest keys of set into the slot.
-func (k *Keyring) give(s *Slot, set keySet) error {
+// fillSlot puts the newest keys of set into the slot.
+func (k *Keyring) fillSlot(s *Slot, set keySet) error {
 	r, err := age.ParseX25519Recipient(s.Recipient)
 	if err != nil {
 		return lcfs.E("give keys to a slot", lcfs.Invalid, err)
 	}
-	s.keys, err = encrypt(r, k.newest(set).encode())
+	s.keys, err = encryptAgeFile(r, k.newestKeys(set).encode())
 	return err
 }
 
@@ -203,14 +203,14 @@ func (k *Keyring) sign(root ed25519.PrivateKey) {
 // release lacks.
 func (k *Keyring) Verify(pinned lcfs.VolumeID, lastGeneration, lastSerial uint64) error {
 	const op = "verify keyring"
-	if err := k.signed(pinned); err != nil {
+	if err := k.verifySignature(pinned); err != nil {
 		return err
 	}
 	switch {
 	case k.generation < lastGeneration || k.generation == lastGeneration && k.serial < lastSerial:
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the keyring is number %d.%d, older than %d.%d, which was seen before",
 			k.generation, k.serial, lastGeneration, lastSerial)
-	case !k.params.valid() || k.authenticators != 1:
+	case !k.params.isSupported() || k.authenticators != 1:
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "parameters %+v, authenticators %d: unknown to this lcfs",
 			k.params, k.authenticators)
 	}
@@ -232,7 +232,7 @@ func (k *Keyring) Succeeds(old *Keyring) error {
 		return lcfs.Errorf(op, lcfs.Conflict, "the keyring has changed: it is number %d, and %d is to follow", serial,
 			k.serial)
 	}
-	if err := k.signed(vid); err != nil {
+	if err := k.verifySignature(vid); err != nil {
 		return lcfs.E(op, lcfs.Unauthenticated, err)
 	}
 	if k.previous != previous || k.generation != generation {
@@ -241,8 +241,9 @@ func (k *Keyring) Succeeds(old *Keyring) error {
 	return nil
 }
 
-// signed checks that the keyring belongs to volume vid, and that its root key has signed it.
-func (k *Keyring) signed(vid lcfs.VolumeID) error {
+// verifySignature checks that the keyring belongs to volume vid, and that its root key has signed
+// it.
+func (k *Keyring) verifySignature(vid lcfs.VolumeID) error {
 	const op = "verify keyring"
 	body, signature := k.raw[:len(k.raw)-signatureSize], k.raw[len(k.raw)-signatureSize:]
 	switch {
@@ -268,7 +269,7 @@ func (k *Keyring) AddSlotWith(root *Identity, rights uint8, label, recipient, me
 	if err != nil {
 		return nil, err
 	}
-	return k.with(root, s)
+	return k.withSlot(root, s)
 }
 
 func newSlot(rights uint8, label, recipient, memberKey string) (Slot, error) {
@@ -304,7 +305,7 @@ func (k *Keyring) SetProjectRight(root *Identity, right uint8, label, recipient,
 	i := slices.IndexFunc(k.slots, func(old Slot) bool { return old.Recipient == s.Recipient })
 	switch {
 	case i < 0:
-		return k.with(root, s)
+		return k.withSlot(root, s)
 	case k.slots[i].member != s.member:
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s has another member key", s.Recipient)
 	case k.ProjectRight(s.member) == right:
@@ -314,24 +315,24 @@ func (k *Keyring) SetProjectRight(root *Identity, right uint8, label, recipient,
 	case k.slots[i].OnlyReads():
 		return nil, lcfs.Errorf(op, lcfs.Unsupported, "%q may only read", k.slots[i].Label)
 	}
-	return k.next(op, root, func(next *Keyring, _ keySet) error {
+	return k.deriveNext(op, root, func(next *Keyring, _ keySet) error {
 		next.slots[i].Rights = next.slots[i].Rights&^(RightProjects|RightOwnProjects) | right
 		return nil
 	})
 }
 
-// rootOf reports whether id holds the volume's root key.
-func (k *Keyring) rootOf(id *Identity) bool {
+// isRoot reports whether id holds the volume's root key.
+func (k *Keyring) isRoot(id *Identity) bool {
 	return id.root != nil && volumeID(id.root.Public().(ed25519.PublicKey)) == k.vid
 }
 
-func (k *Keyring) noRoot(op string) error {
+func (k *Keyring) notRootError(op string) error {
 	return lcfs.Errorf(op, lcfs.NotPermitted, "this identity does not hold the root key of volume %s", k.vid)
 }
 
-func (k *Keyring) with(root *Identity, s Slot) (*Keyring, error) {
-	if !k.rootOf(root) {
-		return nil, k.noRoot("add slot")
+func (k *Keyring) withSlot(root *Identity, s Slot) (*Keyring, error) {
+	if !k.isRoot(root) {
+		return nil, k.notRootError("add slot")
 	}
 	if len(s.Label) > lcfs.MaxName {
 		return nil, lcfs.Errorf("add slot", lcfs.Invalid, "the label has more than %d bytes", lcfs.MaxName)
@@ -341,15 +342,16 @@ func (k *Keyring) with(root *Identity, s Slot) (*Keyring, error) {
 			return nil, lcfs.Errorf("add slot", lcfs.Exist, "%s has slot %d, %q", s.Recipient, old.ID, old.Label)
 		}
 	}
-	return k.next("add slot", root, func(next *Keyring, set keySet) error { return next.add(s, set) })
+	return k.deriveNext("add slot", root, func(next *Keyring, set keySet) error { return next.addSlot(s, set) })
 }
 
-// next returns the keyring that follows on k, modified by change. set has all keys.
-func (k *Keyring) next(op string, root *Identity, change func(next *Keyring, set keySet) error) (*Keyring, error) {
-	if !k.rootOf(root) {
-		return nil, k.noRoot(op)
+// deriveNext returns the keyring that follows on k, modified by change. set has all keys.
+func (k *Keyring) deriveNext(op string, root *Identity,
+	change func(next *Keyring, set keySet) error) (*Keyring, error) {
+	if !k.isRoot(root) {
+		return nil, k.notRootError(op)
 	}
-	set, err := k.open(root)
+	set, err := k.unlockKeys(root)
 	if err != nil {
 		return nil, err
 	}

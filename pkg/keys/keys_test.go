@@ -199,7 +199,7 @@ func TestSucceeds(t *testing.T) {
 // the recipient could.
 func TestForeignKey(t *testing.T) {
 	id, k := newVolume(t)
-	file, err := encrypt(id.slot.Recipient(), keySet{{0, 1}: {6}}.encode())
+	file, err := encryptAgeFile(id.slot.Recipient(), keySet{{0, 1}: {6}}.encode())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func TestForeignKey(t *testing.T) {
 // newest key of domain 0 only.
 func TestEpochsAndDomains(t *testing.T) {
 	id, k := newVolume(t)
-	set, err := k.open(id)
+	set, err := k.unlockKeys(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,11 +232,11 @@ func TestEpochsAndDomains(t *testing.T) {
 			underParent: under.Wrap(5, 1, &inner)},
 	}})
 	k.slots = nil
-	if err := k.add(Slot{Recipient: id.Recipient()}, keySet{{0, 2}: &second}); err != nil {
+	if err := k.addSlot(Slot{Recipient: id.Recipient()}, keySet{{0, 2}: &second}); err != nil {
 		t.Fatal(err)
 	}
 	k.sign(id.root)
-	got, err := reread(t, k, id.Volume).open(id)
+	got, err := reread(t, k, id.Volume).unlockKeys(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestPassphraseSlot(t *testing.T) {
 		t.Fatal(err)
 	}
 	member := [32]byte(other.member.Public().(ed25519.PublicKey))
-	next, err := k.with(id, Slot{Label: "safe", Recipient: other.Recipient(), member: member, locked: []byte("age")})
+	next, err := k.withSlot(id, Slot{Label: "safe", Recipient: other.Recipient(), member: member, locked: []byte("age")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,7 +316,7 @@ func TestIdentityFile(t *testing.T) {
 
 func TestRecovery(t *testing.T) {
 	id, k := newVolume(t)
-	text, err := recovery(id, "correct horse battery", 10)
+	text, err := newRecoveryText(id, "correct horse battery", 10)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,19 +17,19 @@ type Claim struct {
 	Machine string         // name in the certificate with which the session is opened
 }
 
-func (c Claim) bytes() []byte {
+func (c Claim) signedBytes() []byte {
 	b := append([]byte(labelSession), c.CID[:]...)
 	return append(append(b, c.Session[:]...), c.Machine...)
 }
 
 // Sign signs a claim, and returns the public half of the member key with the signature.
 func (id *Identity) Sign(c Claim) (member, signature []byte) {
-	return id.member.Public().(ed25519.PublicKey), ed25519.Sign(id.member, c.bytes())
+	return id.member.Public().(ed25519.PublicKey), ed25519.Sign(id.member, c.signedBytes())
 }
 
 // SignedBy reports whether the claim has a signature by this member key.
 func (c Claim) SignedBy(member, signature []byte) bool {
-	return len(member) == ed25519.PublicKeySize && ed25519.Verify(member, c.bytes(), signature)
+	return len(member) == ed25519.PublicKeySize && ed25519.Verify(member, c.signedBytes(), signature)
 }
 
 // Member returns the slot with this member key; false if there is none.

@@ -15,24 +15,24 @@ import (
 // allStay marks an epoch that began without a removal; see epoch.underParent.
 var allStay = []byte{1}
 
-// removes reports whether a member may have been removed when the epoch began. Earlier releases
-// mark no epoch.
-func (e epoch) removes() bool { return !bytes.Equal(e.underParent, allStay) }
+// mayFollowRemoval reports whether a member may have been removed when the epoch began. Earlier
+// releases mark no epoch.
+func (e epoch) mayFollowRemoval() bool { return !bytes.Equal(e.underParent, allStay) }
 
-// covers reports whether a machine that has trusted old gives nothing up by trusting k. Then k has
-// all keys of old, and so knows all its removals. It accepts no retired key that a removed member
-// has. And it lacks a member of old only if it has changed the key in order to remove one.
-func (k *Keyring) covers(old *Keyring) bool {
-	if !k.continues(old) {
+// canReplace reports whether a machine that has trusted old gives nothing up by trusting k. Then k
+// has all keys of old, and so knows all its removals. It accepts no retired key that a removed
+// member has. And it lacks a member of old only if it has changed the key in order to remove one.
+func (k *Keyring) canReplace(old *Keyring) bool {
+	if !k.hasKeysOf(old) {
 		return false
 	}
 	d, was := &k.domains[0], &old.domains[0]
 	removed := false
 	for _, e := range d.epochs {
-		if e.removes() && d.oldest < e.id && e.id <= was.oldest {
+		if e.mayFollowRemoval() && d.oldest < e.id && e.id <= was.oldest {
 			return false
 		}
-		removed = removed || e.removes() && e.id > was.write
+		removed = removed || e.mayFollowRemoval() && e.id > was.write
 	}
 	return removed || !slices.ContainsFunc(old.slots, func(s Slot) bool {
 		_, stays := k.Member(s.member)
@@ -44,12 +44,13 @@ func (k *Keyring) covers(old *Keyring) bool {
 // has signed k later in the same generation, and k retires only the keys that old has retired: the
 // masters' rows may be sealed with all others.
 func (k *Keyring) Overtakes(old *Keyring) bool {
-	return k.generation == old.generation && k.serial > old.serial && k.retiresAs(old) && k.covers(old) &&
-		k.signed(old.vid) == nil
+	return k.generation == old.generation && k.serial > old.serial && k.hasSameRetiredEpochs(old) &&
+		k.canReplace(old) && k.verifySignature(old.vid) == nil
 }
 
-// retiresAs reports whether k has retired the same epochs as other, as of the same snapshots.
-func (k *Keyring) retiresAs(other *Keyring) bool {
+// hasSameRetiredEpochs reports whether k has retired the same epochs as other, as of the same
+// snapshots.
+func (k *Keyring) hasSameRetiredEpochs(other *Keyring) bool {
 	d, o := &k.domains[0], &other.domains[0]
 	for i, e := range o.epochs {
 		if e.id < o.oldest && (i >= len(d.epochs) || d.epochs[i].parentEpoch != e.parentEpoch) {
@@ -68,10 +69,10 @@ func (k *Keyring) retiresAs(other *Keyring) bool {
 // decision, which is RestoredAfter.
 func (k *Keyring) InPlaceOf(old *Keyring, id *Identity) (*Keyring, error) {
 	const op = "bring the masters' keyring up to date"
-	if k.generation != old.generation || k.serial <= old.serial || !k.covers(old) {
+	if k.generation != old.generation || k.serial <= old.serial || !k.canReplace(old) {
 		return nil, lcfs.Errorf(op, lcfs.Conflict, "the two keyrings have different histories")
 	}
-	if k.retiresAs(old) {
+	if k.hasSameRetiredEpochs(old) {
 		return k, nil
 	}
 	next := *k
@@ -81,11 +82,11 @@ func (k *Keyring) InPlaceOf(old *Keyring, id *Identity) (*Keyring, error) {
 	for i := range min(len(d.epochs), len(was.epochs)) {
 		d.epochs[i].parentEpoch = was.epochs[i].parentEpoch
 	}
-	if !next.covers(k) {
+	if !next.canReplace(k) {
 		return nil, lcfs.Errorf(op, lcfs.Conflict, "the masters' names are sealed with a key that a removed member may have")
 	}
-	if !k.rootOf(id) {
-		return nil, k.noRoot(op)
+	if !k.isRoot(id) {
+		return nil, k.notRootError(op)
 	}
 	next.serial++
 	next.previous = sha256.Sum256(k.raw)

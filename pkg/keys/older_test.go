@@ -115,7 +115,8 @@ func TestSeenAfterTrial(t *testing.T) {
 		if err := k.Keep(path); err != nil {
 			t.Fatal(err)
 		}
-		if last, err := LastSeen(path, root.Volume); err != nil || (last.before(k) == k.before(last)) != admitted {
+		if last, err := LastSeen(path, root.Volume); err != nil ||
+			(last.isOlderThan(k) == k.isOlderThan(last)) != admitted {
 			t.Errorf("%s: keyring %d.%d is kept, %v", what, last.generation, last.serial, err)
 		}
 	}

@@ -23,11 +23,11 @@ const (
 // Recovery returns a printable copy of id under a passphrase: an armored age file, which `age -d`
 // opens, too. It takes about a second on purpose. Kind Invalid if the passphrase is empty.
 func Recovery(id *Identity, passphrase string) (string, error) {
-	return recovery(id, passphrase, workFactor)
+	return newRecoveryText(id, passphrase, workFactor)
 }
 
-func recovery(id *Identity, passphrase string, workFactor int) (string, error) {
-	b, err := lock(id, passphrase, workFactor)
+func newRecoveryText(id *Identity, passphrase string, workFactor int) (string, error) {
+	b, err := encryptIdentity(id, passphrase, workFactor)
 	if err != nil {
 		return "", err
 	}
@@ -41,13 +41,14 @@ func recovery(id *Identity, passphrase string, workFactor int) (string, error) {
 }
 
 // Restore opens a recovery copy, also after mail programs and editors have handled it: see
-// unarmor. Kind Unauthenticated if the passphrase is wrong, Invalid if this is no recovery copy.
+// decodeArmor. Kind Unauthenticated if the passphrase is wrong, Invalid if this is no recovery
+// copy.
 func Restore(text, passphrase string) (*Identity, error) {
-	b, err := unarmor(text)
+	b, err := decodeArmor(text)
 	if err != nil {
 		return nil, lcfs.E("restore identity", lcfs.Invalid, err)
 	}
-	return unlock(b, passphrase)
+	return decryptIdentity(b, passphrase)
 }
 
 var (
@@ -58,10 +59,10 @@ var (
 	notBase64 = regexp.MustCompile(`[^A-Za-z0-9+/]+`)
 )
 
-// unarmor returns the first age file in text. Only the digits of base64 between the armor's first
-// and last line count. So spaces, line ends, marks of quotation and text around the armor do no
-// harm. age authenticates every byte of the result.
-func unarmor(text string) ([]byte, error) {
+// decodeArmor returns the first age file in text. Only the digits of base64 between the armor's
+// first and last line count. So spaces, line ends, marks of quotation and text around the armor do
+// no harm. age authenticates every byte of the result.
+func decodeArmor(text string) ([]byte, error) {
 	text = strings.ReplaceAll(text, "\x00", "") // UTF-16, as Windows programs write it
 	begin := armorBegin.FindStringIndex(text)
 	if begin == nil {
@@ -79,8 +80,8 @@ func unarmor(text string) ([]byte, error) {
 	return b, nil
 }
 
-// lock puts an identity into an age file under a passphrase.
-func lock(id *Identity, passphrase string, workFactor int) ([]byte, error) {
+// encryptIdentity puts an identity into an age file under a passphrase.
+func encryptIdentity(id *Identity, passphrase string, workFactor int) ([]byte, error) {
 	if passphrase == "" {
 		return nil, lcfs.Errorf("lock identity", lcfs.Invalid, "the passphrase is empty")
 	}
@@ -89,23 +90,23 @@ func lock(id *Identity, passphrase string, workFactor int) ([]byte, error) {
 		return nil, lcfs.E("lock identity", lcfs.Invalid, err)
 	}
 	r.SetWorkFactor(workFactor)
-	return encrypt(r, []byte(id.text()))
+	return encryptAgeFile(r, []byte(id.text()))
 }
 
-func unlock(file []byte, passphrase string) (*Identity, error) {
+func decryptIdentity(file []byte, passphrase string) (*Identity, error) {
 	s, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
 		return nil, lcfs.E("unlock identity", lcfs.Unauthenticated, err)
 	}
 	s.SetMaxWorkFactor(maxWorkFactor)
-	text, err := decrypt(s, file)
+	text, err := decryptAgeFile(s, file)
 	if err != nil {
 		return nil, err
 	}
 	return parseIdentity(string(text))
 }
 
-func encrypt(r age.Recipient, plain []byte) ([]byte, error) {
+func encryptAgeFile(r age.Recipient, plain []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w, err := age.Encrypt(&out, r)
 	if err != nil {
@@ -118,9 +119,9 @@ func encrypt(r age.Recipient, plain []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// decrypt opens an age file; the plaintext is always shorter than the file. Kind Unauthenticated if
-// the file is not for id, or is damaged.
-func decrypt(id age.Identity, file []byte) ([]byte, error) {
+// decryptAgeFile opens an age file; the plaintext is always shorter than the file. Kind
+// Unauthenticated if the file is not for id, or is damaged.
+func decryptAgeFile(id age.Identity, file []byte) ([]byte, error) {
 	r, err := age.Decrypt(bytes.NewReader(file), id)
 	if err != nil {
 		return nil, lcfs.E("decrypt", lcfs.Unauthenticated, err)

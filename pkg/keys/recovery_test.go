@@ -10,7 +10,7 @@ import (
 // TestHandledRecovery reads copies that mail programs and editors have handled.
 func TestHandledRecovery(t *testing.T) {
 	id, _ := newVolume(t)
-	text, err := recovery(id, "pass", 2)
+	text, err := newRecoveryText(id, "pass", 2)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,8 +53,8 @@ func parseKeySet(b []byte) (keySet, error) {
 	return s, nil
 }
 
-// newest picks the key of each domain's newest epoch: a slot needs no more.
-func (k *Keyring) newest(all keySet) keySet {
+// newestKeys picks the key of each domain's newest epoch: a slot needs no more.
+func (k *Keyring) newestKeys(all keySet) keySet {
 	out := keySet{}
 	for _, d := range k.domains {
 		n := keyName{d.id, d.epochs[len(d.epochs)-1].id}
@@ -65,14 +65,15 @@ func (k *Keyring) newest(all keySet) keySet {
 	return out
 }
 
-// open returns every key that the identity's slot leads to, each checked against its commitment.
-func (k *Keyring) open(id *Identity) (keySet, error) {
+// unlockKeys returns every key that the identity's slot leads to, each checked against its
+// commitment.
+func (k *Keyring) unlockKeys(id *Identity) (keySet, error) {
 	i := slices.IndexFunc(k.slots, func(s Slot) bool { return s.Recipient == id.Recipient() })
 	if i < 0 {
 		return nil, lcfs.Errorf("unlock volume", lcfs.Unauthenticated, "%s has no slot in volume %s", id.Recipient(),
 			k.vid)
 	}
-	b, err := decrypt(id.slot, k.slots[i].keys)
+	b, err := decryptAgeFile(id.slot, k.slots[i].keys)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func (k *Keyring) open(id *Identity) (keySet, error) {
 			name := keyName{d.id, d.epochs[i].id}
 			key := own[name]
 			if key == nil {
-				key = k.reach(set, &d, i)
+				key = k.unwrapEpochKey(set, &d, i)
 			}
 			if key == nil {
 				continue // not for this slot
@@ -101,9 +102,9 @@ func (k *Keyring) open(id *Identity) (keySet, error) {
 	return set, nil
 }
 
-// reach unwraps the key of d's epoch number i with that of the next epoch or of the parent
+// unwrapEpochKey unwraps the key of d's epoch number i with that of the next epoch or of the parent
 // domain; nil if neither is known.
-func (k *Keyring) reach(set keySet, d *domain, i int) *[32]byte {
+func (k *Keyring) unwrapEpochKey(set keySet, d *domain, i int) *[32]byte {
 	e := &d.epochs[i]
 	try := func(under keyName, wrapped []byte) *[32]byte {
 		if set[under] == nil || len(wrapped) == 0 {
@@ -129,15 +130,15 @@ func (k *Keyring) reach(set keySet, d *domain, i int) *[32]byte {
 
 // Ring is an unlocked keyring. Ring is safe for concurrent use.
 type Ring struct {
-	now *atomic.Pointer[unlocked]
+	now *atomic.Pointer[unlockedKeys]
 	// the snapshot that this ring reads, which may have rows of retired epochs; 0: the present
 	past uint64
 }
 
 const anySnapshot = math.MaxUint64 // for callers that do not know the snapshot
 
-// unlocked holds the keys of one keyring. It never changes.
-type unlocked struct {
+// unlockedKeys holds the keys of one keyring. It never changes.
+type unlockedKeys struct {
 	keys   map[keyName]*seal.Keys
 	rows   map[keyName][]*seal.Keys // see Rows
 	write  map[uint32]uint32
@@ -149,11 +150,11 @@ type unlocked struct {
 // Verify. Kinds: Unauthenticated without a slot, Corrupt if the slot's keys do not match the signed
 // commitments.
 func (k *Keyring) Unlock(id *Identity) (*Ring, error) {
-	set, err := k.open(id)
+	set, err := k.unlockKeys(id)
 	if err != nil {
 		return nil, err
 	}
-	u := &unlocked{keys: map[keyName]*seal.Keys{}, rows: map[keyName][]*seal.Keys{}, write: map[uint32]uint32{},
+	u := &unlockedKeys{keys: map[keyName]*seal.Keys{}, rows: map[keyName][]*seal.Keys{}, write: map[uint32]uint32{},
 		oldest: map[uint32]uint32{}, first: map[uint32]uint64{}}
 	for _, e := range k.domains[0].epochs {
 		u.first[e.id] = uint64(e.parentEpoch)
@@ -176,7 +177,7 @@ func (k *Keyring) Unlock(id *Identity) (*Ring, error) {
 	if u.keys[keyName{0, u.write[0]}] == nil {
 		return nil, lcfs.Errorf("unlock volume", lcfs.Corrupt, "the slot does not have the volume's key")
 	}
-	r := &Ring{now: new(atomic.Pointer[unlocked])}
+	r := &Ring{now: new(atomic.Pointer[unlockedKeys])}
 	r.now.Store(u)
 	return r, nil
 }
@@ -198,7 +199,7 @@ func (r *Ring) Keys(d, e uint32) (*seal.Keys, error) {
 	if k := r.now.Load().keys[keyName{d, e}]; k != nil {
 		return k, nil
 	}
-	return nil, noKeys(d, e)
+	return nil, missingKeyError(d, e)
 }
 
 // Rows returns the keys that may seal the rows of an inode whose record has domain d, epoch e: the
@@ -206,18 +207,20 @@ func (r *Ring) Keys(d, e uint32) (*seal.Keys, error) {
 // if this ring has no such keys, or no longer accepts records of that epoch.
 func (r *Ring) Rows(d, e uint32) ([]*seal.Keys, error) {
 	u := r.now.Load()
-	if k := u.rows[keyName{d, e}]; k != nil && (e >= u.oldest[d] || r.past != 0 && u.had(d, e, r.past)) {
+	if k := u.rows[keyName{d, e}]; k != nil &&
+		(e >= u.oldest[d] || r.past != 0 && u.snapshotMayUseEpoch(d, e, r.past)) {
 		return k, nil
 	}
-	return nil, noKeys(d, e)
+	return nil, missingKeyError(d, e)
 }
 
-// had reports whether a snapshot may have rows of an epoch that has been retired since.
-func (u *unlocked) had(d, e uint32, snapshot uint64) bool {
+// snapshotMayUseEpoch reports whether a snapshot may have rows of an epoch that has been retired
+// since.
+func (u *unlockedKeys) snapshotMayUseEpoch(d, e uint32, snapshot uint64) bool {
 	return d != 0 || u.first[e] == 0 || snapshot < u.first[e] || snapshot == anySnapshot
 }
 
-func noKeys(d, e uint32) error {
+func missingKeyError(d, e uint32) error {
 	return lcfs.Errorf("find keys", lcfs.Corrupt, "there is no key for domain %d, epoch %d", d, e)
 }
 

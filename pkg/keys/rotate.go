@@ -15,7 +15,7 @@ import (
 // holder, who could add the slot again.
 func (k *Keyring) Rotate(root *Identity, gone ...uint64) (*Keyring, error) {
 	const op = "change the key"
-	return k.next(op, root, func(next *Keyring, set keySet) error {
+	return k.deriveNext(op, root, func(next *Keyring, set keySet) error {
 		for _, id := range gone {
 			i := slices.IndexFunc(next.slots, func(s Slot) bool { return s.ID == id })
 			switch {
@@ -44,7 +44,7 @@ func (k *Keyring) beginEpoch(set keySet) error {
 		return err
 	}
 	for i := range k.slots {
-		if err := k.give(&k.slots[i], set); err != nil {
+		if err := k.fillSlot(&k.slots[i], set); err != nil {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (k *Keyring) RetireEpochs(root *Identity, e uint32) (*Keyring, error) {
 // retirement. From that snapshot on, the old epochs are refused, too. 0 means that the snapshot is
 // not known.
 func (k *Keyring) RetireEpochsBefore(root *Identity, e uint32, snapshot uint64) (*Keyring, error) {
-	return k.next("end old epochs", root, func(next *Keyring, _ keySet) error {
+	return k.deriveNext("end old epochs", root, func(next *Keyring, _ keySet) error {
 		d := &next.domains[0]
 		if e < d.oldest || e > d.write {
 			return lcfs.Errorf("end old epochs", lcfs.Invalid, "epoch %d is not among %d to %d", e, d.oldest, d.write)

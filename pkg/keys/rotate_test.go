@@ -182,7 +182,7 @@ func TestSince(t *testing.T) {
 	}
 	for _, label := range []string{"plain", "two\nlines", ""} {
 		var old Slot
-		if old.mark(label); old.Label != label || !old.Since.IsZero() || old.marked() != label {
+		if old.parseLabelWithTime(label); old.Label != label || !old.Since.IsZero() || old.labelWithTime() != label {
 			t.Errorf("label %q of a first release becomes %q, since %v", label, old.Label, old.Since)
 		}
 	}
@@ -204,7 +204,7 @@ func TestRestoredAfter(t *testing.T) {
 		t.Fatal(err)
 	}
 	next = reread(t, next, root.Volume)
-	if !seen.before(next) || next.Generation() == 0 {
+	if !seen.isOlderThan(next) || next.Generation() == 0 {
 		t.Errorf("number %d.%d does not follow on %d.%d", next.Generation(), next.Serial(), seen.Generation(),
 			seen.Serial())
 	}
@@ -242,7 +242,7 @@ func TestRestoredBranch(t *testing.T) {
 		t.Fatal(err)
 	}
 	next = reread(t, next, root.Volume)
-	if !seen.before(next) {
+	if !seen.isOlderThan(next) {
 		t.Errorf("number %d.%d does not follow on %d.%d", next.Generation(), next.Serial(), seen.Generation(),
 			seen.Serial())
 	}

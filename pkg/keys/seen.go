@@ -32,7 +32,7 @@ func (s Seen) Admits(k *Keyring) error {
 	case last == nil || k.generation > max(s.Generation, last.generation):
 	case k.generation == last.generation && k.serial < last.serial:
 		return k.Verify(last.vid, last.generation, last.serial)
-	case !k.covers(last):
+	case !k.canReplace(last):
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "keyring %d.%d lacks changes of %d.%d, which was seen before",
 			k.generation, k.serial, last.generation, last.serial)
 	}
@@ -110,6 +110,6 @@ func (k *Keyring) Keep(path string) error {
 	return nil
 }
 
-func (k *Keyring) before(other *Keyring) bool {
+func (k *Keyring) isOlderThan(other *Keyring) bool {
 	return k.generation < other.generation || k.generation == other.generation && k.serial < other.serial
 }

@@ -139,7 +139,7 @@ func TestAgeVectors(t *testing.T) {
 			continue
 		}
 		used++
-		plain, err := decrypt(v.identities[0], v.file)
+		plain, err := decryptAgeFile(v.identities[0], v.file)
 		if v.expect != "success" {
 			wantKind(t, f.Name(), err, lcfs.Unauthenticated)
 			continue

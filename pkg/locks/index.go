@@ -100,13 +100,13 @@ func (n *node) insert(more *node) *node {
 	switch {
 	case n == nil || more.rank > n.rank:
 		more.left, more.right = n.split(&more.lock)
-		return more.update()
+		return more.updateSummary()
 	case compareLocks(&more.lock, &n.lock) < 0:
 		n.left = n.left.insert(more)
 	default:
 		n.right = n.right.insert(more)
 	}
-	return n.update()
+	return n.updateSummary()
 }
 
 // delete returns the tree n without l, which must be in it.
@@ -119,7 +119,7 @@ func (n *node) delete(l *Lock) *node {
 	default:
 		n.right = n.right.delete(l)
 	}
-	return n.update()
+	return n.updateSummary()
 }
 
 // split divides the tree n into the nodes before l and the rest.
@@ -129,10 +129,10 @@ func (n *node) split(l *Lock) (before, rest *node) {
 		return nil, nil
 	case compareLocks(&n.lock, l) < 0:
 		n.right, rest = n.right.split(l)
-		return n.update(), rest
+		return n.updateSummary(), rest
 	}
 	before, n.left = n.left.split(l)
-	return before, n.update()
+	return before, n.updateSummary()
 }
 
 // joinTrees undoes split.
@@ -142,14 +142,14 @@ func joinTrees(before, rest *node) *node {
 		return cmp.Or(before, rest)
 	case before.rank > rest.rank:
 		before.right = joinTrees(before.right, rest)
-		return before.update()
+		return before.updateSummary()
 	}
 	rest.left = joinTrees(before, rest.left)
-	return rest.update()
+	return rest.updateSummary()
 }
 
-// update computes reach, owners and sessions from the node's children, and returns the node.
-func (n *node) update() *node {
+// updateSummary computes reach, owners and sessions from the node's children, and returns the node.
+func (n *node) updateSummary() *node {
 	n.reach, n.owners, n.sessions = n.lock.End(), false, false
 	for _, child := range [...]*node{n.left, n.right} {
 		if child != nil {

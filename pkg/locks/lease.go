@@ -27,8 +27,8 @@ const leaseOwner = math.MaxUint64
 // Lease gives a session the lease on a file, unless another session has locks there or a request
 // waits. The table forgets which locks the session has on the file, until Return.
 func (t *Table) Lease(sid lcfs.SessionID, id File) (granted bool) {
-	f := t.of(id)
-	defer t.tidy(id)
+	f := t.findOrAddFile(id)
+	defer t.dropFileIfUnused(id)
 	if t.Closed || f.lease != nil || len(f.waits) > 0 || t.held[sid] >= MaxHeld {
 		return false
 	}
@@ -37,20 +37,20 @@ func (t *Table) Lease(sid lcfs.SessionID, id File) (granted bool) {
 			return false
 		}
 	}
-	t.clear(id)
+	t.clearFile(id)
 	t.Put(Lock{Ino: id.Ino, Flock: id.Flock, Owner: Owner{sid, leaseOwner}, Range: lcfs.Range{Len: End}, Write: true})
 	t.files[id].lease = &lease{sid: sid}
 	return true
 }
 
-// clear removes all locks of a file.
-func (t *Table) clear(id File) {
+// clearFile removes all locks of a file.
+func (t *Table) clearFile(id File) {
 	f := t.files[id]
 	for o, m := range f.held {
 		if t.held[o.SID] -= m.Len(); t.held[o.SID] == 0 {
 			delete(t.held, o.SID)
 		}
-		t.count(o.SID, id, -1)
+		t.countSessionUse(o.SID, id, -1)
 	}
 	clear(f.held)
 	f.index = index{}
@@ -86,12 +86,12 @@ func (t *Table) Return(sid lcfs.SessionID, id File, held []Lock) ([]Answer, erro
 			return nil, lcfs.Errorf("return lease", lcfs.Invalid, "%d locks do not fit the lease", len(held))
 		}
 	}
-	t.clear(id)
+	t.clearFile(id)
 	f.lease = nil
 	for _, l := range held {
 		t.Put(l)
 	}
-	return t.askAgain(id), nil
+	return t.retryDeferredRequests(id), nil
 }
 
 // HeldOn returns the locks on a file.

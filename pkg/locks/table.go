@@ -83,8 +83,8 @@ func New() *Table {
 		waits: map[lcfs.SessionID]*waiting{}, in: map[lcfs.SessionID]map[File]int{}}
 }
 
-// count changes a session's number of owners and requests in a file.
-func (t *Table) count(sid lcfs.SessionID, id File, more int) {
+// countSessionUse changes a session's number of owners and requests in a file.
+func (t *Table) countSessionUse(sid lcfs.SessionID, id File, more int) {
 	files := t.in[sid]
 	if files == nil {
 		files = map[File]int{}
@@ -98,7 +98,7 @@ func (t *Table) count(sid lcfs.SessionID, id File, more int) {
 	}
 }
 
-func (t *Table) of(id File) *file {
+func (t *Table) findOrAddFile(id File) *file {
 	f := t.files[id]
 	if f == nil {
 		f = &file{held: map[Owner]*ranges.Map[value]{}}
@@ -107,7 +107,7 @@ func (t *Table) of(id File) *file {
 	return f
 }
 
-func (t *Table) tidy(id File) {
+func (t *Table) dropFileIfUnused(id File) {
 	if f := t.files[id]; f != nil && len(f.held) == 0 && len(f.waits) == 0 {
 		delete(t.files, id)
 	}
@@ -115,8 +115,8 @@ func (t *Table) tidy(id File) {
 
 // Ask requests a lock. The request's answer is in the result, or in that of a later call.
 func (t *Table) Ask(r Request) []Answer {
-	id, f := r.File(), t.of(r.File())
-	defer t.tidy(id)
+	id, f := r.File(), t.findOrAddFile(r.File())
+	defer t.dropFileIfUnused(id)
 	var others []Answer
 	decides := !t.Closed && f.lease == nil
 	if r.Test && f.lease == nil {
@@ -128,14 +128,14 @@ func (t *Table) Ask(r Request) []Answer {
 		}
 		// flock converts a lock in two steps: otherwise two owners that upgrade would deadlock
 		others = t.Unlock(r.Lock)
-		f = t.of(id)
+		f = t.findOrAddFile(id)
 	}
 	answer := func(k lcfs.Kind) []Answer { return append(others, Answer{r.SID, r.Number, k}) }
 	switch {
 	case t.held[r.SID] >= MaxHeld:
 		return answer(lcfs.NoLocks)
 	case decides && f.index.findConflict(&r.Lock) == nil:
-		downgrades := f.downgrades(&r.Lock)
+		downgrades := f.isDowngrade(&r.Lock)
 		if t.Put(r.Lock); downgrades {
 			return append(answer(0), t.grantWaiting(id)...)
 		}
@@ -153,12 +153,12 @@ func (t *Table) Ask(r Request) []Answer {
 
 // Put records a lock that its owner holds already, without checking for conflicts.
 func (t *Table) Put(l Lock) {
-	id, f := l.File(), t.of(l.File())
+	id, f := l.File(), t.findOrAddFile(l.File())
 	m := f.held[l.Owner]
 	if m == nil {
 		m = &ranges.Map[value]{}
 		f.held[l.Owner] = m
-		t.count(l.SID, id, 1)
+		t.countSessionUse(l.SID, id, 1)
 	}
 	r, v := l.Range, value{l.Write, l.PID}
 	for _, at := range []int64{r.Off - 1, r.End()} { // merge with adjacent and overlapping locks
@@ -167,12 +167,12 @@ func (t *Table) Put(l Lock) {
 			r = lcfs.Range{Off: off, Len: max(r.End(), side[0].End()) - off}
 		}
 	}
-	t.change(id, l.Owner, r, func() { m.Put(r, v) })
+	t.editOwnerLocks(id, l.Owner, r, func() { m.Put(r, v) })
 }
 
-// change calls edit, which changes the locks of an owner within r, and updates the index and the
-// counts. It removes an owner that has no locks left.
-func (t *Table) change(id File, o Owner, r lcfs.Range, edit func()) {
+// editOwnerLocks calls edit, which changes the locks of an owner within r, and updates the index
+// and the counts. It removes an owner that has no locks left.
+func (t *Table) editOwnerLocks(id File, o Owner, r lcfs.Range, edit func()) {
 	f := t.files[id]
 	m := f.held[o]
 	before, off, end := m.Len(), r.Off, r.End()
@@ -189,13 +189,13 @@ func (t *Table) change(id File, o Owner, r lcfs.Range, edit func()) {
 	}
 	if m.Len() == 0 {
 		delete(f.held, o)
-		t.count(o.SID, id, -1)
+		t.countSessionUse(o.SID, id, -1)
 	}
 }
 
 // removeRange removes r from the locks of an owner that has some on the file.
 func (t *Table) removeRange(id File, o Owner, r lcfs.Range) {
-	t.change(id, o, r, func() { t.files[id].held[o].Cut(r) })
+	t.editOwnerLocks(id, o, r, func() { t.files[id].held[o].Cut(r) })
 }
 
 // Splits reports whether an Unlock of l would make two locks out of one.
@@ -223,7 +223,7 @@ func (t *Table) Unlock(l Lock) []Answer {
 		return nil
 	}
 	t.removeRange(id, l.Owner, l.Range)
-	defer t.tidy(id)
+	defer t.dropFileIfUnused(id)
 	return t.grantWaiting(id)
 }
 
@@ -250,10 +250,10 @@ func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 	}
 	for id := range before {
 		if leased[id] {
-			answers = append(answers, t.askAgain(id)...)
+			answers = append(answers, t.retryDeferredRequests(id)...)
 		}
 		answers = append(answers, t.grantWaiting(id)...)
-		t.tidy(id)
+		t.dropFileIfUnused(id)
 	}
 	return answers
 }
@@ -262,7 +262,7 @@ func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 func (t *Table) Open() (answers []Answer) {
 	t.Closed = false
 	for id := range t.files {
-		answers = append(answers, t.askAgain(id)...)
+		answers = append(answers, t.retryDeferredRequests(id)...)
 	}
 	return answers
 }

@@ -48,7 +48,7 @@ func (t *Table) beginWait(f *file, r Request) {
 	if !r.Flock {
 		w.byOwner[r.ID] = append(w.byOwner[r.ID], &r)
 	}
-	t.count(r.SID, r.File(), 1)
+	t.countSessionUse(r.SID, r.File(), 1)
 }
 
 // endWait undoes beginWait, except that the caller takes the request out of its file's queue.
@@ -61,7 +61,7 @@ func (t *Table) endWait(r *Request) {
 	if w.count--; w.count == 0 {
 		delete(t.waits, r.SID)
 	}
-	t.count(r.SID, r.File(), -1)
+	t.countSessionUse(r.SID, r.File(), -1)
 }
 
 func removeRequest(list []*Request, r *Request) []*Request {
@@ -82,12 +82,12 @@ func (t *Table) Cancel(sid lcfs.SessionID, number uint64) []Answer {
 	f := t.files[r.File()]
 	f.waits = removeRequest(f.waits, r)
 	t.endWait(r)
-	t.tidy(r.File())
+	t.dropFileIfUnused(r.File())
 	return []Answer{{sid, number, lcfs.Interrupted}}
 }
 
-// askAgain decides the requests that have waited while a file's locks were not known.
-func (t *Table) askAgain(id File) (answers []Answer) {
+// retryDeferredRequests decides the requests that have waited while a file's locks were not known.
+func (t *Table) retryDeferredRequests(id File) (answers []Answer) {
 	f := t.files[id]
 	early := f.waits
 	f.waits = nil
@@ -95,7 +95,7 @@ func (t *Table) askAgain(id File) (answers []Answer) {
 		t.endWait(r)
 		answers = append(answers, t.Ask(*r)...)
 	}
-	t.tidy(id)
+	t.dropFileIfUnused(id)
 	return answers
 }
 
@@ -113,7 +113,7 @@ func (t *Table) grantWaiting(id File) (answers []Answer) {
 		}
 		f.waits = slices.Delete(f.waits, i, i+1)
 		t.endWait(r)
-		if f.downgrades(&r.Lock) {
+		if f.isDowngrade(&r.Lock) {
 			if downgrades++; downgrades > maxDowngrades {
 				answers = append(answers, Answer{r.SID, r.Number, lcfs.NoLocks})
 				continue
@@ -126,8 +126,8 @@ func (t *Table) grantWaiting(id File) (answers []Answer) {
 	return answers
 }
 
-// downgrades reports whether l would turn a write lock of its owner into a read lock.
-func (f *file) downgrades(l *Lock) bool {
+// isDowngrade reports whether l would turn a write lock of its owner into a read lock.
+func (f *file) isDowngrade(l *Lock) bool {
 	m := f.held[l.Owner]
 	return !l.Write && m != nil &&
 		slices.ContainsFunc(m.Touching(l.Range), func(it ranges.Item[value]) bool { return it.Value.write })
@@ -171,14 +171,14 @@ func (t *Table) Awaited() []lcfs.SessionID {
 	}
 	awaited := map[lcfs.SessionID]bool{}
 	for f := range files {
-		f.noteAwaited(awaited)
+		f.collectAwaitedSessions(awaited)
 	}
 	return slices.Collect(maps.Keys(awaited))
 }
 
-// noteAwaited adds the sessions for which the file's requests wait. If the search takes too long,
-// it adds all sessions with locks on the file.
-func (f *file) noteAwaited(awaited map[lcfs.SessionID]bool) {
+// collectAwaitedSessions adds the sessions for which the file's requests wait. If the search takes
+// too long, it adds all sessions with locks on the file.
+func (f *file) collectAwaitedSessions(awaited map[lcfs.SessionID]bool) {
 	steps := stepsOfFile + stepsOfRequest*len(f.waits)
 	for _, r := range f.waits {
 		if !f.index.visitConflicts(&r.Lock, &search{steps: &steps,

@@ -13,9 +13,9 @@ var kinds = map[serf.EventType]Kind{
 	serf.EventMemberUpdate: Updated,
 }
 
-// forward passes events from serf, which must never wait, to the reader of Events, which may be
-// slow.
-func (p *Pool) forward(fromSerf <-chan serf.Event) {
+// forwardEvents passes events from serf, which must never wait, to the reader of Events, which may
+// be slow.
+func (p *Pool) forwardEvents(fromSerf <-chan serf.Event) {
 	defer close(p.events)
 	var q queue
 	for {
@@ -26,7 +26,7 @@ func (p *Pool) forward(fromSerf <-chan serf.Event) {
 		}
 		select {
 		case e := <-fromSerf:
-			p.take(&q, e)
+			p.queueMemberEvents(&q, e)
 		case out <- next:
 			q = q[1:]
 		case <-p.stop:
@@ -35,14 +35,14 @@ func (p *Pool) forward(fromSerf <-chan serf.Event) {
 	}
 }
 
-func (p *Pool) take(q *queue, e serf.Event) {
+func (p *Pool) queueMemberEvents(q *queue, e serf.Event) {
 	me, ok := e.(serf.MemberEvent)
 	if !ok || kinds[me.Type] == 0 {
 		return
 	}
 	for _, m := range me.Members {
 		if m.Name != p.name {
-			q.add(Event{Kind: kinds[me.Type], ID: lcfs.ServerID(m.Name), Addr: address(m)})
+			q.add(Event{Kind: kinds[me.Type], ID: lcfs.ServerID(m.Name), Addr: memberAddress(m)})
 		}
 	}
 }

@@ -125,7 +125,7 @@ func Open(c Config) (*Pool, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	ml.Logger = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
-	if err := listen(ml); err != nil {
+	if err := openTransport(ml); err != nil {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 
@@ -149,7 +149,7 @@ func Open(c Config) (*Pool, error) {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	p := &Pool{serf: s, keys: ml.Keyring, name: string(c.Name), events: make(chan Event), stop: make(chan struct{})}
-	p.done.Go(func() { p.forward(fromSerf) })
+	p.done.Go(func() { p.forwardEvents(fromSerf) })
 	return p, nil
 }
 
@@ -197,7 +197,7 @@ func (a admission) NotifyMerge(members []*serf.Member) error {
 }
 
 // Addr returns the host:port at which other members reach this one.
-func (p *Pool) Addr() string { return address(p.serf.LocalMember()) }
+func (p *Pool) Addr() string { return memberAddress(p.serf.LocalMember()) }
 
 // Join contacts the members at addrs (host:port of their gossip); one answer is enough. It blocks
 // for up to some ten seconds per silent address. Kind Unavailable: no member answered and accepted.
@@ -246,7 +246,7 @@ func (p *Pool) Members() []Member {
 		if err != nil {
 			role = 0
 		}
-		out = append(out, Member{ID: lcfs.ServerID(m.Name), Role: role, Addr: address(m),
+		out = append(out, Member{ID: lcfs.ServerID(m.Name), Role: role, Addr: memberAddress(m),
 			Alive: m.Status == serf.StatusAlive})
 	}
 	return out
@@ -275,6 +275,6 @@ func (p *Pool) Close() error {
 	return nil
 }
 
-func address(m serf.Member) string {
+func memberAddress(m serf.Member) string {
 	return net.JoinHostPort(m.Addr.String(), strconv.Itoa(int(m.Port)))
 }

@@ -37,8 +37,8 @@ type transport struct {
 	running   sync.WaitGroup
 }
 
-// listen opens the ports of ml, and makes the result its transport.
-func listen(ml *memberlist.Config) error {
+// openTransport opens the ports of ml, and makes the result its transport.
+func openTransport(ml *memberlist.Config) error {
 	c := &memberlist.NetTransportConfig{BindAddrs: []string{ml.BindAddr}, BindPort: ml.BindPort, Logger: ml.Logger}
 	inner, err := memberlist.NewNetTransport(c)
 	for try := 1; err != nil && ml.BindPort == 0 && try < portTries; try++ {
@@ -53,24 +53,24 @@ func listen(ml *memberlist.Config) error {
 	}
 	t := &transport{NetTransport: inner, strangers: pki.NewStrangers(strangerPlaces, strangerLife),
 		admitted: make(chan net.Conn), closing: make(chan struct{}), closed: make(chan struct{})}
-	t.running.Go(t.admit)
+	t.running.Go(t.admitConns)
 	ml.Transport = t
 	return nil
 }
 
-// admit passes connections on as they get a place. Meanwhile further ones wait in the kernel.
-func (t *transport) admit() {
+// admitConns passes connections on as they get a place. Meanwhile further ones wait in the kernel.
+func (t *transport) admitConns() {
 	for {
 		select {
 		case conn := <-t.NetTransport.StreamCh():
-			t.pass(conn)
+			t.deliverConn(conn)
 		case <-t.closed:
 			return
 		}
 	}
 }
 
-func (t *transport) pass(conn net.Conn) {
+func (t *transport) deliverConn(conn net.Conn) {
 	conn = &request{Conn: t.strangers.Admit(conn), of: t}
 	select {
 	case t.admitted <- conn:
@@ -85,7 +85,7 @@ func (t *transport) StreamCh() <-chan net.Conn { return t.admitted }
 func (t *transport) Shutdown() (err error) {
 	t.once.Do(func() {
 		close(t.closing)
-		err = t.NetTransport.Shutdown() // waits until admit has taken the last connection
+		err = t.NetTransport.Shutdown() // waits until admitConns has taken the last connection
 		close(t.closed)
 		t.running.Wait()
 	})

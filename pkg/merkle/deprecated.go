@@ -34,12 +34,12 @@ func VerifyProof(a Algo, root lcfs.Hash, n, i int64, leaf lcfs.Hash, proof []lcf
 			return false
 		}
 		if at&1 == 1 || at == last {
-			leaf = a.node(&p, &leaf)
+			leaf = a.hashPair(&p, &leaf)
 			for at&1 == 0 && at != 0 {
 				at, last = at>>1, last>>1
 			}
 		} else {
-			leaf = a.node(&leaf, &p)
+			leaf = a.hashPair(&leaf, &p)
 		}
 		at, last = at>>1, last>>1
 	}

@@ -34,7 +34,7 @@ func (a Algo) String() string {
 	return fmt.Sprintf("tree hash %d", uint8(a))
 }
 
-func (a Algo) new() hash.Hash {
+func (a Algo) newHash() hash.Hash {
 	switch a {
 	case BLAKE3:
 		return blake3.New(32, nil)
@@ -51,7 +51,7 @@ func (a Algo) sum(p []byte) lcfs.Hash {
 	return sha256.Sum256(p)
 }
 
-func (a Algo) node(left, right *lcfs.Hash) lcfs.Hash {
+func (a Algo) hashPair(left, right *lcfs.Hash) lcfs.Hash {
 	var b [65]byte
 	b[0] = 1
 	copy(b[1:], left[:])
@@ -64,7 +64,7 @@ func LeafCount(length int64) int64 { return (length + lcfs.LeafSize - 1) / lcfs.
 
 // LeafHash hashes one leaf, of at most lcfs.LeafSize bytes.
 func LeafHash(a Algo, p []byte) (out lcfs.Hash) {
-	h := a.new()
+	h := a.newHash()
 	h.Write([]byte{0})
 	h.Write(p)
 	h.Sum(out[:0])
@@ -88,7 +88,7 @@ type stack []lcfs.Hash
 func (s *stack) push(a Algo, n int, leaf lcfs.Hash) {
 	t := *s
 	for ; n&1 == 1; n >>= 1 {
-		leaf = a.node(&t[len(t)-1], &leaf)
+		leaf = a.hashPair(&t[len(t)-1], &leaf)
 		t = t[:len(t)-1]
 	}
 	*s = append(t, leaf)
@@ -106,7 +106,7 @@ func (s stack) root(a Algo, partial *lcfs.Hash) lcfs.Hash {
 		acc, s = s[len(s)-1], s[:len(s)-1]
 	}
 	for i := len(s) - 1; i >= 0; i-- {
-		acc = a.node(&s[i], &acc)
+		acc = a.hashPair(&s[i], &acc)
 	}
 	return acc
 }
@@ -131,7 +131,7 @@ type Tree struct {
 }
 
 // NewTree returns the tree of no bytes.
-func NewTree(a Algo) *Tree { return &Tree{algo: a, large: a.new()} }
+func NewTree(a Algo) *Tree { return &Tree{algo: a, large: a.newHash()} }
 
 var leafPrefix = []byte{0}
 
@@ -219,7 +219,7 @@ func (t *Tree) Leaves() []lcfs.Hash {
 
 // Clone returns an independent copy.
 func (t *Tree) Clone() *Tree {
-	c := &Tree{algo: t.algo, fill: t.fill, large: t.algo.new()}
+	c := &Tree{algo: t.algo, fill: t.fill, large: t.algo.newHash()}
 	c.leaves = append(c.leaves, t.leaves...)
 	c.done = append(c.done, t.done...)
 	switch h := t.last.(type) {

@@ -38,7 +38,7 @@ type Refusal struct {
 	Chunk  lcfs.ChunkID // the chunk whose bytes are gone
 }
 
-func invalid(format string, args ...any) *Refusal {
+func invalidRefusal(format string, args ...any) *Refusal {
 	return &Refusal{Kind: lcfs.Invalid, Text: fmt.Sprintf(format, args...)}
 }
 
@@ -50,7 +50,7 @@ type Change struct {
 	names   int   // the inode's number of names, updated by each step
 	subdirs int
 	moved   bool // a directory that got a name
-	walk    int  // see rooted
+	walk    int  // see isOutsideCycles
 }
 
 // applier applies one Commit. Its steps run in the order of their functions here.
@@ -60,7 +60,7 @@ type applier struct {
 	c       *Commit
 	changes []Change // as c.Inodes
 	at      map[lcfs.Ino]*Change
-	depth   map[lcfs.Ino]int // of the directories that hangs has visited
+	depth   map[lcfs.Ino]int // of the directories that reachesRoot has visited
 }
 
 // Apply applies a Commit except for its Chunks, and fills in the fields of an inode that the
@@ -72,7 +72,7 @@ type applier struct {
 func (c *Commit) Apply(rows Rows, space Space) ([]Change, *Refusal) {
 	a := &applier{Rows: rows, space: space, c: c, changes: make([]Change, len(c.Inodes)),
 		at: make(map[lcfs.Ino]*Change, len(c.Inodes))}
-	for _, step := range []func() *Refusal{a.versions, a.names, a.contents, a.tree, a.inodes} {
+	for _, step := range []func() *Refusal{a.checkVersions, a.applyNames, a.applyContents, a.checkTree, a.storeInodes} {
 		if r := step(); r != nil {
 			return nil, r
 		}
@@ -80,8 +80,8 @@ func (c *Commit) Apply(rows Rows, space Space) ([]Change, *Refusal) {
 	return a.changes, nil
 }
 
-// parsed decodes a row that the masters checked before they stored it.
-func parsed[T any](key, row []byte, parse func([]byte) (T, error)) T {
+// mustParseRow decodes a row that the masters checked before they stored it.
+func mustParseRow[T any](key, row []byte, parse func([]byte) (T, error)) T {
 	v, err := parse(row)
 	if err != nil {
 		panic(fmt.Sprintf("state row %q: %v", key, err))
@@ -89,27 +89,27 @@ func parsed[T any](key, row []byte, parse func([]byte) (T, error)) T {
 	return v
 }
 
-// inode returns an inode's record, with V = 0 if there is none.
-func (a *applier) inode(ino lcfs.Ino) (n Inode) {
+// loadInode returns an inode's record, with V = 0 if there is none.
+func (a *applier) loadInode(ino lcfs.Ino) (n Inode) {
 	key := Inodes.Key(ino)
 	if row := a.Get(key); row != nil {
-		n = parsed(key, row, ParseInode)
+		n = mustParseRow(key, row, ParseInode)
 	}
 	return n
 }
 
-// versions checks that each record replaces the one that it was made from.
-func (a *applier) versions() *Refusal {
+// checkVersions checks that each record replaces the one that it was made from.
+func (a *applier) checkVersions() *Refusal {
 	var stale []lcfs.Ino
 	for i := range a.c.Inodes {
 		n := &a.changes[i]
 		n.Inode = &a.c.Inodes[i]
-		n.Old = a.inode(n.Ino)
+		n.Old = a.loadInode(n.Ino)
 		if n.V != n.Old.V+1 {
 			stale = append(stale, n.Ino)
 		}
 		if a.at[n.Ino] != nil {
-			return invalid("two records of inode %d", n.Ino)
+			return invalidRefusal("two records of inode %d", n.Ino)
 		}
 		a.at[n.Ino] = n
 	}
@@ -117,21 +117,21 @@ func (a *applier) versions() *Refusal {
 		return &Refusal{Kind: lcfs.Conflict, Inodes: stale}
 	}
 	for i := range a.changes {
-		if bad := a.record(&a.changes[i]); bad != nil {
+		if bad := a.checkRecord(&a.changes[i]); bad != nil {
 			return bad
 		}
 	}
 	return nil
 }
 
-// record runs the checks of an inode's record that do not depend on names.
-func (a *applier) record(n *Change) *Refusal {
+// checkRecord runs the checks of an inode's record that do not depend on names.
+func (a *applier) checkRecord(n *Change) *Refusal {
 	switch {
 	case len(n.Auth) == 0:
-		return invalid("inode %d has no authenticator", n.Ino)
+		return invalidRefusal("inode %d has no authenticator", n.Ino)
 	case n.Old.V > 0:
 		if n.FID != n.Old.FID || (n.Mode^n.Old.Mode)&TypeMask != 0 {
-			return invalid("inode %d is another kind or has another id", n.Ino)
+			return invalidRefusal("inode %d is another kind or has another id", n.Ino)
 		}
 		n.Quota, n.names = n.Old.Quota, int(n.Old.Nlink)
 		if n.IsDir() && n.Old.Nlink > 0 {
@@ -139,50 +139,50 @@ func (a *applier) record(n *Change) *Refusal {
 		}
 	case n.Ino == lcfs.RootIno:
 		if !n.IsDir() || !a.space.MayCreate(n.Ino) {
-			return invalid("the root is a directory, made after the keyring")
+			return invalidRefusal("the root is a directory, made after the keyring")
 		}
 		n.names = 1
 	case !a.space.MayCreate(n.Ino):
-		return invalid("inode number %d was not given to this session", n.Ino)
+		return invalidRefusal("inode number %d was not given to this session", n.Ino)
 	}
 	return nil
 }
 
-// names deletes and puts names.
-func (a *applier) names() *Refusal {
+// applyNames deletes and puts names.
+func (a *applier) applyNames() *Refusal {
 	for i := range a.c.Removed {
 		d := &a.c.Removed[i]
 		dir, n := a.at[d.Parent], a.at[d.Ino]
 		k := DentryKey(d.Parent, d.Name)
 		if dir == nil || n == nil || !bytes.Equal(a.Get(k), d.Append(nil)) {
-			return invalid("a name removed from %d, of %d, does not stand so or lacks their records", d.Parent, d.Ino)
+			return invalidRefusal("a name removed from %d, of %d, does not stand so or lacks their records", d.Parent, d.Ino)
 		}
 		a.Delete(k)
-		dir.link(n, -1)
+		dir.countLink(n, -1)
 	}
 	for i := range a.c.Dentries {
 		d := &a.c.Dentries[i]
 		dir, n := a.at[d.Parent], a.at[d.Ino]
 		switch k := DentryKey(d.Parent, d.Name); {
 		case dir == nil || n == nil || !dir.IsDir():
-			return invalid("a name in %d, of %d, lacks their records", d.Parent, d.Ino)
+			return invalidRefusal("a name in %d, of %d, lacks their records", d.Parent, d.Ino)
 		case d.FID != n.FID || uint32(d.Type) != n.Mode>>12 || !validName(d.Name) || len(d.Tag) == 0:
-			return invalid("a name in %d does not fit inode %d", d.Parent, d.Ino)
+			return invalidRefusal("a name in %d does not fit inode %d", d.Parent, d.Ino)
 		case n.IsDir() && (n.Parent != d.Parent || n.ParentFID != dir.FID || n.Ino == lcfs.RootIno):
-			return invalid("directory %d names another parent than %d", d.Ino, d.Parent)
+			return invalidRefusal("directory %d names another parent than %d", d.Ino, d.Parent)
 		case a.Get(k) != nil:
 			return &Refusal{Kind: lcfs.Exist, Inodes: []lcfs.Ino{d.Parent}}
 		default:
 			a.Put(k, d)
-			dir.link(n, 1)
+			dir.countLink(n, 1)
 			n.moved = n.IsDir()
 		}
 	}
 	return nil
 }
 
-// link counts a name that n gains in dir, or loses if by is -1.
-func (dir *Change) link(n *Change, by int) {
+// countLink counts a name that n gains in dir, or loses if by is -1.
+func (dir *Change) countLink(n *Change, by int) {
 	if n.names += by; n.IsDir() {
 		dir.subdirs += by
 	}
@@ -192,35 +192,35 @@ const maxSealed = 1024 // bytes of a sealed name; those of 255 bytes have 288 at
 
 func validName(sealed []byte) bool { return len(sealed) > 0 && len(sealed) <= maxSealed }
 
-// contents removes and puts extents, windows and extended attributes.
-func (a *applier) contents() *Refusal {
+// applyContents removes and puts extents, windows and extended attributes.
+func (a *applier) applyContents() *Refusal {
 	for _, k := range a.c.Cut {
 		key := k.Key()
 		old := a.Get(key)
 		if old == nil || a.at[k.Ino] == nil {
-			return invalid("inode %d has no extent at %d, or its record is missing", k.Ino, k.Off)
+			return invalidRefusal("inode %d has no extent at %d, or its record is missing", k.Ino, k.Off)
 		}
-		e := parsed(key, old, ParseExtent)
+		e := mustParseRow(key, old, ParseExtent)
 		a.space.Use(&e, -1)
 		a.at[k.Ino].Grown -= int64(e.Len)
 		a.Delete(key)
 	}
 	for i := range a.c.Extents {
-		if bad := a.extent(&a.c.Extents[i]); bad != nil {
+		if bad := a.putExtent(&a.c.Extents[i]); bad != nil {
 			return bad
 		}
 	}
 	for i := range a.c.Windows {
 		w := &a.c.Windows[i]
 		if n := a.at[w.Ino]; n == nil || !n.IsFile() || w.Index == 0 || len(w.Auth) == 0 {
-			return invalid("a window of inode %d lacks its record or its authenticator", w.Ino)
+			return invalidRefusal("a window of inode %d lacks its record or its authenticator", w.Ino)
 		}
 		a.Put(WindowKey(w.Ino, w.Index), w)
 	}
 	for i := range a.c.Xattrs {
 		x := &a.c.Xattrs[i]
 		if a.at[x.Ino] == nil || len(x.Name) > maxSealed {
-			return invalid("an attribute of inode %d lacks its record", x.Ino)
+			return invalidRefusal("an attribute of inode %d lacks its record", x.Ino)
 		}
 		a.Put(XattrKey(x.Ino, x.Name), x)
 	}
@@ -228,24 +228,24 @@ func (a *applier) contents() *Refusal {
 		x := &a.c.Unset[i]
 		k := XattrKey(x.Ino, x.Name)
 		if a.at[x.Ino] == nil || a.Get(k) == nil {
-			return invalid("inode %d has no such attribute, or its record is missing", x.Ino)
+			return invalidRefusal("inode %d has no such attribute, or its record is missing", x.Ino)
 		}
 		a.Delete(k)
 	}
 	return nil
 }
 
-func (a *applier) extent(e *FileExtent) *Refusal {
+func (a *applier) putExtent(e *FileExtent) *Refusal {
 	n := a.at[e.Ino]
 	if n == nil || !n.IsFile() {
-		return invalid("an extent of inode %d lacks its record", e.Ino)
+		return invalidRefusal("an extent of inode %d lacks its record", e.Ino)
 	}
 	end := e.Off + int64(e.Len)
 	from, below := ExtentKey{e.Ino, e.Off / lcfs.WindowSize * lcfs.WindowSize}, ExtentKey{e.Ino, end}
 	// Of extents that do not overlap one another, the last that begins before end reaches furthest.
 	if k, val := a.Last(from.Key(), below.Key(), n.Old.V == 0); val != nil {
-		if p := parsed(k, val, ParseExtent); p.Off+int64(p.Len) > e.Off {
-			return invalid("inode %d has an extent at %d, which the one at %d would overlap", e.Ino, p.Off, e.Off)
+		if p := mustParseRow(k, val, ParseExtent); p.Off+int64(p.Len) > e.Off {
+			return invalidRefusal("inode %d has an extent at %d, which the one at %d would overlap", e.Ino, p.Off, e.Off)
 		}
 	}
 	length, ok := a.space.Use(&e.Extent, 1)
@@ -258,15 +258,15 @@ func (a *applier) extent(e *FileExtent) *Refusal {
 		need = uint64(e.Block) + uint64(e.Stored)
 	}
 	if need > uint64(length) {
-		return invalid("an extent ends at %d in chunk %s, of which %d bytes are committed", need, e.Chunk, length)
+		return invalidRefusal("an extent ends at %d in chunk %s, of which %d bytes are committed", need, e.Chunk, length)
 	}
 	a.Put(ExtentKey{e.Ino, e.Off}.Key(), &e.Extent)
 	n.Grown += int64(e.Len)
 	return nil
 }
 
-// tree checks that the directories still form a tree, and that removed directories are empty.
-func (a *applier) tree() *Refusal {
+// checkTree checks that the directories still form a tree, and that removed directories are empty.
+func (a *applier) checkTree() *Refusal {
 	for i := range a.changes {
 		n := &a.changes[i]
 		if !n.IsDir() {
@@ -274,15 +274,15 @@ func (a *applier) tree() *Refusal {
 		}
 		switch {
 		case n.names < 0 || n.names > 1:
-			return invalid("directory %d would have %d names", n.Ino, n.names)
+			return invalidRefusal("directory %d would have %d names", n.Ino, n.names)
 		case n.names == 0:
 			if !a.Empty(Dentries.Key(n.Ino)) {
 				return &Refusal{Kind: lcfs.NotEmpty, Inodes: []lcfs.Ino{n.Ino}}
 			}
 		case n.Old.V > 0 && n.Parent != n.Old.Parent && !n.moved:
-			return invalid("directory %d has another parent and no name there", n.Ino)
-		case n.moved && !a.rooted(n, i+1):
-			return invalid("directory %d would lie in itself", n.Ino)
+			return invalidRefusal("directory %d has another parent and no name there", n.Ino)
+		case n.moved && !a.isOutsideCycles(n, i+1):
+			return invalidRefusal("directory %d would lie in itself", n.Ino)
 		}
 	}
 	return nil
@@ -290,11 +290,11 @@ func (a *applier) tree() *Refusal {
 
 const maxDepth = 1 << 16 // directories above one that is moved
 
-// rooted reports whether a new or moved directory is outside any cycle. Unchanged parents form no
-// cycle, so a cycle contains a moved directory or consists of new ones. From a moved directory, the
-// walk goes up to the root. From a new one, it stops at an old directory or where an earlier walk
-// has been. walk is not 0, and differs for each call.
-func (a *applier) rooted(n *Change, walk int) bool {
+// isOutsideCycles reports whether a new or moved directory is outside any cycle. Unchanged parents
+// form no cycle, so a cycle contains a moved directory or consists of new ones. From a moved
+// directory, the walk goes up to the root. From a new one, it stops at an old directory or where an
+// earlier walk has been. walk is not 0, and differs for each call.
+func (a *applier) isOutsideCycles(n *Change, walk int) bool {
 	if n.Old.V == 0 {
 		for p := n; p != nil && p.Old.V == 0 && p.Ino != lcfs.RootIno; p = a.at[p.Parent] {
 			if p.walk != 0 {
@@ -304,12 +304,12 @@ func (a *applier) rooted(n *Change, walk int) bool {
 		}
 		return true
 	}
-	return n.Parent == n.Old.Parent || a.hangs(n)
+	return n.Parent == n.Old.Parent || a.reachesRoot(n)
 }
 
-// hangs follows the parents of a moved directory up to the root, or to a directory known to be
-// below the root: a commit may move thousands to the same deep place.
-func (a *applier) hangs(n *Change) bool {
+// reachesRoot follows the parents of a moved directory up to the root, or to a directory known to
+// be below the root: a commit may move thousands to the same deep place.
+func (a *applier) reachesRoot(n *Change) bool {
 	var above []lcfs.Ino
 	at := n.Parent
 	for at != lcfs.RootIno && a.depth[at] == 0 {
@@ -317,7 +317,7 @@ func (a *applier) hangs(n *Change) bool {
 		if p := a.at[at]; p != nil {
 			parent = p.Parent
 		} else {
-			parent = a.inode(at).Parent
+			parent = a.loadInode(at).Parent
 		}
 		if at == n.Ino || parent == 0 || len(above) > maxDepth {
 			return false
@@ -335,12 +335,12 @@ func (a *applier) hangs(n *Change) bool {
 	return depth <= maxDepth+1
 }
 
-// inodes stores the records, with link counts computed from the names.
-func (a *applier) inodes() *Refusal {
+// storeInodes stores the records, with link counts computed from the names.
+func (a *applier) storeInodes() *Refusal {
 	for i := range a.changes {
 		n := &a.changes[i]
 		if n.names < 0 {
-			return invalid("inode %d would have %d names", n.Ino, n.names)
+			return invalidRefusal("inode %d would have %d names", n.Ino, n.names)
 		}
 		if n.Nlink = uint32(n.names); n.IsDir() && n.names > 0 {
 			n.Nlink = uint32(2 + n.subdirs)

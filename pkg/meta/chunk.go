@@ -12,7 +12,7 @@ const (
 	ChunkDoomed                       // no live bytes; gone when every replica is erased
 )
 
-func (s ChunkState) String() string { return name(uint8(s), "open", "closed", "doomed") }
+func (s ChunkState) String() string { return stateName(uint8(s), "open", "closed", "doomed") }
 
 // ReplicaState is the state of a replica as the masters know it. The numbers are on disk and on the
 // wire.
@@ -28,7 +28,7 @@ const (
 )
 
 func (s ReplicaState) String() string {
-	return name(uint8(s), "writing", "good", "copying", "stale", "erasing")
+	return stateName(uint8(s), "writing", "good", "copying", "stale", "erasing")
 }
 
 // HeldState is the state of a replica on its server. The numbers are on disk and in the inventory.
@@ -41,10 +41,10 @@ const (
 	HeldFrozen                       // takes no more appends, waits to be finalized; on disk it is HeldWriting
 )
 
-func (s HeldState) String() string { return name(uint8(s), "writing", "good", "frozen") }
+func (s HeldState) String() string { return stateName(uint8(s), "writing", "good", "frozen") }
 
-// name returns the name of a state: the first has number 1. 0 is no state.
-func name(state uint8, names ...string) string {
+// stateName returns the name of a state: the first has number 1. 0 is no state.
+func stateName(state uint8, names ...string) string {
 	switch {
 	case state == 0:
 		return ""

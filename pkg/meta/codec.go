@@ -15,7 +15,7 @@ var be = binary.BigEndian
 // reader decodes a record.
 type reader struct{ fields.Reader }
 
-func (r *reader) version(what string) error {
+func (r *reader) checkVersion(what string) error {
 	if v := r.U8(); r.Failed() {
 		return lcfs.Errorf("decode "+what, lcfs.Corrupt, "empty record")
 	} else if v != version {
@@ -25,7 +25,7 @@ func (r *reader) version(what string) error {
 	return nil
 }
 
-func (r *reader) done(what string) error {
+func (r *reader) checkEnd(what string) error {
 	if !r.Done() {
 		return lcfs.Errorf("decode "+what, lcfs.Corrupt, "length does not fit")
 	}

@@ -101,23 +101,23 @@ func (c *Commit) Append(dst []byte) []byte {
 // ParseCommit decodes a Commit. Its byte strings share b's memory.
 func ParseCommit(b []byte) (*Commit, error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("commit"); err != nil {
+	if err := r.checkVersion("commit"); err != nil {
 		return nil, err
 	}
 	c := &Commit{}
 	c.Chunks = readRows(&r, 8, (*ChunkCommit).read)
-	c.Inodes = readRows(&r, 8, versioned((*Inode).read))
-	c.Removed = readRows(&r, 8, versioned((*Dentry).read))
-	c.Dentries = readRows(&r, 8, versioned((*Dentry).read))
+	c.Inodes = readRows(&r, 8, withVersionByte((*Inode).read))
+	c.Removed = readRows(&r, 8, withVersionByte((*Dentry).read))
+	c.Dentries = readRows(&r, 8, withVersionByte((*Dentry).read))
 	c.Cut = readRows(&r, 16, func(k *ExtentKey, r *reader) { k.Ino, k.Off = lcfs.Ino(r.U64()), int64(r.U64()) })
 	c.Extents = readRows(&r, 8+1+extentSize, func(e *FileExtent, r *reader) {
 		e.Ino = lcfs.Ino(r.U64())
-		versioned((*Extent).read)(&e.Extent, r)
+		withVersionByte((*Extent).read)(&e.Extent, r)
 	})
-	c.Windows = readRows(&r, 8, versioned((*Window).read))
-	c.Xattrs = readRows(&r, 8, versioned((*Xattr).read))
-	c.Unset = readRows(&r, 8, versioned((*Xattr).read))
-	if err := r.done("commit"); err != nil {
+	c.Windows = readRows(&r, 8, withVersionByte((*Window).read))
+	c.Xattrs = readRows(&r, 8, withVersionByte((*Xattr).read))
+	c.Unset = readRows(&r, 8, withVersionByte((*Xattr).read))
+	if err := r.checkEnd("commit"); err != nil {
 		return nil, err
 	}
 	if c.Rows() > lcfs.MaxCommandRows {
@@ -126,8 +126,8 @@ func ParseCommit(b []byte) (*Commit, error) {
 	return c, nil
 }
 
-// versioned reads a record's own version byte first.
-func versioned[T any](read func(*T, *reader)) func(*T, *reader) {
+// withVersionByte reads a record's own version byte first.
+func withVersionByte[T any](read func(*T, *reader)) func(*T, *reader) {
 	return func(t *T, r *reader) {
 		if r.U8() != version {
 			r.Fail()

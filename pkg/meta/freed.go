@@ -24,15 +24,15 @@ func (c *Commit) WithoutFreed(rows Rows) (rest *Commit, freed []lcfs.Ino) {
 	}
 	ofXattr := func(x Xattr) bool { return out[x.Ino] }
 	return &Commit{Chunks: c.Chunks, Removed: c.Removed, Dentries: c.Dentries,
-		Inodes:  without(c.Inodes, func(n Inode) bool { return out[n.Ino] }),
-		Cut:     without(c.Cut, func(k ExtentKey) bool { return out[k.Ino] }),
-		Extents: without(c.Extents, func(e FileExtent) bool { return out[e.Ino] }),
-		Windows: without(c.Windows, func(w Window) bool { return out[w.Ino] }),
-		Xattrs:  without(c.Xattrs, ofXattr),
-		Unset:   without(c.Unset, ofXattr),
+		Inodes:  filterRows(c.Inodes, func(n Inode) bool { return out[n.Ino] }),
+		Cut:     filterRows(c.Cut, func(k ExtentKey) bool { return out[k.Ino] }),
+		Extents: filterRows(c.Extents, func(e FileExtent) bool { return out[e.Ino] }),
+		Windows: filterRows(c.Windows, func(w Window) bool { return out[w.Ino] }),
+		Xattrs:  filterRows(c.Xattrs, ofXattr),
+		Unset:   filterRows(c.Unset, ofXattr),
 	}, freed
 }
 
-func without[T any](rows []T, drop func(T) bool) []T {
+func filterRows[T any](rows []T, drop func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(rows), drop)
 }

@@ -23,13 +23,13 @@ func (b Bytes) Grow(k *ChunkCommit, receipts func(*ChunkCommit) *Refusal) (next 
 	switch {
 	case k.Old != b.Length && (k.Length != b.Length || k.Root != b.Root):
 		// with the same length and root, k was applied before
-		return b, 0, invalid("chunk %s is %d long, not %d", k.Chunk, b.Length, k.Old)
+		return b, 0, invalidRefusal("chunk %s is %d long, not %d", k.Chunk, b.Length, k.Old)
 	case k.Length == b.Length && k.Root != b.Root:
-		return b, 0, invalid("chunk %s has another root at this length", k.Chunk)
+		return b, 0, invalidRefusal("chunk %s has another root at this length", k.Chunk)
 	}
 	if k.Synced > b.Synced {
 		if k.Synced > k.Length || k.Synced == k.Length && k.SyncedRoot != k.Root {
-			return b, 0, invalid("receipts for other bytes than are committed")
+			return b, 0, invalidRefusal("receipts for other bytes than are committed")
 		}
 		if r := receipts(k); r != nil {
 			return b, 0, r
@@ -38,7 +38,7 @@ func (b Bytes) Grow(k *ChunkCommit, receipts func(*ChunkCommit) *Refusal) (next 
 	}
 	redo = max(next.Synced, b.Length, lcfs.ChunkHeaderSize)
 	if k.Length > redo && (k.RedoOff > redo || k.RedoOff+uint32(len(k.Redo)) < k.Length) {
-		return b, 0, invalid("chunk %s: bytes from %d on are neither synced nor in the redo", k.Chunk, redo)
+		return b, 0, invalidRefusal("chunk %s: bytes from %d on are neither synced nor in the redo", k.Chunk, redo)
 	}
 	return next, redo, nil
 }

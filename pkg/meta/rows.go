@@ -102,11 +102,11 @@ func (n *Inode) Append(dst []byte) []byte {
 // ParseInode reads a record; Auth shares b's memory.
 func ParseInode(b []byte) (n Inode, err error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("inode"); err != nil {
+	if err := r.checkVersion("inode"); err != nil {
 		return n, err
 	}
 	n.read(&r)
-	return n, r.done("inode")
+	return n, r.checkEnd("inode")
 }
 
 func (n *Inode) read(r *reader) {
@@ -150,11 +150,11 @@ func (d *Dentry) Append(dst []byte) []byte {
 // ParseDentry reads a record; Name and Tag share b's memory.
 func ParseDentry(b []byte) (d Dentry, err error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("dentry"); err != nil {
+	if err := r.checkVersion("dentry"); err != nil {
 		return d, err
 	}
 	d.read(&r)
-	return d, r.done("dentry")
+	return d, r.checkEnd("dentry")
 }
 
 func (d *Dentry) read(r *reader) {
@@ -223,11 +223,11 @@ func (e *Extent) Append(dst []byte) []byte { return e.Fields(append(dst, version
 // ParseExtent reads a record and checks its bounds.
 func ParseExtent(b []byte) (e Extent, err error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("extent"); err != nil {
+	if err := r.checkVersion("extent"); err != nil {
 		return e, err
 	}
 	e.read(&r)
-	return e, r.done("extent")
+	return e, r.checkEnd("extent")
 }
 
 func (e *Extent) read(r *reader) {
@@ -269,11 +269,11 @@ func (w *Window) Append(dst []byte) []byte {
 // ParseWindow reads a record; Auth shares b's memory.
 func ParseWindow(b []byte) (w Window, err error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("window"); err != nil {
+	if err := r.checkVersion("window"); err != nil {
 		return w, err
 	}
 	w.read(&r)
-	return w, r.done("window")
+	return w, r.checkEnd("window")
 }
 
 func (w *Window) read(r *reader) {
@@ -300,11 +300,11 @@ func (x *Xattr) Append(dst []byte) []byte {
 // ParseXattr reads a record; Name and Value share b's memory.
 func ParseXattr(b []byte) (x Xattr, err error) {
 	r := reader{fields.Read(b)}
-	if err := r.version("xattr"); err != nil {
+	if err := r.checkVersion("xattr"); err != nil {
 		return x, err
 	}
 	x.read(&r)
-	return x, r.done("xattr")
+	return x, r.checkEnd("xattr")
 }
 
 func (x *Xattr) read(r *reader) {

@@ -187,19 +187,19 @@ func (ca *CA) NewIdentity(role lcfs.Role, id string, now time.Time) (*Identity, 
 	if err != nil {
 		return nil, err
 	}
-	return ca.certify(key, role, id, now)
+	return ca.issueIdentity(key, role, id, now)
 }
 
 // Renewed returns i with a new certificate. The key stays the same if this authority issued i.
 // Otherwise the key is new, because the old key may be compromised, too.
 func (ca *CA) Renewed(i *Identity, now time.Time) (*Identity, error) {
 	if key, ok := i.Cert.PrivateKey.(crypto.Signer); ok && ca.Issued(i.Cert.Leaf) {
-		return ca.certify(key, i.Role, i.ID, now)
+		return ca.issueIdentity(key, i.Role, i.ID, now)
 	}
 	return ca.NewIdentity(i.Role, i.ID, now)
 }
 
-func (ca *CA) certify(key crypto.Signer, role lcfs.Role, id string, now time.Time) (*Identity, error) {
+func (ca *CA) issueIdentity(key crypto.Signer, role lcfs.Role, id string, now time.Time) (*Identity, error) {
 	csr, err := newCSR(key)
 	if err != nil {
 		return nil, err

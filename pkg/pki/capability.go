@@ -65,7 +65,7 @@ func (k ServerKey) Capability(c Capability) (wire []byte, receiptKey ReceiptKey)
 
 func (k *ServerKey) capabilityMAC(signed []byte) [32]byte {
 	var buf [maxMessage]byte
-	return hmac256(&k.Key, append(append(buf[:0], labelCapability...), signed...))
+	return hmacSHA256(&k.Key, append(append(buf[:0], labelCapability...), signed...))
 }
 
 // receiptKey leaves out Ops and MaxLen, so the leader can derive the key from the chunk's row and
@@ -75,7 +75,7 @@ func (k *ServerKey) receiptKey(s *lcfs.SessionID, h *ChunkHeader, e lcfs.Epoch, 
 	msg := append(append(append(buf[:0], labelReceiptKey...), s[:]...), h[:]...)
 	msg = binary.BigEndian.AppendUint64(msg, uint64(e))
 	msg = binary.BigEndian.AppendUint64(msg, uint64(expiry))
-	return ReceiptKey(hmac256(&k.Key, msg))
+	return ReceiptKey(hmacSHA256(&k.Key, msg))
 }
 
 // OpenCapability verifies a capability that a peer has shown; Permits then checks each use of it.

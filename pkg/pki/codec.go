@@ -25,9 +25,9 @@ const (
 
 const maxMessage = 512 // bytes under one HMAC; the longest is a capability with a name of 63 bytes
 
-// hmac256 is HMAC-SHA256(key, msg) of RFC 2104 for short messages. It exists because crypto/hmac
+// hmacSHA256 is HMAC-SHA256(key, msg) of RFC 2104 for short messages. It exists because crypto/hmac
 // allocates six times for each new key, and here every message has its own.
-func hmac256(key *[32]byte, msg []byte) [32]byte {
+func hmacSHA256(key *[32]byte, msg []byte) [32]byte {
 	if len(msg) > maxMessage {
 		panic("pki: message too long for hmac256")
 	}

@@ -108,7 +108,7 @@ func TestHMAC(t *testing.T) {
 		msg := bytes.Repeat([]byte{byte(n)}, n)
 		h := hmac.New(sha256.New, key[:])
 		h.Write(msg)
-		if got := hmac256(&key, msg); !bytes.Equal(got[:], h.Sum(nil)) {
+		if got := hmacSHA256(&key, msg); !bytes.Equal(got[:], h.Sum(nil)) {
 			t.Fatalf("differs from crypto/hmac at %d bytes", n)
 		}
 	}

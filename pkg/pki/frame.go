@@ -17,7 +17,7 @@ const FrameMACSize = 16
 func ChannelKeys(secret [32]byte, clientNonce, serverNonce [16]byte) (toServer, toClient [32]byte) {
 	derive := func(label string) [32]byte {
 		var buf [maxMessage]byte
-		return hmac256(&secret, append(append(append(buf[:0], label...), clientNonce[:]...), serverNonce[:]...))
+		return hmacSHA256(&secret, append(append(append(buf[:0], label...), clientNonce[:]...), serverNonce[:]...))
 	}
 	return derive(labelToServer), derive(labelToClient)
 }

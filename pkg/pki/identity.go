@@ -46,7 +46,7 @@ type Identity struct {
 	// set in a master while the cluster's authority is being replaced; else nil
 	Former  *Former
 	adopted atomic.Pointer[Identity] // see Adopt
-	checked checked                  // certificates that were verified against CA
+	checked verifiedCerts            // certificates that were verified against CA
 }
 
 // NewKeyAndCSR makes a private key, which never leaves the machine, and the request (DER)

@@ -44,7 +44,7 @@ func (k TicketKey) Server(id lcfs.ServerID, hour int64) ServerKey {
 	var buf [maxMessage]byte
 	msg := fields.AppendBytes(append(buf[:0], labelServerKey...), id)
 	msg = binary.BigEndian.AppendUint32(msg, uint32(hour))
-	return ServerKey{Hour: hour, Key: hmac256((*[32]byte)(&k), msg)}
+	return ServerKey{Hour: hour, Key: hmacSHA256((*[32]byte)(&k), msg)}
 }
 
 // Leader returns a proof that there was a leader with this incarnation and term. Chunkservers keep
@@ -53,7 +53,7 @@ func (k TicketKey) Server(id lcfs.ServerID, hour int64) ServerKey {
 func (k TicketKey) Leader(incarnation uint32, term uint64) (proof [16]byte) {
 	var buf [maxMessage]byte
 	msg := binary.BigEndian.AppendUint32(append(buf[:0], labelLeader...), incarnation)
-	sum := hmac256((*[32]byte)(&k), binary.BigEndian.AppendUint64(msg, term))
+	sum := hmacSHA256((*[32]byte)(&k), binary.BigEndian.AppendUint64(msg, term))
 	return [16]byte(sum[:])
 }
 
@@ -63,7 +63,7 @@ func (k TicketKey) Position(incarnation uint32, index uint64, time int64) (proof
 	var buf [maxMessage]byte
 	msg := binary.BigEndian.AppendUint32(append(buf[:0], labelPosition...), incarnation)
 	msg = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(msg, index), uint64(time))
-	sum := hmac256((*[32]byte)(&k), msg)
+	sum := hmacSHA256((*[32]byte)(&k), msg)
 	return [16]byte(sum[:])
 }
 
@@ -74,11 +74,11 @@ func (k TicketKey) Gossip(left []lcfs.ServerID) [32]byte {
 		h.Write(fields.AppendBytes(nil, id))
 	}
 	var buf [maxMessage]byte
-	return hmac256((*[32]byte)(&k), h.Sum(append(buf[:0], labelGossip...)))
+	return hmacSHA256((*[32]byte)(&k), h.Sum(append(buf[:0], labelGossip...)))
 }
 
 // Page returns the key of the links that open the masters' dashboard.
-func (k TicketKey) Page() [32]byte { return hmac256((*[32]byte)(&k), []byte(labelPage)) }
+func (k TicketKey) Page() [32]byte { return hmacSHA256((*[32]byte)(&k), []byte(labelPage)) }
 
 // ServerKeys derives all keys that a chunkserver needs now: for the last two hours, this hour and
 // the next. The leader sends them when a control stream begins, and at each new hour.

@@ -36,7 +36,7 @@ func (k *ReceiptKey) receiptMAC(r *Receipt, chunk lcfs.ChunkID, length int64, ro
 	msg = binary.BigEndian.AppendUint64(msg, uint64(chunk))
 	msg = binary.BigEndian.AppendUint64(msg, uint64(length))
 	msg = append(msg, root[:]...)
-	sum := hmac256((*[32]byte)(k), msg)
+	sum := hmacSHA256((*[32]byte)(k), msg)
 	return [macSize]byte(sum[:macSize])
 }
 

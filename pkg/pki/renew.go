@@ -15,22 +15,22 @@ import (
 // shut a member out by name, not by expiry.
 const DefaultLife = 10 * 365 * 24 * time.Hour
 
-// left returns the remaining fraction of a certificate's life: from 1 to 0, and negative once it
-// has expired. A certificate is valid as long before its issue as after, so that a machine whose
-// clock is wrong by years can still connect.
-func left(cert *x509.Certificate, now time.Time) float64 {
+// lifeLeftFraction returns the remaining fraction of a certificate's life: from 1 to 0, and
+// negative once it has expired. A certificate is valid as long before its issue as after, so that a
+// machine whose clock is wrong by years can still connect.
+func lifeLeftFraction(cert *x509.Certificate, now time.Time) float64 {
 	return float64(cert.NotAfter.Sub(now)) / float64(cert.NotAfter.Sub(cert.NotBefore)/2)
 }
 
 // Due reports whether a certificate should be renewed. Certificates of older releases, which are
 // valid from the day before their issue, are always due.
 func Due(cert *x509.Certificate, now time.Time) bool {
-	return left(cert, now) < 0.9 || now.Before(cert.NotBefore) ||
+	return lifeLeftFraction(cert, now) < 0.9 || now.Before(cert.NotBefore) ||
 		cert.NotAfter.Sub(cert.NotBefore) == DefaultLife+backdated
 }
 
 // Late reports whether a certificate is so close to expiry that renewal must have failed for long.
-func Late(cert *x509.Certificate, now time.Time) bool { return left(cert, now) < 0.25 }
+func Late(cert *x509.Certificate, now time.Time) bool { return lifeLeftFraction(cert, now) < 0.25 }
 
 // ErrEnded matches the error of Usable with errors.Is.
 var ErrEnded = errors.New("the certificate has ended")

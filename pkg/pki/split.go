@@ -49,7 +49,7 @@ func Split(l net.Listener, cfg *tls.Config) (grpc, raft net.Listener) {
 // certificate.
 func SplitEnrol(l net.Listener, cfg *tls.Config) (grpc, raft, enrol net.Listener) {
 	s := newSplitter(l, cfg)
-	s.strange = s.part()
+	s.strange = s.newListener()
 	s.running.Go(s.accept)
 	return s.grpc, s.raft, s.strange
 }
@@ -58,25 +58,26 @@ func SplitEnrol(l net.Listener, cfg *tls.Config) (grpc, raft, enrol net.Listener
 // a certificate.
 func SplitLane(l net.Listener, cfg *tls.Config) (grpc, raft, enrol, lane net.Listener) {
 	s := newSplitter(l, cfg)
-	s.strange, s.lane = s.part(), s.part()
+	s.strange, s.lane = s.newListener(), s.newListener()
 	s.running.Go(s.accept)
 	return s.grpc, s.raft, s.strange, s.lane
 }
 
 func newSplitter(l net.Listener, cfg *tls.Config) *splitter {
 	s := &splitter{l: l, cfg: cfg.Clone(), strangers: NewStrangers(strangerPlaces, strangerLife),
-		line: line{make(chan struct{}, handshakes)}, raftLine: line{make(chan struct{}, raftHandshakes)}}
+		line:     handshakeQueue{make(chan struct{}, handshakes)},
+		raftLine: handshakeQueue{make(chan struct{}, raftHandshakes)}}
 	s.cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) { // runs before any cryptography
 		v := h.Conn.(*visitor)
 		v.line = &s.line
 		if slices.Contains(h.SupportedProtos, ProtoRaft) {
 			v.line = &s.raftLine
 		}
-		v.takeTurn()
+		v.awaitHandshakeTurn()
 		return nil, nil
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.grpc, s.raft = s.part(), s.part()
+	s.grpc, s.raft = s.newListener(), s.newListener()
 	return s
 }
 
@@ -86,21 +87,21 @@ type splitter struct {
 	ctx       context.Context // ends when all parts are closed, or l fails
 	cancel    context.CancelFunc
 	strangers *Strangers
-	line      line
-	raftLine  line // of masters
+	line      handshakeQueue
+	raftLine  handshakeQueue // of masters
 	running   sync.WaitGroup
-	grpc      *part
-	raft      *part
-	strange   *part // for gRPC without a certificate
-	lane      *part // nil: such connections are closed
+	grpc      *splitListener
+	raft      *splitListener
+	strange   *splitListener // for gRPC without a certificate
+	lane      *splitListener // nil: such connections are closed
 	mu        sync.Mutex
 	open      int   // parts; guarded by mu
 	failure   error // of l; guarded by mu
 }
 
-func (s *splitter) part() *part {
+func (s *splitter) newListener() *splitListener {
 	s.open++
-	return &part{s: s, conns: make(chan net.Conn), closed: make(chan struct{})}
+	return &splitListener{s: s, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 func (s *splitter) accept() {
@@ -109,7 +110,7 @@ func (s *splitter) accept() {
 		if err == nil {
 			// meanwhile further ones wait in the kernel
 			visitor := &visitor{Conn: conn, place: s.strangers.Enter(conn)}
-			s.running.Go(func() { s.serve(visitor) })
+			s.running.Go(func() { s.handshakeAndDeliver(visitor) })
 			continue
 		}
 		var passing interface{ Temporary() bool }
@@ -127,12 +128,12 @@ func (s *splitter) accept() {
 	}
 }
 
-// serve shakes hands and delivers the connection, or closes it.
-func (s *splitter) serve(raw *visitor) {
+// handshakeAndDeliver shakes hands and delivers the connection, or closes it.
+func (s *splitter) handshakeAndDeliver(raw *visitor) {
 	conn := tls.Server(raw, s.cfg)
 	err := conn.HandshakeContext(s.ctx)
 	raw.line = nil
-	raw.endTurn()
+	raw.endHandshakeTurn()
 	if err != nil {
 		raw.Close()
 		return
@@ -146,7 +147,7 @@ func (s *splitter) serve(raw *visitor) {
 	if !known {
 		raw.place.Waits() // the clock also runs while the peer is served
 	}
-	var to *part
+	var to *splitListener
 	switch {
 	case state.NegotiatedProtocol == ProtoGRPC && known:
 		to = s.grpc
@@ -175,17 +176,17 @@ type visitor struct {
 	net.Conn
 	place *Stranger
 	known atomic.Bool
-	spent int64                // bytes read; owned by the reading goroutine
-	line  *line                // the queue for its turns; nil before the handshake and after it
-	turn  atomic.Pointer[line] // the queue in which it has a turn now, or nil
+	spent int64                          // bytes read; owned by the reading goroutine
+	line  *handshakeQueue                // the queue for its turns; nil before the handshake and after it
+	turn  atomic.Pointer[handshakeQueue] // the queue in which it has a turn now, or nil
 }
 
-// line has an item for each handshake in progress. Further handshakes wait in order.
-type line struct{ turns chan struct{} }
+// handshakeQueue has an item for each handshake in progress. Further handshakes wait in order.
+type handshakeQueue struct{ turns chan struct{} }
 
-// takeTurn waits for the visitor's turn, and stops its clock while the server works on the
-// handshake. After the handshake there are no turns, and the clock always runs.
-func (v *visitor) takeTurn() {
+// awaitHandshakeTurn waits for the visitor's turn, and stops its clock while the server works on
+// the handshake. After the handshake there are no turns, and the clock always runs.
+func (v *visitor) awaitHandshakeTurn() {
 	if v.line == nil {
 		return
 	}
@@ -196,7 +197,7 @@ func (v *visitor) takeTurn() {
 	}
 }
 
-func (v *visitor) endTurn() {
+func (v *visitor) endHandshakeTurn() {
 	if l := v.turn.Swap(nil); l != nil {
 		<-l.turns
 	}
@@ -211,10 +212,10 @@ func (v *visitor) Read(b []byte) (int, error) {
 		return 0, lcfs.Errorf("receive", lcfs.Limit, "more than %d bytes from a stranger", strangerBytes)
 	}
 	v.place.Waits()
-	pause := time.AfterFunc(turnPause, v.endTurn)
+	pause := time.AfterFunc(turnPause, v.endHandshakeTurn)
 	n, err := v.Conn.Read(b[:min(int64(len(b)), room)])
 	pause.Stop()
-	v.takeTurn()
+	v.awaitHandshakeTurn()
 	v.spent += int64(n)
 	return n, err
 }
@@ -227,17 +228,17 @@ func (v *visitor) Close() error {
 	return v.Conn.Close()
 }
 
-// part is one of the listeners that Split returns.
-type part struct {
+// splitListener is one of the listeners that Split returns.
+type splitListener struct {
 	s      *splitter
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (p *part) Addr() net.Addr { return p.s.l.Addr() }
+func (p *splitListener) Addr() net.Addr { return p.s.l.Addr() }
 
-func (p *part) Accept() (net.Conn, error) {
+func (p *splitListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-p.conns:
 		return conn, nil
@@ -254,7 +255,7 @@ func (p *part) Accept() (net.Conn, error) {
 }
 
 // Close ends this part. Closing the last part also waits for the splitter's goroutines.
-func (p *part) Close() (err error) {
+func (p *splitListener) Close() (err error) {
 	p.once.Do(func() {
 		close(p.closed)
 		p.s.mu.Lock()

@@ -50,7 +50,7 @@ func (s *Strangers) Enter(conn net.Conn) *Stranger {
 		select {
 		case s.places <- struct{}{}:
 			return s.add(conn)
-		case <-time.After(s.makeRoom()):
+		case <-time.After(s.evictSlowest()):
 		}
 	}
 }
@@ -72,19 +72,19 @@ func (s *Strangers) add(conn net.Conn) *Stranger {
 	g := &Stranger{conn: conn, of: s, since: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g.end = time.AfterFunc(s.life, func() { g.expire(s.life) })
+	g.end = time.AfterFunc(s.life, func() { g.closeIfOverdue(s.life) })
 	s.all = append(s.all, g)
 	return g
 }
 
-// makeRoom evicts the stranger that has kept the server waiting longest, if that exceeds
+// evictSlowest evicts the stranger that has kept the server waiting longest, if that exceeds
 // undisturbed. It returns the time until the next check.
-func (s *Strangers) makeRoom() time.Duration {
+func (s *Strangers) evictSlowest() time.Duration {
 	var slowest *Stranger
 	var most time.Duration
 	s.mu.Lock()
 	for _, g := range s.all {
-		if kept := g.kept(); kept > most {
+		if kept := g.timeWaited(); kept > most {
 			slowest, most = g, kept
 		}
 	}
@@ -92,22 +92,22 @@ func (s *Strangers) makeRoom() time.Duration {
 	if most < undisturbed { // the server may be working, so the time stays just below the limit
 		return max(undisturbed-most, undisturbed/100)
 	}
-	slowest.expire(undisturbed)
+	slowest.closeIfOverdue(undisturbed)
 	return 0
 }
 
-// kept returns how long the server has waited for this peer. of.mu is held.
-func (g *Stranger) kept() time.Duration {
+// timeWaited returns how long the server has waited for this peer. of.mu is held.
+func (g *Stranger) timeWaited() time.Duration {
 	if g.since.IsZero() {
 		return g.waited
 	}
 	return g.waited + time.Since(g.since)
 }
 
-// expire closes the connection if the server has waited that long for it.
-func (g *Stranger) expire(limit time.Duration) {
+// closeIfOverdue closes the connection if the server has waited that long for it.
+func (g *Stranger) closeIfOverdue(limit time.Duration) {
 	g.of.mu.Lock()
-	late := g.kept() >= limit
+	late := g.timeWaited() >= limit
 	g.of.mu.Unlock()
 	if late && g.Leave() {
 		g.conn.Close()
@@ -115,15 +115,15 @@ func (g *Stranger) expire(limit time.Duration) {
 }
 
 // Works stops the peer's clock: the server is working for it.
-func (g *Stranger) Works() { g.wait(time.Time{}) }
+func (g *Stranger) Works() { g.setWaitingSince(time.Time{}) }
 
 // Waits starts the peer's clock: the server can do no more until the peer sends.
-func (g *Stranger) Waits() { g.wait(time.Now()) }
+func (g *Stranger) Waits() { g.setWaitingSince(time.Now()) }
 
-func (g *Stranger) wait(since time.Time) {
+func (g *Stranger) setWaitingSince(since time.Time) {
 	g.of.mu.Lock()
 	defer g.of.mu.Unlock()
-	g.waited, g.since = g.kept(), since
+	g.waited, g.since = g.timeWaited(), since
 	if since.IsZero() {
 		g.end.Stop()
 	} else {

@@ -139,7 +139,7 @@ func TestStrangersWaitCalmly(t *testing.T) {
 		busy, far, _ := visit(s)
 		time.Sleep(undisturbed - 1)
 		busy.Works()
-		if pause := s.makeRoom(); pause < time.Millisecond {
+		if pause := s.evictSlowest(); pause < time.Millisecond {
 			t.Errorf("it looks again after %v", pause)
 		}
 		far.Close()

@@ -57,7 +57,7 @@ func (f *Former) knows(cert *x509.Certificate) bool {
 
 // Trusts returns an error unless i accepts the certificate for this use. Kind Unauthenticated.
 func (i *Identity) Trusts(cert *x509.Certificate, as x509.ExtKeyUsage) error {
-	if b := i.Former; b != nil && b.knows(cert) && verify(cert, b.CA, as) == nil {
+	if b := i.Former; b != nil && b.knows(cert) && verifyCertificate(cert, b.CA, as) == nil {
 		return nil
 	}
 	return i.checked.verify(cert, i.CA, as)
@@ -67,17 +67,18 @@ func (i *Identity) Trusts(cert *x509.Certificate, as x509.ExtKeyUsage) error {
 // they know. Older releases send the address or nothing.
 func authorityName(fingerprint [32]byte) string { return "ca-" + hex.EncodeToString(fingerprint[:8]) }
 
-// shownTo returns the certificate to show to a peer that knows the authority with this name.
-func (i *Identity) shownTo(name string) *tls.Certificate {
+// certificateForAuthority returns the certificate to show to a peer that knows the authority with
+// this name.
+func (i *Identity) certificateForAuthority(name string) *tls.Certificate {
 	if b := i.Former; b != nil && b.Own != nil && name != authorityName(Fingerprint(i.CA)) {
 		return b.Own
 	}
 	return &i.Cert
 }
 
-// explain returns a clearer error for a server that claims the same cluster but has another
-// authority. The server is refused either way.
-func (i *Identity) explain(chain []*x509.Certificate, err error) error {
+// explainOtherAuthority returns a clearer error for a server that claims the same cluster but has
+// another authority. The server is refused either way.
+func (i *Identity) explainOtherAuthority(chain []*x509.Certificate, err error) error {
 	const op = "check server"
 	if len(chain) < 2 {
 		return err

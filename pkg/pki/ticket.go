@@ -31,7 +31,7 @@ func (k ServerKey) Ticket(t Ticket) (wire []byte, secret [32]byte) {
 
 func (k *ServerKey) ticketSecret(wire []byte) [32]byte {
 	var buf [maxMessage]byte
-	return hmac256(&k.Key, append(append(buf[:0], labelTicket...), wire...))
+	return hmacSHA256(&k.Key, append(append(buf[:0], labelTicket...), wire...))
 }
 
 // Common is the part that all tickets of one holder share: everything but the server's name, which

@@ -39,7 +39,7 @@ func (i *Identity) serverTLS(auth tls.ClientAuthType, roles []lcfs.Role) *tls.Co
 		MinVersion: tls.VersionTLS13,
 		GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate,
 			error) {
-			return i.Current().shownTo(h.ServerName), nil
+			return i.Current().certificateForAuthority(h.ServerName), nil
 		},
 		SessionTicketsDisabled: true,
 		NextProtos:             []string{ProtoGRPC, ProtoRaft, ProtoLane},
@@ -69,7 +69,7 @@ func (i *Identity) ClientTLS(role lcfs.Role, id string, protos ...string) *tls.C
 	cfg := clientTLS(func(chain []*x509.Certificate) error {
 		now := i.Current()
 		if err := now.Trusts(chain[0], x509.ExtKeyUsageServerAuth); err != nil {
-			return now.explain(chain, err)
+			return now.explainOtherAuthority(chain, err)
 		}
 		name := ""
 		if chain[0].CheckSignatureFrom(now.CA) == nil {
@@ -82,7 +82,7 @@ func (i *Identity) ClientTLS(role lcfs.Role, id string, protos ...string) *tls.C
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate,
 		error) {
 		name, _ := knows.Load().(string) // the server has shown its certificate first
-		return i.Current().shownTo(name), nil
+		return i.Current().certificateForAuthority(name), nil
 	}
 	return cfg
 }
@@ -100,7 +100,7 @@ func EnrolTLS(caFingerprint [32]byte) *tls.Config {
 			if err != nil {
 				return err
 			}
-			if err := verify(chain[0], ca, x509.ExtKeyUsageServerAuth); err != nil {
+			if err := verifyCertificate(chain[0], ca, x509.ExtKeyUsageServerAuth); err != nil {
 				return err
 			}
 			return checkName(chain[0], cid, lcfs.RoleMaster, "")
@@ -131,7 +131,7 @@ func clientTLS(check func(chain []*x509.Certificate) error, protos []string) *tl
 	}
 }
 
-func verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
+func verifyCertificate(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca)
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{as}}); err != nil {
@@ -142,15 +142,15 @@ func verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
 
 const maxChecked = 16 << 10
 
-// checked caches verified certificates, as a peer shows its certificate again with each stream. The
-// zero value is empty.
-type checked struct {
+// verifiedCerts caches verified certificates, as a peer shows its certificate again with each
+// stream. The zero value is empty.
+type verifiedCerts struct {
 	mu   sync.Mutex
 	good map[[33]byte]bool // by fingerprint and use; guarded by mu
 }
 
 // verify is the function verify with a cache. ca must be the same in each call.
-func (c *checked) verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
+func (c *verifiedCerts) verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
 	fingerprint := Fingerprint(cert)
 	key := [33]byte(append(fingerprint[:], byte(as)))
 	c.mu.Lock()
@@ -159,7 +159,7 @@ func (c *checked) verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error 
 	if now := time.Now(); good && now.After(cert.NotBefore) && now.Before(cert.NotAfter) && now.Before(ca.NotAfter) {
 		return nil
 	}
-	err := verify(cert, ca, as)
+	err := verifyCertificate(cert, ca, as)
 	if err == nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()

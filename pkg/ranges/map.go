@@ -40,8 +40,8 @@ func (m *Map[V]) End() int64 {
 	return m.items[len(m.items)-1].End()
 }
 
-// find returns the items [i, j) that touch r.
-func (m *Map[V]) find(r lcfs.Range) (i, j int) {
+// findOverlapping returns the items [i, j) that touch r.
+func (m *Map[V]) findOverlapping(r lcfs.Range) (i, j int) {
 	i = sort.Search(len(m.items), func(i int) bool { return m.items[i].End() > r.Off })
 	for j = i; j < len(m.items) && m.items[j].Off < r.End(); j++ {
 	}
@@ -51,7 +51,7 @@ func (m *Map[V]) find(r lcfs.Range) (i, j int) {
 // Touching returns the runs that share a byte with r, whole, ascending. The slice is the map's own:
 // its values may be changed in place, and it is valid until the next change of the map.
 func (m *Map[V]) Touching(r lcfs.Range) []Item[V] {
-	i, j := m.find(r)
+	i, j := m.findOverlapping(r)
 	return m.items[i:j:j]
 }
 
@@ -88,7 +88,7 @@ func (m *Map[V]) Put(r lcfs.Range, v V) []Item[V] {
 		return nil
 	}
 	gone := m.Cut(r)
-	i, _ := m.find(r)
+	i, _ := m.findOverlapping(r)
 	m.items = slices.Insert(m.items, i, Item[V]{r, v})
 	return gone
 }
@@ -96,21 +96,21 @@ func (m *Map[V]) Put(r lcfs.Range, v V) []Item[V] {
 // Cut removes r from the map, and returns the removed runs, trimmed to r, in ascending order. Runs
 // that reach beyond r stay in the map, sliced.
 func (m *Map[V]) Cut(r lcfs.Range) []Item[V] {
-	i, j := m.find(r)
+	i, j := m.findOverlapping(r)
 	if i == j || r.Len <= 0 {
 		return nil
 	}
 	gone := slices.Clone(m.items[i:j])
 	var rest []Item[V]
 	if f := gone[0]; f.Off < r.Off {
-		rest = append(rest, slice(f, lcfs.Range{Off: f.Off, Len: r.Off - f.Off}))
+		rest = append(rest, clipItem(f, lcfs.Range{Off: f.Off, Len: r.Off - f.Off}))
 	}
 	if l := gone[len(gone)-1]; l.End() > r.End() {
-		rest = append(rest, slice(l, lcfs.Range{Off: r.End(), Len: l.End() - r.End()}))
+		rest = append(rest, clipItem(l, lcfs.Range{Off: r.End(), Len: l.End() - r.End()}))
 	}
 	for k, g := range gone {
 		if c := g.Intersect(r); c != g.Range {
-			gone[k] = slice(g, c)
+			gone[k] = clipItem(g, c)
 		}
 	}
 	m.items = slices.Replace(m.items, i, j, rest...)
@@ -127,7 +127,7 @@ func (m *Map[V]) CutAll(list []lcfs.Range) (gone []Item[V]) {
 	for _, r := range list {
 		gone = append(gone, part.Cut(r)...)
 	}
-	i, _ := m.find(all)
+	i, _ := m.findOverlapping(all)
 	m.items = slices.Insert(m.items, i, part.items...)
 	return gone
 }
@@ -137,7 +137,7 @@ func (m *Map[V]) Add(runs []Item[V]) {
 	if len(runs) == 0 {
 		return
 	}
-	i, _ := m.find(runs[0].Range)
+	i, _ := m.findOverlapping(runs[0].Range)
 	behind := slices.Clone(m.items[i:])
 	m.items = m.items[:i]
 	for _, it := range runs {
@@ -148,6 +148,6 @@ func (m *Map[V]) Add(runs []Item[V]) {
 	m.items = append(m.items, behind...)
 }
 
-func slice[V Slicer[V]](it Item[V], r lcfs.Range) Item[V] {
+func clipItem[V Slicer[V]](it Item[V], r lcfs.Range) Item[V] {
 	return Item[V]{r, it.Value.Slice(r.Off-it.Off, r.Len)}
 }

@@ -66,8 +66,8 @@ func (k *Keys) VerifyWindow(fields, auth []byte) (Digest, error) {
 
 // authenticate turns 17 unused bytes ‖ sums into type ‖ MAC ‖ encrypted sums.
 func (k *Keys) authenticate(label string, fields, out []byte) {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	out[0] = authMAC
 	copy(out[1:17], s.mac(s.auth, label, fields, out[17:], nil)[:])
 	k.cryptSums(s, out)
@@ -83,8 +83,8 @@ func (k *Keys) verify(op, label string, fields, auth, b []byte) error {
 	case len(auth) != len(b):
 		return lcfs.Errorf(op, lcfs.Corrupt, "an authenticator of %d bytes, want %d", len(auth), len(b))
 	}
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	copy(b, auth)
 	k.cryptSums(s, b)
 	if subtle.ConstantTimeCompare(s.mac(s.auth, label, fields, b[17:], nil)[:16], auth[1:17]) != 1 {
@@ -101,15 +101,15 @@ func (k *Keys) cryptSums(s *scratch, auth []byte) {
 // DentryTag authenticates one dentry of directory parent, so that a look-up needs no other row. row
 // is the dentry's authenticated encoding, key included.
 func (k *Keys) DentryTag(parent lcfs.FID, row []byte) []byte {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	return append(make([]byte, 0, TagSize), s.mac(s.auth, labelDentry, parent[:], row, nil)[:TagSize]...)
 }
 
 // VerifyDentryTag checks a dentry's tag. Kind Corrupt.
 func (k *Keys) VerifyDentryTag(parent lcfs.FID, row, tag []byte) error {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	if subtle.ConstantTimeCompare(s.mac(s.auth, labelDentry, parent[:], row, nil)[:TagSize], tag) != 1 {
 		return lcfs.Errorf("verify dentry", lcfs.Corrupt, "the tag does not match")
 	}
@@ -119,8 +119,8 @@ func (k *Keys) VerifyDentryTag(parent lcfs.FID, row, tag []byte) error {
 // CommitMAC authenticates a chunk's committed length and root; header is the chunk's 64 byte
 // header.
 func (k *Keys) CommitMAC(header []byte, length int64, root lcfs.Hash) [16]byte {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	var n [8]byte
 	binary.BigEndian.PutUint64(n[:], uint64(length))
 	return [16]byte(s.mac(s.commit, labelCommit, header, n[:], root[:])[:])

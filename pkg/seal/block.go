@@ -116,8 +116,8 @@ func (k *Keys) Chunk(h Header, blockSize int) (*Chunk, error) {
 //
 // To seal in place, put plain 8 bytes behind len(dst) in dst's array. Any other overlap panics.
 func (c *Chunk) Seal(dst []byte, off uint32, fid lcfs.FID, codec uint8, plain []byte) []byte {
-	s := c.keys.get()
-	defer c.keys.put(s)
+	s := c.keys.getScratch()
+	defer c.keys.putScratch(s)
 	// Read the random bytes now, not from a buffer: two clones of a running virtual machine would
 	// use the same buffer.
 	rand.Read(s.nonce[4:])
@@ -132,8 +132,8 @@ func (c *Chunk) Open(dst, block []byte, off uint32, fid lcfs.FID, codec uint8) (
 	if len(block) < lcfs.BlockOverhead {
 		return nil, &lcfs.Error{Op: "open block", Kind: lcfs.Corrupt, Chunk: c.id, Err: errShort}
 	}
-	s := c.keys.get()
-	defer c.keys.put(s)
+	s := c.keys.getScratch()
+	defer c.keys.putScratch(s)
 	binary.BigEndian.PutUint32(s.nonce[:], off)
 	copy(s.nonce[4:], block)
 	out, err := c.aead.Open(dst, s.nonce[:], block[8:], s.blockAD(fid, codec, len(block)-lcfs.BlockOverhead))

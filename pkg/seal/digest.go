@@ -45,8 +45,8 @@ func (d *Digest) Sub(x Digest) {
 // Item returns the value that a row adds to the digest of its container. row is the row's
 // authenticated encoding, key included.
 func (k *Keys) Item(kind uint8, container lcfs.FID, row []byte) Digest {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	var head [17]byte
 	head[0] = kind
 	copy(head[1:], container[:])

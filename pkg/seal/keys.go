@@ -72,8 +72,8 @@ func NewKeys(vid lcfs.VolumeID, d, e uint32, k *[32]byte) (*Keys, error) {
 // Domain returns the key domain and epoch that these keys belong to.
 func (k *Keys) Domain() (d, e uint32) { return k.d, k.e }
 
-func (k *Keys) get() *scratch  { return k.scratch.Get().(*scratch) }
-func (k *Keys) put(s *scratch) { k.scratch.Put(s) }
+func (k *Keys) getScratch() *scratch  { return k.scratch.Get().(*scratch) }
+func (k *Keys) putScratch(s *scratch) { k.scratch.Put(s) }
 
 // mac computes h over label ‖ a ‖ b ‖ c. The result is in s.sum, and valid until the next call.
 func (s *scratch) mac(h hash.Hash, label string, a, b, c []byte) *[32]byte {
@@ -110,25 +110,25 @@ const WrappedSize = 16 + 32
 
 // Wrap seals the key K[d,e] under these keys.
 func (k *Keys) Wrap(d, e uint32, key *[32]byte) []byte {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	out := append(make([]byte, 16, WrappedSize), key[:]...)
-	k.wrap.seal(s, s.wrapAD(d, e), out)
+	k.wrap.seal(s, s.keyWrapAD(d, e), out)
 	return out
 }
 
 // Unwrap opens a key from Wrap. Kind Corrupt if it was not sealed as K[d,e] under these keys.
 func (k *Keys) Unwrap(d, e uint32, wrapped []byte) (*[32]byte, error) {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	out := append([]byte(nil), wrapped...)
-	if len(out) != WrappedSize || !k.wrap.open(s, s.wrapAD(d, e), out) {
+	if len(out) != WrappedSize || !k.wrap.open(s, s.keyWrapAD(d, e), out) {
 		return nil, lcfs.Errorf("unwrap key", lcfs.Corrupt, "the key of domain %d, epoch %d does not open", d, e)
 	}
 	return (*[32]byte)(out[16:]), nil
 }
 
-func (s *scratch) wrapAD(d, e uint32) []byte {
+func (s *scratch) keyWrapAD(d, e uint32) []byte {
 	s.buf = append(s.buf[:0], labelWrap...)
 	s.buf = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(s.buf, d), e)
 	return s.buf

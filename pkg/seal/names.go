@@ -54,7 +54,7 @@ func (k *Keys) OpenXattrName(owner lcfs.FID, sealed []byte) (string, error) {
 	return name, nil
 }
 
-func paddedName(n int) int { return (n + NamePadding - 1) / NamePadding * NamePadding }
+func paddedNameLength(n int) int { return (n + NamePadding - 1) / NamePadding * NamePadding }
 
 func (k *Keys) sealName(v *siv, label string, fid lcfs.FID, name string) ([]byte, error) {
 	if len(name) > lcfs.MaxName {
@@ -63,9 +63,9 @@ func (k *Keys) sealName(v *siv, label string, fid lcfs.FID, name string) ([]byte
 	if name == "" || strings.IndexByte(name, 0) >= 0 {
 		return nil, lcfs.E("seal name", lcfs.Invalid, nil)
 	}
-	s := k.get()
-	defer k.put(s)
-	out := make([]byte, 16+paddedName(len(name)))
+	s := k.getScratch()
+	defer k.putScratch(s)
+	out := make([]byte, 16+paddedNameLength(len(name)))
 	copy(out[16:], name)
 	s.buf = append(append(s.buf[:0], label...), fid[:]...)
 	v.seal(s, s.buf, out)
@@ -76,8 +76,8 @@ func (k *Keys) openName(v *siv, label string, fid lcfs.FID, sealed []byte) (stri
 	if len(sealed) > MaxSealedName {
 		return "", false
 	}
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	s.buf = append(append(append(s.buf[:0], label...), fid[:]...), sealed...)
 	ad, b := s.buf[:len(s.buf)-len(sealed)], s.buf[len(s.buf)-len(sealed):]
 	if !v.open(s, ad, b) {
@@ -89,7 +89,7 @@ func (k *Keys) openName(v *siv, label string, fid lcfs.FID, sealed []byte) (stri
 		n--
 	}
 	name := string(b[:n])
-	return name, n > 0 && n <= lcfs.MaxName && len(b) == paddedName(n) && strings.IndexByte(name, 0) < 0
+	return name, n > 0 && n <= lcfs.MaxName && len(b) == paddedNameLength(n) && strings.IndexByte(name, 0) < 0
 }
 
 // ValueOverhead is the number of bytes that sealing adds to a value.
@@ -98,8 +98,8 @@ const ValueOverhead = 16 + 16
 // SealValue seals the value of an extended attribute of inode owner, or the target of a symlink;
 // kind separates them. Sealing the same value twice gives different bytes.
 func (k *Keys) SealValue(owner lcfs.FID, kind uint8, value []byte) []byte {
-	s := k.get()
-	defer k.put(s)
+	s := k.getScratch()
+	defer k.putScratch(s)
 	out := make([]byte, ValueOverhead+len(value))
 	rand.Read(out[:16])
 	copy(out[ValueOverhead:], value)
@@ -110,8 +110,8 @@ func (k *Keys) SealValue(owner lcfs.FID, kind uint8, value []byte) []byte {
 // OpenValue opens a value from SealValue. The caller owns the result. Kind Corrupt.
 func (k *Keys) OpenValue(owner lcfs.FID, kind uint8, sealed []byte) ([]byte, error) {
 	if len(sealed) >= ValueOverhead {
-		s := k.get()
-		defer k.put(s)
+		s := k.getScratch()
+		defer k.putScratch(s)
 		out := append([]byte(nil), sealed[16:]...)
 		if k.attr.open(s, s.valueAD(owner, kind, sealed[:16]), out) {
 			return out[16:], nil

@@ -156,10 +156,10 @@ func TestOpenNameChecks(t *testing.T) {
 	for _, plain := range []string{"", pad("", 32), pad(".", 32), pad("..", 32), pad("a/b", 32), pad("a\x00b", 32), "a",
 		pad("a", 64),
 		strings.Repeat("x", 256)} {
-		s := k.get()
+		s := k.getScratch()
 		b := append(make([]byte, 16), plain...)
 		k.name.seal(s, append([]byte(labelName), dir[:]...), b)
-		k.put(s)
+		k.putScratch(s)
 		_, err := k.OpenName(dir, b)
 		wantKind(t, plain, err, lcfs.Corrupt)
 	}

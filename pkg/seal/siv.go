@@ -20,17 +20,17 @@ type siv struct {
 func newSIV(key []byte) *siv {
 	v := &siv{cmac: newAES(key[:32]), ctr: newAES(key[32:])}
 	v.cmac.Encrypt(v.k1[:], v.k1[:])
-	double(&v.k1)
+	doubleBlock(&v.k1)
 	v.k2 = v.k1
-	double(&v.k2)
+	doubleBlock(&v.k2)
 	var s scratch
 	v.start = *v.mac(&s, make([]byte, 16))
-	double(&v.start)
+	doubleBlock(&v.start)
 	return v
 }
 
-// double multiplies by x in GF(2^128), in constant time.
-func double(b *[16]byte) {
+// doubleBlock multiplies by x in GF(2^128), in constant time.
+func doubleBlock(b *[16]byte) {
 	hi, lo := binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])
 	binary.BigEndian.PutUint64(b[:8], hi<<1|lo>>63)
 	binary.BigEndian.PutUint64(b[8:], lo<<1^(hi>>63*0x87))
@@ -65,7 +65,7 @@ func (v *siv) s2v(s *scratch, ad, plain []byte) *[16]byte {
 		subtle.XORBytes(end, end, d[:])
 		return out
 	}
-	double(&d)
+	doubleBlock(&d)
 	subtle.XORBytes(d[:], d[:], plain)
 	d[len(plain)] ^= 0x80
 	s.ks = d // d itself would escape to the heap

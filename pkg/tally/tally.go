@@ -118,7 +118,7 @@ func (s *Sum) Since(earlier *Sum) *Sum {
 
 // Count returns the number of operations of the given kinds, or of all kinds if none is given.
 func (s *Sum) Count(kinds ...Kind) (n uint64) {
-	for _, c := range s.merged(kinds) {
+	for _, c := range s.mergeHistograms(kinds) {
 		n += c
 	}
 	return n
@@ -127,7 +127,7 @@ func (s *Sum) Count(kinds ...Kind) (n uint64) {
 // Quantile returns the q-quantile of the latencies of the given kinds, or of all kinds if none is
 // given: 0.5 gives the median. The result is exact to a factor of two, and 0 without operations.
 func (s *Sum) Quantile(q float64, kinds ...Kind) time.Duration {
-	took := s.merged(kinds)
+	took := s.mergeHistograms(kinds)
 	all := uint64(0)
 	for _, n := range took {
 		all += n
@@ -147,7 +147,7 @@ func (s *Sum) Quantile(q float64, kinds ...Kind) time.Duration {
 	return 0
 }
 
-func (s *Sum) merged(kinds []Kind) (took [Buckets]uint64) {
+func (s *Sum) mergeHistograms(kinds []Kind) (took [Buckets]uint64) {
 	add := func(k Kind) {
 		for i, n := range s.Took[k] {
 			took[i] += n

@@ -46,7 +46,7 @@ func (serverCreds) OverrideServerName(string) error { return nil }
 // Peer returns the role and id of the caller of ctx's RPC. Kind Unauthenticated: the caller has no
 // certificate of the cluster, and may only enrol.
 func Peer(ctx context.Context) (role lcfs.Role, id string, err error) {
-	s, err := state(ctx)
+	s, err := tlsStateOf(ctx)
 	if err != nil {
 		return 0, "", err
 	}
@@ -55,13 +55,13 @@ func Peer(ctx context.Context) (role lcfs.Role, id string, err error) {
 
 // PeerCertificate returns the certificate of the RPC's caller, nil if there is none.
 func PeerCertificate(ctx context.Context) *x509.Certificate {
-	if s, err := state(ctx); err == nil && len(s.PeerCertificates) > 0 {
+	if s, err := tlsStateOf(ctx); err == nil && len(s.PeerCertificates) > 0 {
 		return s.PeerCertificates[0]
 	}
 	return nil
 }
 
-func state(ctx context.Context) (s tls.ConnectionState, err error) {
+func tlsStateOf(ctx context.Context) (s tls.ConnectionState, err error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return s, lcfs.Errorf("identify peer", lcfs.Unauthenticated, "not in an RPC")

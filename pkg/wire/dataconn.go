@@ -51,7 +51,7 @@ type DataConn struct {
 	roots    bool // the server knows OpAppendRoot
 
 	conn net.Conn
-	came *descriptors // nil except on the client's side of a local socket
+	came *descriptorReader // nil except on the client's side of a local socket
 	in   *bufio.Reader
 	inN  uint64
 	mac  *pki.FrameMAC // of incoming frames
@@ -119,7 +119,7 @@ func connectData(conn net.Conn, cid lcfs.ClusterID, ticket []byte, secret [32]by
 	}
 	c.roots = features&takesRoots != 0
 	if local, ok := conn.(*net.UnixConn); ok {
-		c.came = &descriptors{UnixConn: local}
+		c.came = &descriptorReader{UnixConn: local}
 		c.in.Reset(c.came)
 	}
 	return c, nil
@@ -180,7 +180,7 @@ func (c *DataConn) ReadFrame(silence time.Duration) (Frame, error) {
 		return Frame{}, lcfs.E("receive", lcfs.Unavailable, err)
 	}
 	f, err := ParseFrame(c.head[:])
-	if err == nil && c.strange() && f.Length > maxFirstPayload {
+	if err == nil && c.isUnauthenticated() && f.Length > maxFirstPayload {
 		err = lcfs.Errorf("read frame", lcfs.Corrupt, "%d bytes in the first frame", f.Length)
 	}
 	c.next = f
@@ -207,20 +207,20 @@ func (c *DataConn) ReadPayload(p []byte, silence time.Duration) error {
 	if c.next.Op == OpAppendRoot {
 		return nil
 	}
-	return c.check(signed)
+	return c.checkTag(signed)
 }
 
 // Prove checks the tag of the OpAppendRoot whose payload was read last. root is the root over the
 // chunk up to the end of that payload. All frames behind an unproven frame are refused. Kind
 // Corrupt.
-func (c *DataConn) Prove(root lcfs.Hash) error { return c.check(root[:]) }
+func (c *DataConn) Prove(root lcfs.Hash) error { return c.checkTag(root[:]) }
 
-// check checks the tag that was read last.
-func (c *DataConn) check(signed []byte) error {
+// checkTag checks the tag that was read last.
+func (c *DataConn) checkTag(signed []byte) error {
 	if !c.mac.Check(c.tag[:], c.inN, c.head[:], signed) {
 		return lcfs.Errorf("read frame", lcfs.Corrupt, "frame %d was not sent by the peer", c.inN)
 	}
-	if c.strange() {
+	if c.isUnauthenticated() {
 		if c.Known != nil {
 			if err := c.Known(); err != nil {
 				return err
@@ -235,13 +235,13 @@ func (c *DataConn) check(signed []byte) error {
 // Drain discards incoming bytes until the peer closes the connection.
 func (c *DataConn) Drain() { _, _ = io.Copy(io.Discard, c.in) }
 
-// strange reports whether the peer is still unauthenticated.
-func (c *DataConn) strange() bool { return c.accepted && c.inN == 0 }
+// isUnauthenticated reports whether the peer is still unauthenticated.
+func (c *DataConn) isUnauthenticated() bool { return c.accepted && c.inN == 0 }
 
 // readFull is io.ReadFull with a limit on silence, not on the total time. An unauthenticated peer
 // cannot extend AcceptData's deadline by sending.
 func (c *DataConn) readFull(p []byte, silence time.Duration) (n int, err error) {
-	if c.strange() {
+	if c.isUnauthenticated() {
 		return io.ReadFull(c.in, p)
 	}
 	for n < len(p) {
@@ -266,7 +266,9 @@ func (c *DataConn) readFull(p []byte, silence time.Duration) (n int, err error) 
 // WriteFrame sends a frame, and sets f.Length itself. The caller may reuse payload afterwards.
 // WriteFrame blocks while the peer does not read. Kind Unavailable; the connection is then
 // unusable.
-func (c *DataConn) WriteFrame(f Frame, payload []byte) error { return c.write(f, payload, payload) }
+func (c *DataConn) WriteFrame(f Frame, payload []byte) error {
+	return c.writeFrame(f, payload, payload)
+}
 
 // WriteAppend is WriteFrame for bytes that are appended to a chunk. root is the root over the chunk
 // up to the end of p. If the server supports it, the tag covers root instead of p, which saves a
@@ -274,21 +276,21 @@ func (c *DataConn) WriteFrame(f Frame, payload []byte) error { return c.write(f,
 // cannot find other bytes with the same root and length.
 func (c *DataConn) WriteAppend(f Frame, p []byte, root lcfs.Hash) error {
 	if f.Op = OpAppend; !c.roots {
-		return c.write(f, p, p)
+		return c.writeFrame(f, p, p)
 	}
 	f.Op = OpAppendRoot
-	return c.write(f, p, root[:])
+	return c.writeFrame(f, p, root[:])
 }
 
-func (c *DataConn) write(f Frame, payload, signed []byte) error {
+func (c *DataConn) writeFrame(f Frame, payload, signed []byte) error {
 	f.Length = uint32(len(payload))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f.Op == OpData {
-		c.begin(f, nil)
+		c.encodeHeader(f, nil)
 		c.parts = [3][]byte{c.buf, payload}
 	} else {
-		c.begin(f, signed)
+		c.encodeHeader(f, signed)
 		c.parts = [3][]byte{c.buf[:FrameHeaderSize], payload, c.buf[FrameHeaderSize:]}
 	}
 	parts := net.Buffers(c.parts[:])
@@ -298,8 +300,8 @@ func (c *DataConn) write(f Frame, payload, signed []byte) error {
 	return nil
 }
 
-// begin puts header and tag into c.buf. mu is held.
-func (c *DataConn) begin(f Frame, signed []byte) {
+// encodeHeader puts header and tag into c.buf. mu is held.
+func (c *DataConn) encodeHeader(f Frame, signed []byte) {
 	c.buf = f.Append(c.buf[:0])
 	c.buf = c.outMAC.Sum(c.buf, c.outN, c.buf, signed)
 	c.outN++
@@ -314,7 +316,7 @@ func (c *DataConn) WriteFile(f Frame, file *os.File) error {
 	f.Op, f.Length = OpData, f.Count
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begin(f, nil)
+	c.encodeHeader(f, nil)
 	if err := c.sendFile(file, int64(f.Offset), int(f.Count)); err != nil {
 		return lcfs.E("send", lcfs.Unavailable, err)
 	}

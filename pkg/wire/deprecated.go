@@ -44,31 +44,31 @@ func (x *KeepAlive) GetSettling() bool {
 // renamed is a message that has fields under old names.
 type renamed interface {
 	generated() protoreflect.Message // the message without the old names
-	// appendOld encodes the old names that a program has changed. Behind the rest of the message,
-	// they override the new names: the last value of a field counts.
-	appendOld(b []byte) []byte
-	fillOld() // copies the new names to the old ones
+	// appendDeprecatedFields encodes the old names that a program has changed. Behind the rest of
+	// the message, they override the new names: the last value of a field counts.
+	appendDeprecatedFields(b []byte) []byte
+	fillDeprecatedFields() // copies the new names to the old ones
 }
 
-func (x *ChunkRow) appendOld(b []byte) []byte {
-	return appendChanged(b, 4, uint64(x.GetSettled()), uint64(x.GetSynced()))
+func (x *ChunkRow) appendDeprecatedFields(b []byte) []byte {
+	return appendIfChanged(b, 4, uint64(x.GetSettled()), uint64(x.GetSynced()))
 }
 
-func (x *KeepAlive) appendOld(b []byte) []byte {
-	b = appendChanged(b, 2, uint64(x.GetUnsettled()), uint64(x.GetPending()))
-	return appendChanged(b, 4, protowire.EncodeBool(x.GetSettling()), protowire.EncodeBool(x.GetReturning()))
+func (x *KeepAlive) appendDeprecatedFields(b []byte) []byte {
+	b = appendIfChanged(b, 2, uint64(x.GetUnsettled()), uint64(x.GetPending()))
+	return appendIfChanged(b, 4, protowire.EncodeBool(x.GetSettling()), protowire.EncodeBool(x.GetReturning()))
 }
 
-func appendChanged(b []byte, field protowire.Number, value, encoded uint64) []byte {
+func appendIfChanged(b []byte, field protowire.Number, value, encoded uint64) []byte {
 	if value == encoded {
 		return b
 	}
 	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), value)
 }
 
-func (x *ChunkRow) fillOld() { x.Settled, x.decoded.settled = x.Synced, x.Synced }
+func (x *ChunkRow) fillDeprecatedFields() { x.Settled, x.decoded.settled = x.Synced, x.Synced }
 
-func (x *KeepAlive) fillOld() {
+func (x *KeepAlive) fillDeprecatedFields() {
 	x.Unsettled, x.decoded.unsettled = x.Pending, x.Pending
 	x.Settling, x.decoded.settling = x.Returning, x.Returning
 }
@@ -90,30 +90,31 @@ var oldMethods = protoiface.Methods{
 		x := in.Message.Interface().(renamed)
 		in.Message = x.generated()
 		out := in.Message.ProtoMethods().Size(in)
-		out.Size += len(x.appendOld(nil))
+		out.Size += len(x.appendDeprecatedFields(nil))
 		return out
 	},
 	Marshal: func(in protoiface.MarshalInput) (protoiface.MarshalOutput, error) {
 		x := in.Message.Interface().(renamed)
 		in.Message = x.generated()
 		out, err := in.Message.ProtoMethods().Marshal(in)
-		out.Buf = x.appendOld(out.Buf)
+		out.Buf = x.appendDeprecatedFields(out.Buf)
 		return out, err
 	},
 	Unmarshal: func(in protoiface.UnmarshalInput) (protoiface.UnmarshalOutput, error) {
 		x := in.Message.Interface().(renamed)
-		defer x.fillOld()
+		defer x.fillDeprecatedFields()
 		in.Message = x.generated()
 		return in.Message.ProtoMethods().Unmarshal(in)
 	},
 	Merge: func(in protoiface.MergeInput) protoiface.MergeOutput {
 		from, to := in.Source.Interface().(renamed), in.Destination.Interface().(renamed)
-		defer to.fillOld()
+		defer to.fillDeprecatedFields()
 		in.Source, in.Destination = from.generated(), to.generated()
 		methods := in.Destination.ProtoMethods()
 		out := methods.Merge(in)
-		// cannot fail: appendOld writes valid fields
-		_, _ = methods.Unmarshal(protoiface.UnmarshalInput{Message: in.Destination, Buf: from.appendOld(nil), Depth: 1})
+		// cannot fail: appendDeprecatedFields writes valid fields
+		_, _ = methods.Unmarshal(protoiface.UnmarshalInput{Message: in.Destination,
+			Buf: from.appendDeprecatedFields(nil), Depth: 1})
 		return out
 	},
 	// proto3 has no required fields

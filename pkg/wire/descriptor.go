@@ -9,13 +9,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// descriptors reads from a local socket and keeps the last descriptor that came with the bytes.
-type descriptors struct {
+// descriptorReader reads from a local socket and keeps the last descriptor that came with the
+// bytes.
+type descriptorReader struct {
 	*net.UnixConn
 	last *os.File
 }
 
-func (d *descriptors) Read(p []byte) (int, error) {
+func (d *descriptorReader) Read(p []byte) (int, error) {
 	var room [24]byte // for one descriptor; two fit, but are no valid answer
 	n, k, _, _, err := d.ReadMsgUnix(p, room[:])
 	if err != nil {
@@ -25,14 +26,14 @@ func (d *descriptors) Read(p []byte) (int, error) {
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m) // likewise
 		for _, fd := range fds {
-			d.drop()
+			d.closeDescriptor()
 			d.last = os.NewFile(uintptr(fd), "replica")
 		}
 	}
 	return n, nil
 }
 
-func (d *descriptors) drop() {
+func (d *descriptorReader) closeDescriptor() {
 	if d.last != nil {
 		d.last.Close()
 		d.last = nil
@@ -65,7 +66,7 @@ func (c *DataConn) WriteDescriptor(f Frame, file *os.File) error {
 	f.Op, f.Length = OpReply, 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begin(f, nil)
+	c.encodeHeader(f, nil)
 	n := 0
 	controlErr := raw.Control(func(fd uintptr) {
 		n, _, err = conn.WriteMsgUnix(c.buf, unix.UnixRights(int(fd)), nil)

@@ -18,7 +18,7 @@ var shardPlants = []plant{
 	{"a shard goes before the replica that it grew into is synced", store + "copy.go",
 		"if err := c.file.Sync(); err != nil {", "if PLANTED && c.Grow {} else if err := c.file.Sync(); err != nil {"},
 	{"a decoded leaf is not compared with its hash", "pkg/client/leafreader.go",
-		"ok := r.matches(i, leaf)", "ok := PLANTED || r.matches(i, leaf)"},
+		"ok := r.matchesLeafHash(i, leaf)", "ok := PLANTED || r.matchesLeafHash(i, leaf)"},
 	{"the encoder forgets that the last shard is shorter", "chunkserver/copy_shards.go",
 		"code.Encode(c.Part.Shard, b, data)",
 		"if PLANTED { data[len(data)-1] = buffers[len(data)-1][:len(b)] }\ncode.Encode(c.Part.Shard, b, data)"},

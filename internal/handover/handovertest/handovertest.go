@@ -30,10 +30,10 @@ func (k *keeper) Keep(name string, fd int) error {
 
 // New returns an empty Memory, which ends with the test.
 func New(t testing.TB) Memory {
-	return wrap(t, handover.New())
+	return shareMemory(t, handover.New())
 }
 
-func wrap(t testing.TB, m *handover.Memory) Memory {
+func shareMemory(t testing.TB, m *handover.Memory) Memory {
 	k := &keeper{}
 	must(t, m.Share(k))
 	t.Cleanup(func() {
@@ -64,7 +64,7 @@ func (m Memory) Heir(t testing.TB) Memory {
 	}
 	heir, err := handover.Inherit(file)
 	must(t, err)
-	return wrap(t, heir)
+	return shareMemory(t, heir)
 }
 
 func must(t testing.TB, err error) {

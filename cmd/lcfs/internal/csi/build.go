@@ -28,64 +28,64 @@ type order struct {
 	files int64
 }
 
-// build makes an entry unless its name is taken, and returns when the name is durable.
-func (c *controller) build(ctx context.Context, o order) error {
-	in, err := c.store.create(o.in)
+// buildEntry makes an entry unless its name is taken, and returns when the name is durable.
+func (c *controller) buildEntry(ctx context.Context, o order) error {
+	in, err := c.store.createFolder(o.in)
 	if err != nil {
-		return askAgainIfUnsure(err)
+		return retryableUnlessFinal(err)
 	}
 	defer in.Close()
-	id := idOf(o.Name)
+	id := idForName(o.Name)
 	draft, err := in.Draft(ctx, id, nil)
 	if errors.Is(err, unix.EEXIST) {
-		return c.settle(in, id) // an earlier driver may have died before it
+		return c.syncPublishedName(in, id) // an earlier driver may have died before it
 	} else if err != nil {
-		return askAgainIfUnsure(err)
+		return retryableUnlessFinal(err)
 	}
-	if err = c.keepCut(in, &o); err == nil {
+	if err = c.reuseEarlierCut(in, &o); err == nil {
 		err = c.fillDraft(ctx, in, draft.Name, o)
 	}
 	if err == nil {
 		_ = c.Fault.At("csi.filled")
-		err = askAgain(draft.Publish())
+		err = retryableError(draft.Publish())
 	}
 	if err != nil {
-		keep := c.mayPass(err) && c.store.mayHaveNote(in, id)
+		keep := c.isTransient(err) && c.store.mayHaveNote(in, id)
 		_ = c.discardDraft(context.WithoutCancel(ctx), in, id, draft, keep) // the sweeper tries again
 		return err
 	}
 	_ = c.Fault.At("csi.published")
 	c.Log.Info(o.in.noun()+" made", "id", id)
-	return c.settle(in, id)
+	return c.syncPublishedName(in, id)
 }
 
-// settle makes the name of an entry durable, and then removes the note of its cut.
-func (c *controller) settle(in *treecopy.Dir, id string) error {
+// syncPublishedName makes the name of an entry durable, and then removes the note of its cut.
+func (c *controller) syncPublishedName(in *treecopy.Dir, id string) error {
 	err := in.Sync()
 	if err == nil && c.store.mayHaveNote(in, id) {
 		err = removeNote(in, id)
 	}
-	return askAgain(err)
+	return retryableError(err)
 }
 
-// keepCut replaces the record of an order by the note of an earlier try, if there is one.
-func (c *controller) keepCut(in *treecopy.Dir, o *order) error {
-	noted, err := c.store.loadNote(in, idOf(o.Name))
+// reuseEarlierCut replaces the record of an order by the note of an earlier try, if there is one.
+func (c *controller) reuseEarlierCut(in *treecopy.Dir, o *order) error {
+	noted, err := c.store.loadNote(in, idForName(o.Name))
 	switch {
 	case isMissing(err) && o.Cut == "":
 		return nil
 	case err != nil: // the snapshot may have been deleted since the sweeper has read the note
-		return askAgain(err)
+		return retryableError(err)
 	}
 	o.record = noted.record
 	if err = c.store.checkCut(o.record); err == nil {
-		o.job.report(o.record)
+		o.job.announceCut(o.record)
 	}
 	return err
 }
 
-// mayPass reports whether another try may succeed where a job has failed.
-func (c *controller) mayPass(err error) bool {
+// isTransient reports whether another try may succeed where a job has failed.
+func (c *controller) isTransient(err error) bool {
 	return c.life.Err() != nil || statusOf(err).Code() == codes.Unavailable
 }
 
@@ -94,17 +94,18 @@ func (c *controller) mayPass(err error) bool {
 func (c *controller) discardDraft(ctx context.Context, in *treecopy.Dir, id string, draft *treecopy.Draft,
 	keep bool) error {
 	if p, err := c.store.findProcess(ctx); err == nil && !keep {
-		if tag, err := tagOf(in, id); err == nil {
+		if tag, err := temporarySnapshotTag(in, id); err == nil {
 			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
 		}
 	}
 	return draft.Discard()
 }
 
-// askAgainIfUnsure is askAgain, but keeps the code of an error that a repetition cannot mend.
-func askAgainIfUnsure(err error) error {
+// retryableUnlessFinal is retryableError, but keeps the code of an error that a repetition cannot
+// mend.
+func retryableUnlessFinal(err error) error {
 	if statusOf(err).Code() == codes.Internal {
-		return askAgain(err)
+		return retryableError(err)
 	}
 	return err
 }
@@ -116,14 +117,14 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 		return err
 	}
 	// a sync that ends with its job would fail the other jobs
-	sync := c.syncs.begin(func(context.Context) error { return p.sync(c.life) })
+	sync := c.syncs.beginJob(func(context.Context) error { return p.sync(c.life) })
 	_, sourceID := o.source()
 	if sourceID != "" && o.Cut == "" {
 		if err := c.checkSource(ctx, p, &o); err != nil {
 			return err
 		}
 	}
-	if err := mkdir(in, name); err != nil {
+	if err := makeDir(in, name); err != nil {
 		return err
 	}
 	d, err := in.Dir(name)
@@ -147,7 +148,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 		}
 	}
 	if o.in == volumes {
-		quota := o.size.choose(o.Bytes)
+		quota := o.size.chooseQuota(o.Bytes)
 		if err := p.setProject(ctx, project, fs.ProjectChange{Bytes: &quota, Files: o.Rules.Files}); err != nil {
 			return err
 		}
@@ -176,26 +177,26 @@ func (c *controller) checkSource(ctx context.Context, p *process, o *order) erro
 	project, ok := projects[source.top]
 	switch o.files = project.Files.Used; {
 	case ok && !project.Snapshots:
-		return status.Errorf(o.uncopyable(), "the %s %s cannot be copied, because its snapshots are off; "+
+		return status.Errorf(o.uncopyableCode(), "the %s %s cannot be copied, because its snapshots are off; "+
 			"turn them on with 'lcfs project set'", in.noun(), id)
-	case o.in == volumes && project.Bytes.Used > o.size.choose(project.Bytes.Used):
+	case o.in == volumes && project.Bytes.Used > o.size.chooseQuota(project.Bytes.Used):
 		return status.Errorf(codes.OutOfRange, "the %s %s holds %d bytes; ask for at least that size", in.noun(), id,
 			project.Bytes.Used)
 	}
 	return nil
 }
 
-// uncopyable returns the code that the specification wants for a source that cannot be copied.
-func (o *order) uncopyable() codes.Code {
+// uncopyableCode returns the code that the specification wants for a source that cannot be copied.
+func (o *order) uncopyableCode() codes.Code {
 	if o.in == volumes {
 		return codes.InvalidArgument
 	}
 	return codes.FailedPrecondition
 }
 
-// tagOf returns the tag of the temporary snapshot for an entry. The lock of the entry's draft
-// guards the tag.
-func tagOf(in *treecopy.Dir, id string) (string, error) {
+// temporarySnapshotTag returns the tag of the temporary snapshot for an entry. The lock of the
+// entry's draft guards the tag.
+func temporarySnapshotTag(in *treecopy.Dir, id string) (string, error) {
 	st, err := stat(in)
 	return fmt.Sprintf("csi/%d/%s", st.Ino, id), err
 }
@@ -215,7 +216,7 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 			return ctx.Err()
 		}
 	}
-	tag, err := tagOf(in, idOf(o.Name))
+	tag, err := temporarySnapshotTag(in, idForName(o.Name))
 	if err != nil {
 		return err
 	}
@@ -225,17 +226,17 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 		}
 		o.Created = time.Now().UTC()
 	}
-	if err = c.copyAndReport(ctx, in, draft, o); err == nil {
+	if err = c.copyAndReportCut(ctx, in, draft, o); err == nil {
 		_ = c.Fault.At("csi.copied")
 		err = sync(ctx)
 	}
-	if err != nil && isClosed(o.job.cut) && c.mayPass(err) {
+	if err != nil && isClosed(o.job.cut) && c.isTransient(err) {
 		return err // the next try needs the temporary snapshot
 	}
 	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
 	// session has then lasted, too: an 'lcfs sync' may have taken the report of its end.
 	if lost := p.dropTemporary(context.WithoutCancel(ctx), tag); lost != nil {
-		return askAgain(fmt.Errorf("the temporary snapshot may have ended during the copy: %w", lost))
+		return retryableError(fmt.Errorf("the temporary snapshot may have ended during the copy: %w", lost))
 	} else if err != nil {
 		return err
 	}
@@ -248,8 +249,8 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 	return err
 }
 
-// copyAndReport is copyFrom, and reports the cut of a snapshot unless the copy is short.
-func (c *controller) copyAndReport(ctx context.Context, in, draft *treecopy.Dir, o *order) error {
+// copyAndReportCut is copyFrom, and reports the cut of a snapshot unless the copy is short.
+func (c *controller) copyAndReportCut(ctx context.Context, in, draft *treecopy.Dir, o *order) error {
 	switch {
 	case o.in == volumes || isClosed(o.job.cut):
 	case o.files > fewFiles:
@@ -265,7 +266,7 @@ func (c *controller) copyAndReport(ctx context.Context, in, draft *treecopy.Dir,
 	}
 	err := c.copyFrom(ctx, draft, o)
 	if errors.Is(err, treecopy.ErrLacking) {
-		return status.Error(o.uncopyable(), err.Error())
+		return status.Error(o.uncopyableCode(), err.Error())
 	}
 	return err
 }
@@ -273,7 +274,7 @@ func (c *controller) copyAndReport(ctx context.Context, in, draft *treecopy.Dir,
 // copyFrom copies the order's source as it is at the cut. It stops at the first failure.
 func (c *controller) copyFrom(ctx context.Context, draft *treecopy.Dir, o *order) error {
 	in, id := o.source()
-	folder, err := c.store.open(append(strings.Split(o.Cut, "/"), string(in))...)
+	folder, err := c.store.openDir(append(strings.Split(o.Cut, "/"), string(in))...)
 	if err != nil {
 		return err
 	}

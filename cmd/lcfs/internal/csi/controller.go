@@ -54,7 +54,7 @@ type job struct {
 	ended time.Time // zero while the job runs; guarded by controller.mu
 }
 
-func (j *job) report(note record) {
+func (j *job) announceCut(note record) {
 	j.note = note
 	close(j.cut)
 }
@@ -93,10 +93,10 @@ func (c *controller) ControllerGetCapabilities(context.Context,
 	return answer, nil
 }
 
-// ensure returns the entry of the order's name, and makes it if there is none. It may return the
-// note of a snapshot that is cut. The caller checks that the entry fits the order.
-func (c *controller) ensure(ctx context.Context, o order) (entry, error) {
-	key := jobKey{o.in, idOf(o.Name)}
+// ensureEntry returns the entry of the order's name, and makes it if there is none. It may return
+// the note of a snapshot that is cut. The caller checks that the entry fits the order.
+func (c *controller) ensureEntry(ctx context.Context, o order) (entry, error) {
+	key := jobKey{o.in, idForName(o.Name)}
 	j, err := c.joinJob(key, o)
 	if err != nil {
 		return entry{}, err
@@ -114,16 +114,16 @@ func (c *controller) ensure(ctx context.Context, o order) (entry, error) {
 		c.forgetJob(key, j)
 		return entry{}, j.err
 	}
-	e, err := c.store.load(key.in, key.id)
+	e, err := c.store.loadEntry(key.in, key.id)
 	if isForeign(err) {
 		return e, status.Error(codes.AlreadyExists, err.Error())
 	}
-	return e, askAgain(err)
+	return e, retryableError(err)
 }
 
-// askAgain marks an error after which the entry may exist. The code tells the caller to repeat its
-// request even if it no longer wants the entry, so that it can delete it.
-func askAgain(err error) error {
+// retryableError marks an error after which the entry may exist. The code tells the caller to
+// repeat its request even if it no longer wants the entry, so that it can delete it.
+func retryableError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (c *controller) joinJob(key jobKey, o order) (*job, error) {
 	go func() {
 		defer close(j.done)
 		defer stop()
-		j.err = c.build(ctx, o)
+		j.err = c.buildEntry(ctx, o)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if j.ended = time.Now(); j.err == nil {
@@ -156,10 +156,10 @@ func (c *controller) joinJob(key jobKey, o order) (*job, error) {
 	return j, nil
 }
 
-// remove deletes an entry. The sweeper removes its files.
-func (c *controller) remove(ctx context.Context, in folder, id string) error {
+// removeEntry deletes an entry. The sweeper removes its files.
+func (c *controller) removeEntry(ctx context.Context, in folder, id string) error {
 	if id == "" {
-		return lacks(in.noun() + "_id")
+		return missingFieldError(in.noun() + "_id")
 	}
 	err := c.endJob(ctx, jobKey{in, id})
 	if err == nil && in == snapshots {
@@ -168,7 +168,7 @@ func (c *controller) remove(ctx context.Context, in folder, id string) error {
 	if err != nil {
 		return err
 	}
-	found, err := c.store.discard(in, id)
+	found, err := c.store.moveToTrash(in, id)
 	if found {
 		_ = c.Fault.At("csi.trashed")
 		c.Log.Info(in.noun()+" deleted", "id", id)
@@ -189,7 +189,7 @@ func (c *controller) endJob(ctx context.Context, key jobKey) error {
 	c.mu.Unlock()
 	if running {
 		if !isClosed(j.cut) {
-			return inTheMaking(key.in, key.id)
+			return inProgressError(key.in, key.id)
 		}
 		j.stop()
 		select {
@@ -210,13 +210,13 @@ func (c *controller) forgetJob(key jobKey, j *job) {
 	}
 }
 
-func inTheMaking(in folder, id string) error {
+func inProgressError(in folder, id string) error {
 	return status.Errorf(codes.Aborted, "the %s %s is still in the making; ask again", in.noun(), id)
 }
 
-// sweep removes the trash, the drafts of dead drivers, and failed jobs that no request came for. It
-// goes on with the snapshots that dead drivers have cut.
-func (c *controller) sweep(ctx context.Context) {
+// runSweeper removes the trash, the drafts of dead drivers, and failed jobs that no request came
+// for. It goes on with the snapshots that dead drivers have cut.
+func (c *controller) runSweeper(ctx context.Context) {
 	for {
 		c.forgetJobs()
 		for _, f := range []folder{trash, volumes, snapshots} {
@@ -245,7 +245,7 @@ func (c *controller) forgetJobs() {
 }
 
 func (c *controller) sweepFolder(ctx context.Context, f folder) error {
-	d, err := c.store.open(string(f))
+	d, err := c.store.openDir(string(f))
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	} else if err != nil {
@@ -256,7 +256,7 @@ func (c *controller) sweepFolder(ctx context.Context, f folder) error {
 	for _, name := range names {
 		if id, isDraft := treecopy.DraftFor(name); f != trash && isDraft && validID(id) {
 			err = errors.Join(err, c.removeDraft(ctx, d, id))
-		} else if id, isNote := noteFor(name); f == snapshots && isNote {
+		} else if id, isNote := parseNoteName(name); f == snapshots && isNote {
 			err = errors.Join(err, c.finishCut(d, id))
 		} else if f == trash && trashedName.MatchString(name) {
 			// another controller may remove the same files
@@ -270,7 +270,7 @@ func (c *controller) sweepFolder(ctx context.Context, f folder) error {
 
 // removeDraft removes the draft of an entry, unless its maker still has the lock.
 func (c *controller) removeDraft(ctx context.Context, in *treecopy.Dir, id string) error {
-	draft, err := lockBriefly(ctx, in, id)
+	draft, err := tryBeginDraft(ctx, in, id)
 	if errors.Is(err, unix.EEXIST) || errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	} else if err != nil {
@@ -279,8 +279,9 @@ func (c *controller) removeDraft(ctx context.Context, in *treecopy.Dir, id strin
 	return c.discardDraft(ctx, in, id, draft, c.store.mayHaveNote(in, id))
 }
 
-// lockBriefly begins a draft, which removes the leftovers. It waits a second at most for the lock.
-func lockBriefly(ctx context.Context, in *treecopy.Dir, id string) (*treecopy.Draft, error) {
+// tryBeginDraft begins a draft, which removes the leftovers. It waits a second at most for the
+// lock.
+func tryBeginDraft(ctx context.Context, in *treecopy.Dir, id string) (*treecopy.Draft, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	return in.Draft(ctx, id, nil)

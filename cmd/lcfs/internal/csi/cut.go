@@ -27,8 +27,8 @@ const cutSuffix = ".cut"
 
 func noteName(id string) string { return "." + id + cutSuffix }
 
-// noteFor reports whether name is that of the note of a cut, and returns the snapshot's id.
-func noteFor(name string) (id string, ok bool) {
+// parseNoteName reports whether name is that of the note of a cut, and returns the snapshot's id.
+func parseNoteName(name string) (id string, ok bool) {
 	id, noted := strings.CutSuffix(name, cutSuffix)
 	id, hidden := strings.CutPrefix(id, ".")
 	return id, noted && hidden && validID(id)
@@ -39,7 +39,7 @@ func writeNote(in, draft *treecopy.Dir, r record) error {
 	if err := writeRecord(draft, r); err != nil {
 		return err
 	}
-	name := noteName(idOf(r.Name))
+	name := noteName(idForName(r.Name))
 	if err := unix.Renameat(draft.Fd(), recordName, in.Fd(), name); err != nil {
 		return pathError("make", in.Path+"/"+name, err)
 	}
@@ -53,7 +53,7 @@ func (s store) loadNote(in *treecopy.Dir, id string) (entry, error) {
 	}
 	r, err := readRecord(in, noteName(id))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) ||
-		err == nil && (r.Driver != s.driver || idOf(r.Name) != id || r.Cut == "") {
+		err == nil && (r.Driver != s.driver || idForName(r.Name) != id || r.Cut == "") {
 		err = notFound(snapshots, id)
 	}
 	return entry{record: r, id: id}, err
@@ -88,24 +88,24 @@ func (s store) loadListed(in *treecopy.Dir, f folder, id string) (entry, error) 
 
 // checkCut returns an error unless this mount still has the temporary snapshot of a note.
 func (s store) checkCut(r record) error {
-	d, err := s.open(strings.Split(r.Cut, "/")...)
+	d, err := s.openDir(strings.Split(r.Cut, "/")...)
 	if err == nil {
 		d.Close()
 	} else if errors.Is(err, unix.ENOENT) {
 		return status.Errorf(codes.DataLoss, "the copy for the snapshot %s has failed or its mount has ended, "+
-			"and the moment %s is gone; delete the snapshot, and take another", idOf(r.Name), r.Created.Format(time.RFC3339))
+			"and the moment %s is gone; delete the snapshot, and take another", idForName(r.Name), r.Created.Format(time.RFC3339))
 	}
-	return askAgain(err)
+	return retryableError(err)
 }
 
 // reportCut lets the requests for a snapshot answer. If it fails, they wait for the copy.
 func (c *controller) reportCut(in, draft *treecopy.Dir, o *order) {
 	if err := writeNote(in, draft, o.record); err != nil {
 		_ = unix.Unlinkat(draft.Fd(), recordName, 0) // otherwise the job fails at its end
-		c.Log.Warn("the request waits for the whole copy", "id", idOf(o.Name), "err", err)
+		c.Log.Warn("the request waits for the whole copy", "id", idForName(o.Name), "err", err)
 		return
 	}
-	o.job.report(o.record)
+	o.job.announceCut(o.record)
 }
 
 // finishCut starts the job for a note, which a dead driver may have left.
@@ -121,7 +121,7 @@ func (c *controller) finishCut(in *treecopy.Dir, id string) error {
 
 // abandonCut deletes the note of a snapshot, with its draft and its temporary snapshot.
 func (c *controller) abandonCut(ctx context.Context, id string) error {
-	in, err := c.store.open(string(snapshots))
+	in, err := c.store.openDir(string(snapshots))
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	} else if err != nil {
@@ -131,10 +131,10 @@ func (c *controller) abandonCut(ctx context.Context, id string) error {
 	if !c.store.mayHaveNote(in, id) {
 		return nil
 	}
-	draft, err := lockBriefly(ctx, in, id)
+	draft, err := tryBeginDraft(ctx, in, id)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return inTheMaking(snapshots, id)
+		return inProgressError(snapshots, id)
 	case errors.Is(err, unix.EEXIST):
 		return removeNote(in, id)
 	case err != nil:

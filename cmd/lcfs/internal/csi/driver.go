@@ -65,12 +65,12 @@ func Listen(socket string) (net.Listener, error) {
 // Serve answers requests until ctx ends, and closes l.
 func Serve(ctx context.Context, l net.Listener, c Config) error {
 	s := store{dir: c.Dir, driver: c.Name}
-	server := grpc.NewServer(grpc.UnaryInterceptor(interceptor(c.Log)))
+	server := grpc.NewServer(grpc.UnaryInterceptor(newInterceptor(c.Log)))
 	spec.RegisterIdentityServer(server, &identity{Config: c})
 	if c.Controller {
 		ctl := newController(ctx, c, s)
 		spec.RegisterControllerServer(server, ctl)
-		go ctl.sweep(ctx)
+		go ctl.runSweeper(ctx)
 	}
 	if c.NodeID != "" {
 		spec.RegisterNodeServer(server, &node{id: c.NodeID, store: s, log: c.Log})
@@ -82,9 +82,9 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 	return nil
 }
 
-// interceptor limits the requests, gives each error its code, and logs it. It never logs a request,
-// which may hold secrets.
-func interceptor(log *slog.Logger) grpc.UnaryServerInterceptor {
+// newInterceptor limits the requests, gives each error its code, and logs it. It never logs a
+// request, which may hold secrets.
+func newInterceptor(log *slog.Logger) grpc.UnaryServerInterceptor {
 	calls := make(chan struct{}, maxCalls)
 	return func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		select {

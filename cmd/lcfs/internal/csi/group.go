@@ -22,7 +22,7 @@ func parseGroup(c *spec.VolumeCapability) (uint32, error) {
 	}
 	gid, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || gid == noGroup {
-		return 0, invalid("volume_mount_group is %.40q; want the number of a group", text)
+		return 0, invalidArgument("volume_mount_group is %.40q; want the number of a group", text)
 	}
 	return uint32(gid), nil
 }
@@ -45,9 +45,9 @@ type groupWalk struct {
 	done *grant // nil: no walk has succeeded
 }
 
-// enter returns the walk for a target. A request calls it before it can wait for the mount.
+// findOrAdd returns the walk for a target. A request calls it before it can wait for the mount.
 // Otherwise a walk could begin after its pod has gone, and take the files from the next pod.
-func (g *groupWalks) enter(target string) *groupWalk {
+func (g *groupWalks) findOrAdd(target string) *groupWalk {
 	if walk, ok := g.byTarget.Load(target); ok {
 		return walk.(*groupWalk)
 	}
@@ -84,7 +84,7 @@ func (g *groupWalks) forget(target string) {
 // the requests that the kubelet repeats while the pod runs, nor for one that will be refused.
 func (n *node) giveToGroup(walk *groupWalk, p publication, data *treecopy.Dir, top uint64) error {
 	t, err := findTarget(p.target)
-	if err != nil || t.mount != nil || p.alone && t.otherTarget(p.id) != "" {
+	if err != nil || t.mount != nil || p.alone && t.findOtherTarget(p.id) != "" {
 		return err
 	}
 	const mostLogged = 10

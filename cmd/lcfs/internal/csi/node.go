@@ -112,17 +112,17 @@ func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t,
 	defer release()
 	var walk *groupWalk
 	if p.group != noGroup {
-		walk = n.walks.enter(p.target)
+		walk = n.walks.findOrAdd(p.target)
 		defer func() {
 			if err != nil { // the kubelet may not come back
 				n.walks.forget(p.target)
 			}
 		}()
 	}
-	if _, err := n.store.load(volumes, p.id); err != nil {
+	if _, err := n.store.loadEntry(volumes, p.id); err != nil {
 		return nil, st, err
 	}
-	if data, err = n.store.open(string(volumes), p.id, dataName); err != nil {
+	if data, err = n.store.openDir(string(volumes), p.id, dataName); err != nil {
 		return nil, st, err
 	}
 	if st, err = stat(data); err == nil && walk != nil {
@@ -149,7 +149,7 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 	if t.mount != nil {
 		return checkPublished(t, data, st.Ino, p.id, p.attributes)
 	}
-	if other := t.otherTarget(p.id); p.alone && other != "" {
+	if other := t.findOtherTarget(p.id); p.alone && other != "" {
 		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", p.id,
 			other)
 	}
@@ -171,7 +171,7 @@ func checkPublished(t target, data *treecopy.Dir, ino uint64, id string, attribu
 	} else if shown.Ino != ino {
 		return status.Errorf(codes.AlreadyExists, "%s shows another volume with the id %s, perhaps a deleted one", t.path, id)
 	}
-	inherited, err := attributesAround(data)
+	inherited, err := enclosingMountAttributes(data)
 	if err == nil && attributesOf(t.mount) != attributes|inherited {
 		err = status.Errorf(codes.AlreadyExists, "the volume %s is published at %s with other options: %s", id, t.path,
 			t.mount.Options)
@@ -218,9 +218,9 @@ func (n *node) NodeUnpublishVolume(_ context.Context,
 func (n *node) NodeGetVolumeStats(_ context.Context,
 	r *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
 	if r.VolumeId == "" {
-		return nil, lacks("volume_id")
+		return nil, missingFieldError("volume_id")
 	} else if r.VolumePath == "" {
-		return nil, lacks("volume_path")
+		return nil, missingFieldError("volume_path")
 	}
 	t, err := findTarget(r.VolumePath)
 	if errors.Is(err, os.ErrNotExist) || err == nil && (t.mount == nil || !showsVolume(t.mount, r.VolumeId)) {
@@ -238,8 +238,8 @@ func (n *node) NodeGetVolumeStats(_ context.Context,
 		return nil, pathError("statfs", t.path, err)
 	}
 	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
-		{Unit: spec.VolumeUsage_BYTES, Total: bytesOf(&st, st.Blocks), Available: bytesOf(&st, st.Bavail),
-			Used: bytesOf(&st, st.Blocks-st.Bfree)},
+		{Unit: spec.VolumeUsage_BYTES, Total: blocksToBytes(&st, st.Blocks), Available: blocksToBytes(&st, st.Bavail),
+			Used: blocksToBytes(&st, st.Blocks-st.Bfree)},
 		{Unit: spec.VolumeUsage_INODES, Total: int64(st.Files), Available: int64(st.Ffree),
 			Used: int64(st.Files - st.Ffree)},
 	}}, nil

@@ -19,23 +19,23 @@ const (
 	defaultQuota = 1 << 30 // of a volume whose request names no size
 )
 
-func invalid(format string, args ...any) error {
+func invalidArgument(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)
 }
 
-func lacks(field string) error { return invalid("the request lacks %s", field) }
+func missingFieldError(field string) error { return invalidArgument("the request lacks %s", field) }
 
 func checkName(name string) error {
 	if name == "" {
-		return lacks("name")
+		return missingFieldError("name")
 	} else if len(name) > maxName {
-		return invalid("the name has more than %d bytes", maxName)
+		return invalidArgument("the name has more than %d bytes", maxName)
 	}
 	return nil
 }
 
-// ownParameters returns the parameters without those that Kubernetes adds.
-func ownParameters(all map[string]string) map[string]string {
+// driverParameters returns the parameters without those that Kubernetes adds.
+func driverParameters(all map[string]string) map[string]string {
 	own := maps.Clone(all)
 	maps.DeleteFunc(own, func(key, _ string) bool { return strings.HasPrefix(key, "csi.storage.k8s.io/") })
 	return own
@@ -48,7 +48,7 @@ func parseSize(r *spec.CapacityRange) (sizeRange, error) {
 	s := sizeRange{r.GetRequiredBytes(), r.GetLimitBytes()}
 	switch {
 	case s.least < 0 || s.most < 0:
-		return s, invalid("the size is negative")
+		return s, invalidArgument("the size is negative")
 	case s.most != 0 && s.least > s.most:
 		return s, status.Error(codes.OutOfRange, "required_bytes is above limit_bytes")
 	case s.least > lcfs.MaxQuota:
@@ -57,10 +57,10 @@ func parseSize(r *spec.CapacityRange) (sizeRange, error) {
 	return s, nil
 }
 
-// choose returns the quota for a new volume that holds so many bytes. Without limit_bytes, the
+// chooseQuota returns the quota for a new volume that holds so many bytes. Without limit_bytes, the
 // quota is the required size even if that is too small: Kubernetes sends no limit, and checks its
 // own quotas against the required size.
-func (s sizeRange) choose(content int64) int64 {
+func (s sizeRange) chooseQuota(content int64) int64 {
 	most := cmp.Or(s.most, s.least, lcfs.MaxQuota)
 	return min(max(cmp.Or(s.least, defaultQuota), content), most)
 }
@@ -83,15 +83,15 @@ func parseCapability(c *spec.VolumeCapability) (attributes uint64, err error) {
 	mode := c.GetAccessMode().GetMode()
 	switch _, known := spec.VolumeCapability_AccessMode_Mode_name[int32(mode)]; {
 	case c == nil:
-		return 0, lacks("volume_capability")
+		return 0, missingFieldError("volume_capability")
 	case c.GetBlock() != nil:
-		return 0, invalid("lcfs has no block volumes; ask for a filesystem")
+		return 0, invalidArgument("lcfs has no block volumes; ask for a filesystem")
 	case c.GetMount() == nil:
-		return 0, lacks("the access type")
+		return 0, missingFieldError("the access type")
 	case !known || mode == spec.VolumeCapability_AccessMode_UNKNOWN:
-		return 0, lacks("the access mode")
+		return 0, missingFieldError("the access mode")
 	case !slices.Contains([]string{"", "lcfs", fsType}, c.GetMount().GetFsType()):
-		return 0, invalid("the type of the filesystem is lcfs, not %.40q; leave it out", c.GetMount().GetFsType())
+		return 0, invalidArgument("the type of the filesystem is lcfs, not %.40q; leave it out", c.GetMount().GetFsType())
 	case mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY,
 		mode == spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY:
 		attributes = unix.MOUNT_ATTR_RDONLY
@@ -99,7 +99,7 @@ func parseCapability(c *spec.VolumeCapability) (attributes uint64, err error) {
 	for option := range strings.SplitSeq(strings.Join(c.GetMount().GetMountFlags(), ","), ",") {
 		option, _, _ = strings.Cut(strings.ToLower(strings.TrimSpace(option)), "=") // a value may be a secret
 		if mountFlags[option] == 0 && !slices.Contains(idleFlags, option) {
-			return 0, invalid("a volume cannot have the mount option %.40q; it takes %s", option,
+			return 0, invalidArgument("a volume cannot have the mount option %.40q; it takes %s", option,
 				strings.Join(slices.Sorted(maps.Keys(mountFlags)), ", "))
 		}
 		attributes |= mountFlags[option]

@@ -21,7 +21,7 @@ func TestChooseQuota(t *testing.T) {
 		{sizeRange{100, 300}, 200, 200},
 		{sizeRange{100, 300}, 400, 300},
 	} {
-		if got := c.size.choose(c.content); got != c.want || !c.size.accepts(got) {
+		if got := c.size.chooseQuota(c.content); got != c.want || !c.size.accepts(got) {
 			t.Errorf("%+v with %d bytes gets the quota %d, want %d", c.size, c.content, got, c.want)
 		}
 	}
@@ -30,11 +30,11 @@ func TestChooseQuota(t *testing.T) {
 // TestIDs: stored volumes keep their ids, and no name becomes a path, a draft or another name's id.
 func TestIDs(t *testing.T) {
 	const hashed = "_c14cddc033f64b9dea80ea675cf280a015e672516090a5626781153dc68fea11"
-	if plain, other := idOf("pvc-1"), idOf("a/b"); plain != "pvc-1" || other != hashed {
+	if plain, other := idForName("pvc-1"), idForName("a/b"); plain != "pvc-1" || other != hashed {
 		t.Errorf("the ids are %s and %s", plain, other)
 	}
 	for _, name := range []string{".", "..", "a/b", ".a.unfinished", "a.b", "-a", "a\n", hashed, strings.Repeat("a", 101)} {
-		if id := idOf(name); id == name || !validID(id) || name != hashed && validID(name) {
+		if id := idForName(name); id == name || !validID(id) || name != hashed && validID(name) {
 			t.Errorf("%q has the id %q", name, id)
 		}
 	}

@@ -15,11 +15,11 @@ func (c *controller) CreateSnapshot(ctx context.Context,
 	case err != nil:
 		return nil, err
 	case r.SourceVolumeId == "":
-		return nil, lacks("source_volume_id")
-	case len(ownParameters(r.Parameters)) > 0:
-		return nil, invalid("a snapshot has no parameters")
+		return nil, missingFieldError("source_volume_id")
+	case len(driverParameters(r.Parameters)) > 0:
+		return nil, invalidArgument("a snapshot has no parameters")
 	}
-	e, err := c.ensure(ctx, order{in: snapshots, record: record{Name: r.Name, FromVolume: r.SourceVolumeId}})
+	e, err := c.ensureEntry(ctx, order{in: snapshots, record: record{Name: r.Name, FromVolume: r.SourceVolumeId}})
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func snapshotOf(e entry) *spec.Snapshot {
 
 func (c *controller) DeleteSnapshot(ctx context.Context,
 	r *spec.DeleteSnapshotRequest) (*spec.DeleteSnapshotResponse, error) {
-	return &spec.DeleteSnapshotResponse{}, c.remove(ctx, snapshots, r.SnapshotId)
+	return &spec.DeleteSnapshotResponse{}, c.removeEntry(ctx, snapshots, r.SnapshotId)
 }
 
 func (c *controller) ListSnapshots(_ context.Context,
@@ -46,7 +46,7 @@ func (c *controller) ListSnapshots(_ context.Context,
 	var page []entry
 	var err error
 	if r.SnapshotId == "" {
-		page, answer.NextToken, err = c.store.list(snapshots, r.StartingToken, r.MaxEntries, wanted)
+		page, answer.NextToken, err = c.store.listEntries(snapshots, r.StartingToken, r.MaxEntries, wanted)
 	} else if e, failed := c.store.loadWith(c.store.loadListed, snapshots, r.SnapshotId); failed == nil && wanted(e) {
 		page = []entry{e}
 	} else if !isMissing(failed) {

@@ -83,9 +83,9 @@ var (
 	hashedID  = regexp.MustCompile(`^_[0-9a-f]{64}$`)
 )
 
-// idOf returns the id for a name. The same name has the same id, so a repeated request finds its
-// entry.
-func idOf(name string) string {
+// idForName returns the id for a name. The same name has the same id, so a repeated request finds
+// its entry.
+func idForName(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
@@ -99,15 +99,15 @@ type store struct{ dir, driver string }
 
 // CheckDir returns an error unless dir lies in an lcfs mount, or could be created in one.
 func CheckDir(dir string) error {
-	d, _, err := store{dir: dir}.openNearest()
+	d, _, err := store{dir: dir}.openDirOrParent()
 	if err == nil {
 		d.Close()
 	}
 	return err
 }
 
-// openNearest opens the store's directory, or its parent if the directory does not exist.
-func (s store) openNearest() (d *treecopy.Dir, exists bool, err error) {
+// openDirOrParent opens the store's directory, or its parent if the directory does not exist.
+func (s store) openDirOrParent() (d *treecopy.Dir, exists bool, err error) {
 	d, err = treecopy.Open(s.dir)
 	if exists = !errors.Is(err, unix.ENOENT); !exists {
 		d, err = treecopy.Open(filepath.Dir(s.dir))
@@ -146,9 +146,9 @@ func pathError(op, path string, err error) error {
 	return &os.PathError{Op: op, Path: path, Err: err}
 }
 
-// open opens a directory below the store's. The error is unix.ENOENT only if the mount lacks it.
-func (s store) open(names ...string) (*treecopy.Dir, error) {
-	d, exists, err := s.openNearest()
+// openDir opens a directory below the store's. The error is unix.ENOENT only if the mount lacks it.
+func (s store) openDir(names ...string) (*treecopy.Dir, error) {
+	d, exists, err := s.openDirOrParent()
 	if err != nil {
 		return nil, err
 	}
@@ -156,11 +156,11 @@ func (s store) open(names ...string) (*treecopy.Dir, error) {
 	if !exists {
 		return nil, pathError("open", s.dir, unix.ENOENT)
 	}
-	return descend(d, names...)
+	return openBelow(d, names...)
 }
 
-// descend opens a directory below d, or d again, and follows no symbolic link.
-func descend(d *treecopy.Dir, names ...string) (*treecopy.Dir, error) {
+// openBelow opens a directory below d, or d again, and follows no symbolic link.
+func openBelow(d *treecopy.Dir, names ...string) (*treecopy.Dir, error) {
 	d, err := d.Dir(".")
 	for i := 0; i < len(names) && err == nil; i++ {
 		above := d
@@ -170,17 +170,17 @@ func descend(d *treecopy.Dir, names ...string) (*treecopy.Dir, error) {
 	return d, err
 }
 
-// create opens a folder, and creates it and the store's directory if need be. Only their owner may
-// enter them, so other users of the mount cannot reach a volume.
-func (s store) create(f folder) (*treecopy.Dir, error) {
-	d, exists, err := s.openNearest()
+// createFolder opens a folder, and creates it and the store's directory if need be. Only their
+// owner may enter them, so other users of the mount cannot reach a volume.
+func (s store) createFolder(f folder) (*treecopy.Dir, error) {
+	d, exists, err := s.openDirOrParent()
 	names := []string{string(f)}
 	if !exists {
 		names = []string{filepath.Base(s.dir), string(f)}
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		above := d
-		if err = mkdir(above, names[i]); err == nil || errors.Is(err, unix.EEXIST) {
+		if err = makeDir(above, names[i]); err == nil || errors.Is(err, unix.EEXIST) {
 			d, err = above.Dir(names[i])
 		}
 		above.Close()
@@ -188,7 +188,7 @@ func (s store) create(f folder) (*treecopy.Dir, error) {
 	return d, err
 }
 
-func mkdir(d *treecopy.Dir, name string) error {
+func makeDir(d *treecopy.Dir, name string) error {
 	return pathError("make", filepath.Join(d.Path, name), unix.Mkdirat(d.Fd(), name, 0o700))
 }
 
@@ -205,11 +205,11 @@ func (e foreignError) GRPCStatus() *status.Status { return status.New(codes.NotF
 func isForeign(err error) bool { return errors.As(err, &foreignError{}) }
 func isMissing(err error) bool { return status.Code(err) == codes.NotFound }
 
-// load reads an entry. The code is NotFound if the entry is missing or foreign.
-func (s store) load(f folder, id string) (entry, error) { return s.loadWith(s.loadIn, f, id) }
+// loadEntry reads an entry. The code is NotFound if the entry is missing or foreign.
+func (s store) loadEntry(f folder, id string) (entry, error) { return s.loadWith(s.loadIn, f, id) }
 
 func (s store) loadWith(load func(*treecopy.Dir, folder, string) (entry, error), f folder, id string) (entry, error) {
-	d, err := s.open(string(f))
+	d, err := s.openDir(string(f))
 	if errors.Is(err, unix.ENOENT) {
 		return entry{}, notFound(f, id)
 	} else if err != nil {
@@ -223,7 +223,7 @@ func notFound(f folder, id string) error {
 	return status.Errorf(codes.NotFound, "there is no %s %.200q", f.noun(), id)
 }
 
-// loadIn is load for an open folder.
+// loadIn is loadEntry for an open folder.
 func (s store) loadIn(in *treecopy.Dir, f folder, id string) (entry, error) {
 	if !validID(id) {
 		return entry{}, notFound(f, id)
@@ -243,7 +243,7 @@ func (s store) loadIn(in *treecopy.Dir, f folder, id string) (entry, error) {
 		return e, notFound(f, id) // perhaps since a moment ago
 	case err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR) && !errors.Is(err, unix.ELOOP):
 		return e, err
-	case err != nil || e.Driver != s.driver || idOf(e.Name) != id || top.Mode&unix.S_IFMT != unix.S_IFDIR:
+	case err != nil || e.Driver != s.driver || idForName(e.Name) != id || top.Mode&unix.S_IFMT != unix.S_IFDIR:
 		return e, foreignError{filepath.Join(in.Path, id), s.driver}
 	case e.Version != recordVersion:
 		return e, status.Errorf(codes.FailedPrecondition, "a newer lcfs made the %s %s; upgrade the driver", f.noun(), id)
@@ -278,15 +278,16 @@ func writeRecord(d *treecopy.Dir, r record) error {
 	return errors.Join(json.NewEncoder(f).Encode(r), f.Sync(), f.Close())
 }
 
-// A token of list is this prefix and the last id of a page.
+// A token of listEntries is this prefix and the last id of a page.
 const tokenPrefix = "after:"
 
 // maxPage is the most entries in an answer, which so stays far below the 4 MiB of gRPC.
 const maxPage = 10_000
 
-// list returns a page of the entries that want accepts, in the order of their ids, and the token
-// for the next page.
-func (s store) list(f folder, token string, most int32, want func(entry) bool) (page []entry, next string, err error) {
+// listEntries returns a page of the entries that want accepts, in the order of their ids, and the
+// token for the next page.
+func (s store) listEntries(f folder, token string, most int32, want func(entry) bool) (page []entry, next string,
+	err error) {
 	after := token[min(len(token), len(tokenPrefix)):]
 	if most < 0 {
 		return nil, "", status.Error(codes.InvalidArgument, "max_entries is negative")
@@ -295,7 +296,7 @@ func (s store) list(f folder, token string, most int32, want func(entry) bool) (
 	} else if most == 0 || most > maxPage {
 		most = maxPage
 	}
-	d, err := s.open(string(f))
+	d, err := s.openDir(string(f))
 	if errors.Is(err, unix.ENOENT) {
 		return nil, "", nil
 	} else if err != nil {
@@ -307,7 +308,7 @@ func (s store) list(f folder, token string, most int32, want func(entry) bool) (
 		return nil, "", err
 	}
 	for i, name := range ids {
-		if id, ok := noteFor(name); ok {
+		if id, ok := parseNoteName(name); ok {
 			ids[i] = id
 		}
 	}
@@ -326,10 +327,10 @@ func (s store) list(f folder, token string, most int32, want func(entry) bool) (
 	return page, "", nil
 }
 
-// discard moves an entry into the trash, and returns when that is durable. A missing entry is no
-// error.
-func (s store) discard(f folder, id string) (found bool, err error) {
-	d, err := s.open(string(f))
+// moveToTrash moves an entry into the trash, and returns when that is durable. A missing entry is
+// no error.
+func (s store) moveToTrash(f folder, id string) (found bool, err error) {
+	d, err := s.openDir(string(f))
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	} else if err != nil {
@@ -344,7 +345,7 @@ func (s store) discard(f folder, id string) (found bool, err error) {
 	case err != nil:
 		return false, err
 	}
-	bin, err := s.create(trash)
+	bin, err := s.createFolder(trash)
 	if err != nil {
 		return false, err
 	}
@@ -355,5 +356,5 @@ func (s store) discard(f folder, id string) (found bool, err error) {
 	return true, d.Sync()
 }
 
-// trashedName matches the names that discard gives.
+// trashedName matches the names that moveToTrash gives.
 var trashedName = regexp.MustCompile(`^[A-Za-z0-9_-]+\.[A-Z2-7]{26,}$`)

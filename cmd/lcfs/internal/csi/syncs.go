@@ -15,8 +15,8 @@ type syncs struct {
 	failed atomic.Int64
 }
 
-// begin marks the start of a job's changes. The result returns nil once they are all durable.
-func (s *syncs) begin(syncMount func(context.Context) error) func(context.Context) error {
+// beginJob marks the start of a job's changes. The result returns nil once they are all durable.
+func (s *syncs) beginJob(syncMount func(context.Context) error) func(context.Context) error {
 	before := s.failed.Load()
 	return func(ctx context.Context) error {
 		select {
@@ -30,7 +30,7 @@ func (s *syncs) begin(syncMount func(context.Context) error) func(context.Contex
 			return err
 		}
 		if s.failed.Load() != before {
-			return askAgain(lcfs.WithRemedy(errors.New("the mount has lost changes meanwhile"), "see its log"))
+			return retryableError(lcfs.WithRemedy(errors.New("the mount has lost changes meanwhile"), "see its log"))
 		}
 		return nil
 	}

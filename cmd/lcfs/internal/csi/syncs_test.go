@@ -14,11 +14,11 @@ func TestLossFailsAllJobs(t *testing.T) {
 		return err
 	}
 	s := &syncs{turn: make(chan struct{}, 1)}
-	first, second := s.begin(mount), s.begin(mount)
+	first, second := s.beginJob(mount), s.beginJob(mount)
 	if first(t.Context()) == nil || second(t.Context()) == nil {
 		t.Error("a job counts as durable after a loss")
 	}
-	if err := s.begin(mount)(t.Context()); err != nil {
+	if err := s.beginJob(mount)(t.Context()); err != nil {
 		t.Errorf("a later job: %v", err)
 	}
 }

@@ -24,11 +24,11 @@ type target struct {
 func checkTarget(id, path string) error {
 	switch {
 	case id == "":
-		return lacks("volume_id")
+		return missingFieldError("volume_id")
 	case path == "":
-		return lacks("target_path")
+		return missingFieldError("target_path")
 	case !filepath.IsAbs(path) || len(path) >= unix.PathMax || strings.ContainsRune(path, 0):
-		return invalid("target_path must be an absolute path of less than %d bytes", unix.PathMax)
+		return invalidArgument("target_path must be an absolute path of less than %d bytes", unix.PathMax)
 	}
 	return nil
 }
@@ -63,8 +63,8 @@ func showsDeleted(m *mountinfo.Info) bool {
 	return strings.HasSuffix(m.Root, "//deleted") || filepath.Base(filepath.Dir(filepath.Dir(m.Root))) == string(trash)
 }
 
-// otherTarget returns a place where the volume is published, or "".
-func (t target) otherTarget(id string) string {
+// findOtherTarget returns a place where the volume is published, or "".
+func (t target) findOtherTarget(id string) string {
 	for _, m := range t.mounts {
 		if showsVolume(m, id) && !showsDeleted(m) {
 			return m.Mountpoint
@@ -80,9 +80,9 @@ func attributesOf(m *mountinfo.Info) (attributes uint64) {
 	return attributes
 }
 
-// attributesAround returns the attributes of the mount through which d was opened. A bind mount
-// inherits them.
-func attributesAround(d *treecopy.Dir) (uint64, error) {
+// enclosingMountAttributes returns the attributes of the mount through which d was opened. A bind
+// mount inherits them.
+func enclosingMountAttributes(d *treecopy.Dir) (uint64, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(d.Fd(), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MNT_ID, &st); err != nil {
 		return 0, pathError("stat", d.Path, err)

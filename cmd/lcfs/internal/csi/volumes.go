@@ -20,13 +20,13 @@ func (c *controller) CreateVolume(ctx context.Context,
 	if err != nil {
 		return nil, err
 	}
-	e, err := c.ensure(ctx, o)
+	e, err := c.ensureEntry(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	projects, err := c.listProjects(ctx)
 	if err != nil {
-		return nil, askAgain(err)
+		return nil, retryableError(err)
 	}
 	quota := projects[e.top].Bytes.Limit
 	if !o.size.accepts(quota) || !reflect.DeepEqual(e.Rules, o.Rules) || e.FromVolume != o.FromVolume ||
@@ -44,11 +44,11 @@ func (c *controller) parseOrder(r *spec.CreateVolumeRequest) (o order, err error
 	case err != nil:
 		return o, err
 	case len(r.VolumeCapabilities) == 0:
-		return o, lacks("volume_capabilities")
+		return o, missingFieldError("volume_capabilities")
 	case source != nil && o.FromVolume == "" && o.FromSnapshot == "":
-		return o, lacks("the id of the source")
+		return o, missingFieldError("the id of the source")
 	case len(r.MutableParameters) > 0:
-		return o, invalid("the driver has no mutable parameters")
+		return o, invalidArgument("the driver has no mutable parameters")
 	}
 	if o.Rules, err = c.parseRules(r.Parameters); err != nil {
 		return o, err
@@ -58,9 +58,9 @@ func (c *controller) parseOrder(r *spec.CreateVolumeRequest) (o order, err error
 }
 
 func (c *controller) parseRules(parameters map[string]string) (fs.ProjectChange, error) {
-	rules, err := c.ParseRules(ownParameters(parameters))
+	rules, err := c.ParseRules(driverParameters(parameters))
 	if err != nil {
-		return rules, invalid("%v", err)
+		return rules, invalidArgument("%v", err)
 	}
 	return rules, nil
 }
@@ -87,7 +87,7 @@ func volumeOf(e entry, quota int64) *spec.Volume {
 
 func (c *controller) DeleteVolume(ctx context.Context,
 	r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
-	return &spec.DeleteVolumeResponse{}, c.remove(ctx, volumes, r.VolumeId)
+	return &spec.DeleteVolumeResponse{}, c.removeEntry(ctx, volumes, r.VolumeId)
 }
 
 // ControllerExpandVolume raises the quota, and never lowers it: a request may come late.
@@ -96,11 +96,11 @@ func (c *controller) ControllerExpandVolume(ctx context.Context,
 	size, err := parseSize(r.CapacityRange)
 	switch {
 	case r.VolumeId == "":
-		return nil, lacks("volume_id")
+		return nil, missingFieldError("volume_id")
 	case err != nil:
 		return nil, err
 	case size == sizeRange{}:
-		return nil, lacks("capacity_range")
+		return nil, missingFieldError("capacity_range")
 	case r.VolumeCapability != nil:
 		if _, err := parseCapability(r.VolumeCapability); err != nil {
 			return nil, err
@@ -111,12 +111,13 @@ func (c *controller) ControllerExpandVolume(ctx context.Context,
 		return nil, err
 	}
 	defer release()
-	quota, err := c.expand(context.WithoutCancel(ctx), r.VolumeId, size) // the claim lasts until the outcome is known
+	// the claim lasts until the outcome is known
+	quota, err := c.expandVolume(context.WithoutCancel(ctx), r.VolumeId, size)
 	return &spec.ControllerExpandVolumeResponse{CapacityBytes: quota}, err
 }
 
-func (c *controller) expand(ctx context.Context, id string, size sizeRange) (quota int64, err error) {
-	e, err := c.store.load(volumes, id)
+func (c *controller) expandVolume(ctx context.Context, id string, size sizeRange) (quota int64, err error) {
+	e, err := c.store.loadEntry(volumes, id)
 	if err != nil {
 		return 0, err
 	}
@@ -147,18 +148,18 @@ func (c *controller) expand(ctx context.Context, id string, size sizeRange) (quo
 func (c *controller) ValidateVolumeCapabilities(_ context.Context,
 	r *spec.ValidateVolumeCapabilitiesRequest) (*spec.ValidateVolumeCapabilitiesResponse, error) {
 	if r.VolumeId == "" {
-		return nil, lacks("volume_id")
+		return nil, missingFieldError("volume_id")
 	} else if len(r.VolumeCapabilities) == 0 {
-		return nil, lacks("volume_capabilities")
+		return nil, missingFieldError("volume_capabilities")
 	}
-	e, err := c.store.load(volumes, r.VolumeId)
+	e, err := c.store.loadEntry(volumes, r.VolumeId)
 	if err != nil {
 		return nil, err
 	}
 	rules, err := c.parseRules(r.Parameters)
 	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules)
 	if err == nil && (differs || len(r.MutableParameters) > 0) {
-		err = invalid("the volume was made with other parameters")
+		err = invalidArgument("the volume was made with other parameters")
 	}
 	if err = cmp.Or(err, checkCapabilities(r.VolumeCapabilities)); err != nil {
 		return &spec.ValidateVolumeCapabilitiesResponse{Message: status.Convert(err).Message()}, nil
@@ -168,7 +169,7 @@ func (c *controller) ValidateVolumeCapabilities(_ context.Context,
 }
 
 func (c *controller) ListVolumes(ctx context.Context, r *spec.ListVolumesRequest) (*spec.ListVolumesResponse, error) {
-	page, next, err := c.store.list(volumes, r.StartingToken, r.MaxEntries, func(entry) bool { return true })
+	page, next, err := c.store.listEntries(volumes, r.StartingToken, r.MaxEntries, func(entry) bool { return true })
 	answer := &spec.ListVolumesResponse{NextToken: next}
 	if len(page) == 0 {
 		return answer, err
@@ -189,14 +190,14 @@ func (c *controller) GetCapacity(_ context.Context, r *spec.GetCapacityRequest) 
 			return &spec.GetCapacityResponse{}, nil
 		}
 	}
-	d, _, err := c.store.openNearest()
+	d, _, err := c.store.openDirOrParent()
 	if err != nil {
 		return nil, err
 	}
 	defer d.Close()
 	var st unix.Statfs_t
 	err = pathError("statfs", d.Path, unix.Fstatfs(d.Fd(), &st))
-	return &spec.GetCapacityResponse{AvailableCapacity: bytesOf(&st, st.Bavail)}, err
+	return &spec.GetCapacityResponse{AvailableCapacity: blocksToBytes(&st, st.Bavail)}, err
 }
 
-func bytesOf(st *unix.Statfs_t, blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) }
+func blocksToBytes(st *unix.Statfs_t, blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) }

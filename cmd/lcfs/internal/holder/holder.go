@@ -52,7 +52,7 @@ type holder struct {
 	stop     func()    // has the same effect as the end of Run's context
 	dumps    chan os.Signal
 
-	workerScore int // see exemptHolder
+	workerScore int // see exemptFromOOMKiller
 
 	mu      sync.Mutex
 	writing map[int]int // notifications under way, by mount
@@ -62,19 +62,20 @@ type holder struct {
 // last one, or an error if it has given up. The end of ctx tells the worker to stop. The process
 // must exit when Run returns, because that releases the files.
 func Run(ctx context.Context, cfg Config) (syscall.WaitStatus, error) {
-	return run(ctx, cfg, func(ctx context.Context, h *holder) *worker {
+	return runWorkers(ctx, cfg, func(ctx context.Context, h *holder) *worker {
 		defer cfg.Started()
-		return h.start(ctx)
+		return h.startNextWorker(ctx)
 	})
 }
 
 // Adopt is Run for a process that a worker has started, after the death of its holder. The socket
 // is at descriptor fd.
 func Adopt(ctx context.Context, cfg Config, fd int) (syscall.WaitStatus, error) {
-	return run(ctx, cfg, func(ctx context.Context, h *holder) *worker { return h.adopt(ctx, fd) })
+	return runWorkers(ctx, cfg, func(ctx context.Context, h *holder) *worker { return h.adoptParent(ctx, fd) })
 }
 
-func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *worker) (syscall.WaitStatus, error) {
+func runWorkers(ctx context.Context, cfg Config,
+	first func(context.Context, *holder) *worker) (syscall.WaitStatus, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	binary, err := unix.Open("/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC, 0)
@@ -84,43 +85,43 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	h := &holder{cfg: cfg, binary: binary, trial: noFile, stop: stop, dumps: make(chan os.Signal, 1),
-		writing: map[int]int{}, workerScore: exemptHolder()}
+		writing: map[int]int{}, workerScore: exemptFromOOMKiller()}
 	signal.Notify(h.dumps, syscall.SIGQUIT, syscall.SIGABRT)
 	defer signal.Stop(h.dumps)
-	defer h.abortWrites()
-	var p pace
-	for s := first(ctx, h); ; s = h.start(ctx) {
-		dumped := h.watch(ctx, s)
+	defer h.abortBlockedNotifications()
+	var p restartBackoff
+	for s := first(ctx, h); ; s = h.startNextWorker(ctx) {
+		dumped := h.superviseWorker(ctx, s)
 		if s.process == nil && !h.served {
 			return 0, fmt.Errorf("start the worker: %s", s.failure)
 		}
 		if s.final || dumped && !cfg.Background || !h.served {
 			return s.status, nil
 		}
-		h.record(s)
-		wait, again := p.next(time.Now(), s.served, s.fault(), ctx.Err() != nil)
+		h.recordExit(s)
+		wait, again := p.delayAfterExit(time.Now(), s.served, s.hasCrashed(), ctx.Err() != nil)
 		if s.starved && ctx.Err() == nil {
-			wait, again = p.starve(time.Now(), s.served), true
+			wait, again = p.delayAfterOOMKill(time.Now(), s.served), true
 		}
 		if !again {
-			return 0, fmt.Errorf("its worker keeps failing: %s", s.outcome())
+			return 0, fmt.Errorf("its worker keeps failing: %s", s.describeExit())
 		}
 		if !s.replaced {
-			cfg.Log.Warn("the mount's worker has ended; starting the next one", "why", s.outcome(), "wait", wait)
+			cfg.Log.Warn("the mount's worker has ended; starting the next one", "why", s.describeExit(), "wait", wait)
 		}
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 		}
 		if s.starved {
-			h.awaitRoom(ctx)
+			h.awaitFreeMemory(ctx)
 		}
 	}
 }
 
-// watch passes signals on to a worker until the worker is gone and all its requests are done. It
-// reports whether somebody has ended the holder with a signal that asks for a stack dump.
-func (h *holder) watch(ctx context.Context, s *worker) (dumped bool) {
+// superviseWorker passes signals on to a worker until the worker is gone and all its requests are
+// done. It reports whether somebody has ended the holder with a signal that asks for a stack dump.
+func (h *holder) superviseWorker(ctx context.Context, s *worker) (dumped bool) {
 	limit := cmp.Or(h.cfg.startLimit, startLimit)
 	var late <-chan time.Time
 	if s.onTrial {
@@ -152,25 +153,25 @@ func (h *holder) watch(ctx context.Context, s *worker) (dumped bool) {
 	}
 }
 
-// record notes for the next worker how a worker has ended.
-func (h *holder) record(s *worker) {
+// recordExit notes for the next worker how a worker has ended.
+func (h *holder) recordExit(s *worker) {
 	if s.served.IsZero() {
 		h.takeover.FailedStarts++
 	} else if h.takeover = (&Takeover{At: time.Now(), Request: s.request}); !s.replaced {
-		h.takeover.Death = s.outcome()
+		h.takeover.Death = s.describeExit()
 	}
 	if s.failure == "" { // a start that fails in good order says nothing about the open requests
-		h.takeover.Fault = s.fault()
+		h.takeover.Fault = s.hasCrashed()
 	}
 	if s.onTrial && s.served.IsZero() {
-		h.takeover.Rejection = s.outcome()
+		h.takeover.Rejection = s.describeExit()
 		closeFile(h.trial)
 		h.trial = noFile
 	}
 }
 
-// serve does a worker's requests until its socket ends.
-func (h *holder) serve(s *worker) {
+// serveRequests does a worker's requests until its socket ends.
+func (h *holder) serveRequests(s *worker) {
 	for {
 		m, fd, err := s.socket.receive()
 		if err != nil {
@@ -182,22 +183,23 @@ func (h *holder) serve(s *worker) {
 			closeFile(fd)
 		case m.Kind == kindNotify:
 			closeFile(fd)
-			h.countWrite(m.Mount, 1)
+			h.countNotification(m.Mount, 1)
 			go func() {
-				h.items.notify(m.Mount, m.Data, m.Missing)
-				h.countWrite(m.Mount, -1)
+				h.items.notifyKernel(m.Mount, m.Data, m.Missing)
+				h.countNotification(m.Mount, -1)
 				_ = s.socket.send(done, noFile)
 			}()
 			continue
 		default:
-			done.Error = h.do(s, m, fd)
+			done.Error = h.handleRequest(s, m, fd)
 		}
 		_ = s.socket.send(done, noFile) // fails only if the worker has gone
 	}
 }
 
-// do does one request, and takes over its descriptor. It returns the text of an error, or "".
-func (h *holder) do(s *worker, m message, fd int) string {
+// handleRequest does one request, and takes over its descriptor. It returns the text of an error,
+// or "".
+func (h *holder) handleRequest(s *worker, m message, fd int) string {
 	switch m.Kind {
 	case kindKeep:
 		h.items.put(key{m.Mount, m.Name}, item{fd, m.Data})
@@ -218,7 +220,7 @@ func (h *holder) do(s *worker, m message, fd int) string {
 			_, _ = h.cfg.Manager.Write(m.Data) // fails only if the manager has gone
 		}
 	case kindServing:
-		h.accept(s)
+		h.noteServing(s)
 	case kindStop:
 		h.stop()
 	case kindFailed:
@@ -231,8 +233,8 @@ func (h *holder) do(s *worker, m message, fd int) string {
 	return ""
 }
 
-// accept records that a worker serves.
-func (h *holder) accept(s *worker) {
+// noteServing records that a worker serves.
+func (h *holder) noteServing(s *worker) {
 	if !s.served.IsZero() {
 		return
 	}
@@ -246,12 +248,12 @@ func (h *holder) accept(s *worker) {
 	}
 	h.served, s.served = true, time.Now()
 	if !s.adopted {
-		h.rank(s)
+		h.setOOMScore(s)
 	}
 	close(s.serving)
 }
 
-func (h *holder) countWrite(mount, n int) {
+func (h *holder) countNotification(mount, n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.writing[mount] += n; h.writing[mount] == 0 {
@@ -259,13 +261,14 @@ func (h *holder) countWrite(mount, n int) {
 	}
 }
 
-// abortWrites aborts each kernel connection on which a notification waits. No worker will answer
-// the request that it waits for, so it would keep this process and the connection for ever.
-func (h *holder) abortWrites() {
+// abortBlockedNotifications aborts each kernel connection on which a notification waits. No worker
+// will answer the request that it waits for, so it would keep this process and the connection for
+// ever.
+func (h *holder) abortBlockedNotifications() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for mount := range h.writing {
-		if f, err := os.OpenFile(string(h.items.note(key{mount, abortNote})), os.O_WRONLY, 0); err == nil {
+		if f, err := os.OpenFile(string(h.items.noteOf(key{mount, abortNote})), os.O_WRONLY, 0); err == nil {
 			_, _ = f.WriteString("1")
 			f.Close()
 		}

@@ -397,12 +397,12 @@ func TestPace(t *testing.T) {
 		"panics now and then": {steadyAfter, true, 0, 0},
 		"kills":               {100 * time.Millisecond, false, 0, 0},
 	} {
-		var p pace
+		var p restartBackoff
 		var longest, gaveUpAfter time.Duration
 		began := time.Now()
 		now, served := began, began.Add(-time.Hour)
 		for now.Sub(began) < time.Hour {
-			wait, again := p.next(now, served, c.fault, false)
+			wait, again := p.delayAfterExit(now, served, c.fault, false)
 			if !again {
 				gaveUpAfter = now.Sub(began)
 				break

@@ -40,7 +40,7 @@ func Connect(fd int) (*Link, error) {
 		return nil, err
 	}
 	l := &Link{inherited: map[key]bool{}}
-	p, err := l.meet(s)
+	p, err := l.readGreeting(s)
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +49,8 @@ func Connect(fd int) (*Link, error) {
 	return l, nil
 }
 
-// meet reads a holder's first messages. It closes the socket if it fails.
-func (l *Link) meet(s *socket) (*peer, error) {
+// readGreeting reads a holder's first messages. It closes the socket if it fails.
+func (l *Link) readGreeting(s *socket) (*peer, error) {
 	for {
 		m, fd, err := s.receive()
 		if err == nil && m.Error != "" {
@@ -112,13 +112,13 @@ func (l *Link) startHolder(command func(fd int) []string) error {
 		return err
 	}
 	go func() { _ = cmd.Wait() }()
-	p, err := l.meet(ours)
+	p, err := l.readGreeting(ours)
 	if err != nil {
 		return err
 	}
 	l.storing.Lock()
 	defer l.storing.Unlock()
-	for k, it := range l.items.snapshot() {
+	for k, it := range l.items.allItems() {
 		err = errors.Join(err, p.call(message{Kind: kindKeep, Mount: k.mount, Name: k.name, Data: it.note}, it.fd))
 	}
 	for _, kind := range l.said {
@@ -134,8 +134,8 @@ func (l *Link) startHolder(command func(fd int) []string) error {
 	return nil
 }
 
-// announce tells this holder, and all later ones, of a change of the worker's state.
-func (l *Link) announce(kind string) {
+// announceState tells this holder, and all later ones, of a change of the worker's state.
+func (l *Link) announceState(kind string) {
 	l.storing.Lock()
 	defer l.storing.Unlock()
 	l.said = append(l.said, kind)
@@ -143,13 +143,13 @@ func (l *Link) announce(kind string) {
 }
 
 // Serving tells the holder that the start has succeeded.
-func (l *Link) Serving() { l.announce(kindServing) }
+func (l *Link) Serving() { l.announceState(kindServing) }
 
 // Stopping tells the holder that this worker was told to stop.
-func (l *Link) Stopping() { l.announce(kindStop) }
+func (l *Link) Stopping() { l.announceState(kindStop) }
 
 // End tells the holder that this worker is about to exit, and needs no successor.
-func (l *Link) End() { l.announce(kindEnd) }
+func (l *Link) End() { l.announceState(kindEnd) }
 
 // Failed tells the holder why this worker cannot take over. The worker must exit then.
 func (l *Link) Failed(why string) {

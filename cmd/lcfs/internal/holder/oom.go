@@ -14,10 +14,10 @@ import (
 // of all memory. A worker's death costs nothing, but the holder's loses the unwritten data.
 const exemptScore, highestScore = -1000, 1000
 
-// exemptHolder shields this process from the OOM killer, if it has CAP_SYS_RESOURCE. It returns the
-// oom_score_adj for workers that serve: one more than this process had. Workers of a process that
-// was exempt stay so.
-func exemptHolder() (workerScore int) {
+// exemptFromOOMKiller shields this process from the OOM killer, if it has CAP_SYS_RESOURCE. It
+// returns the oom_score_adj for workers that serve: one more than this process had. Workers of a
+// process that was exempt stay so.
+func exemptFromOOMKiller() (workerScore int) {
 	text, _ := os.ReadFile("/proc/self/oom_score_adj")
 	had, _ := strconv.Atoi(strings.TrimSpace(string(text))) // 0 is the default
 	if had == exemptScore {
@@ -27,9 +27,9 @@ func exemptHolder() (workerScore int) {
 	return min(had+1, highestScore)
 }
 
-// rank sets the oom_score_adj of a worker. A successor is smaller than the holder until it serves,
-// so it gets the highest score for that time.
-func (h *holder) rank(s *worker) {
+// setOOMScore sets the oom_score_adj of a worker. A successor is smaller than the holder until it
+// serves, so it gets the highest score for that time.
+func (h *holder) setOOMScore(s *worker) {
 	score := h.workerScore
 	if s.successor && s.served.IsZero() && score != exemptScore {
 		score = highestScore
@@ -38,9 +38,9 @@ func (h *holder) rank(s *worker) {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", s.process.Pid), []byte(strconv.Itoa(score)), 0)
 }
 
-// awaitRoom waits until the control groups have room to start a worker, or ctx ends. With less
-// room, the OOM killer may strike before rank has run, and take the holder.
-func (h *holder) awaitRoom(ctx context.Context) {
+// awaitFreeMemory waits until the control groups have room to start a worker, or ctx ends. With
+// less room, the OOM killer may strike before setOOMScore has run, and take the holder.
+func (h *holder) awaitFreeMemory(ctx context.Context) {
 	const startRoom = 8 << 20
 	for told := false; h.cfg.Room != nil && h.cfg.Room() < startRoom; told = true {
 		if !told {

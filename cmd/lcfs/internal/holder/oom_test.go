@@ -36,20 +36,20 @@ func TestWorkerIsVictim(t *testing.T) {
 
 // TestPaceWithoutMemory has the OOM killer end workers for an hour.
 func TestPaceWithoutMemory(t *testing.T) {
-	var p pace
+	var p restartBackoff
 	var wait time.Duration
 	now := time.Now()
 	for end := now.Add(time.Hour); now.Before(end); now = now.Add(wait) {
-		p.next(now, time.Time{}, false, false)
-		wait = p.starve(now, time.Time{})
+		p.delayAfterExit(now, time.Time{}, false, false)
+		wait = p.delayAfterOOMKill(now, time.Time{})
 	}
 	if wait != longestWait {
 		t.Errorf("the holder waits for %v", wait)
 	}
-	if _, again := p.next(now, time.Time{}, true, false); !again {
+	if _, again := p.delayAfterExit(now, time.Time{}, true, false); !again {
 		t.Error("the time without memory has used up the holder's patience")
 	}
-	if wait := p.starve(now, now.Add(-fedAfter)); wait != 0 {
+	if wait := p.delayAfterOOMKill(now, now.Add(-fedAfter)); wait != 0 {
 		t.Errorf("after a worker that has served, the holder waits for %v", wait)
 	}
 }

@@ -16,8 +16,8 @@ const (
 	fedAfter = 10 * time.Second
 )
 
-// pace decides when the next worker starts, and when the holder gives up.
-type pace struct {
+// restartBackoff decides when the next worker starts, and when the holder gives up.
+type restartBackoff struct {
 	failures  int       // in a row
 	since     time.Time // of the first of these failures
 	unserved  time.Time // since when no worker has served
@@ -25,10 +25,10 @@ type pace struct {
 	starved   int       // workers that have lacked memory, in quick succession
 }
 
-// starve takes note of a worker that has ended now for lack of memory, after next. The holder
-// waits longer each time, but never gives up: memory may come back, and the unwritten data would
-// not.
-func (p *pace) starve(now, served time.Time) (wait time.Duration) {
+// delayAfterOOMKill takes note of a worker that has ended now for lack of memory, after
+// delayAfterExit. The holder waits longer each time, but never gives up: memory may come back, and
+// the unwritten data would not.
+func (p *restartBackoff) delayAfterOOMKill(now, served time.Time) (wait time.Duration) {
 	if !served.IsZero() && now.Sub(served) >= fedAfter {
 		p.starved = 0
 	}
@@ -39,8 +39,9 @@ func (p *pace) starve(now, served time.Time) (wait time.Duration) {
 	return min(firstWait<<min(p.starved-2, 10), longestWait)
 }
 
-// next takes note of a worker that has ended now. served is zero if the worker never served.
-func (p *pace) next(now, served time.Time, fault, stopping bool) (wait time.Duration, again bool) {
+// delayAfterExit takes note of a worker that has ended now. served is zero if the worker never
+// served.
+func (p *restartBackoff) delayAfterExit(now, served time.Time, fault, stopping bool) (wait time.Duration, again bool) {
 	if stopping {
 		p.lastTries++
 		return 0, p.lastTries <= freeFailures

@@ -19,7 +19,7 @@ func (l *Link) Process() Shelf { return Shelf{l, 0} }
 
 // Mounts returns the shelves of the mounts, the oldest first.
 func (l *Link) Mounts() (all []Shelf) {
-	for _, n := range l.items.mounts() {
+	for _, n := range l.items.mountNumbers() {
 		all = append(all, Shelf{l, n})
 	}
 	return all
@@ -36,7 +36,7 @@ func (l *Link) NewMount() Shelf {
 // Keep gives the holder a duplicate of a descriptor. While there is no holder, Keep succeeds, and
 // the next holder gets the descriptor.
 func (s Shelf) Keep(name string, fd int) error {
-	ours, err := duplicate(fd)
+	ours, err := duplicateFD(fd)
 	if err != nil {
 		return fmt.Errorf("keep %s: %w", name, err)
 	}
@@ -72,7 +72,7 @@ func (s Shelf) put(name string, it item) error {
 
 // ReadNote decodes a note into value.
 func (s Shelf) ReadNote(name string, value any) error {
-	if err := json.Unmarshal(s.link.items.note(key{s.mount, name}), value); err != nil {
+	if err := json.Unmarshal(s.link.items.noteOf(key{s.mount, name}), value); err != nil {
 		return fmt.Errorf("read the holder's note %q: %w", name, err)
 	}
 	return nil
@@ -87,7 +87,7 @@ func (s Shelf) Take(name string) *os.File {
 		return nil
 	}
 	delete(l.inherited, k)
-	fd, _ := l.items.open(k)
+	fd, _ := l.items.duplicateFile(k)
 	if fd == noFile {
 		return nil
 	}
@@ -109,6 +109,6 @@ func (s Shelf) Clear() { s.Drop("") }
 // Notify has the holder write a message to the kernel. Without a holder, this process writes it.
 func (s Shelf) Notify(data []byte, missing int) {
 	if s.link.peer.Load().call(message{Kind: kindNotify, Mount: s.mount, Data: data, Missing: missing}, noFile) != nil {
-		s.link.items.notify(s.mount, data, missing)
+		s.link.items.notifyKernel(s.mount, data, missing)
 	}
 }

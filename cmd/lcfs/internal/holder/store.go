@@ -56,32 +56,32 @@ func (s *store) drop(k key) {
 	}
 }
 
-func (s *store) note(k key) []byte {
+func (s *store) noteOf(k key) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.items[k].note
 }
 
-// open returns a duplicate of an item's descriptor, or noFile.
-func (s *store) open(k key) (int, error) {
+// duplicateFile returns a duplicate of an item's descriptor, or noFile.
+func (s *store) duplicateFile(k key) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if it, ok := s.items[k]; ok {
-		return duplicate(it.fd)
+		return duplicateFD(it.fd)
 	}
 	return noFile, nil
 }
 
-// snapshot returns all items. Their descriptors are valid until the next put or drop.
-func (s *store) snapshot() map[key]item {
+// allItems returns all items. Their descriptors are valid until the next put or drop.
+func (s *store) allItems() map[key]item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.items)
 }
 
-// mounts lists the numbers of the mounts that have items, in ascending order.
-func (s *store) mounts() (numbers []int) {
-	for k := range s.snapshot() {
+// mountNumbers lists the numbers of the mounts that have items, in ascending order.
+func (s *store) mountNumbers() (numbers []int) {
+	for k := range s.allItems() {
 		if k.mount != 0 {
 			numbers = append(numbers, k.mount)
 		}
@@ -90,10 +90,10 @@ func (s *store) mounts() (numbers []int) {
 	return slices.Compact(numbers)
 }
 
-// notify does the write of handover.Holder.Notify. The kernel's result is of no use to the caller:
-// the inode may be forgotten, or the mount gone.
-func (s *store) notify(mount int, data []byte, missing int) {
-	fd, _ := s.open(key{mount, handover.Kernel})
+// notifyKernel does the write of handover.Holder.Notify. The kernel's result is of no use to the
+// caller: the inode may be forgotten, or the mount gone.
+func (s *store) notifyKernel(mount int, data []byte, missing int) {
+	fd, _ := s.duplicateFile(key{mount, handover.Kernel})
 	if fd == noFile {
 		return
 	}
@@ -105,7 +105,7 @@ func (s *store) notify(mount int, data []byte, missing int) {
 	runtime.KeepAlive(data)
 }
 
-func duplicate(fd int) (int, error) {
+func duplicateFD(fd int) (int, error) {
 	if fd == noFile {
 		return noFile, nil
 	}

@@ -38,10 +38,10 @@ func (h *holder) newWorker(ctx context.Context) *worker {
 		serving: make(chan struct{}), gone: make(chan struct{})}
 }
 
-// start starts the next worker.
-func (h *holder) start(ctx context.Context) *worker {
+// startNextWorker starts the next worker.
+func (h *holder) startNextWorker(ctx context.Context) *worker {
 	s, kills := h.newWorker(ctx), countOOMKills()
-	if err := h.spawn(s); err != nil {
+	if err := h.spawnWorker(s); err != nil {
 		s.failure, s.starved = err.Error(), errors.Is(err, syscall.ENOMEM)
 		close(s.gone)
 		return s
@@ -49,20 +49,21 @@ func (h *holder) start(ctx context.Context) *worker {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		s.status = wait(s.process)
+		s.status = reapWorker(s.process)
 		s.starved = s.status.Signal() == syscall.SIGKILL && countOOMKills() > kills
 		// A child of the worker may still have the other end. Messages that were sent stay
 		// readable.
 		_ = s.socket.CloseWrite()
 		_ = s.socket.CloseRead()
 	}()
-	go h.attend(s, func() { <-exited })
+	go h.greetAndServe(s, func() { <-exited })
 	return s
 }
 
-// wait returns the status of a worker once it has ended. The first process of a container inherits
-// the container's orphans, such as the children of a killed worker, so there wait reaps those, too.
-func wait(p *os.Process) (status syscall.WaitStatus) {
+// reapWorker returns the status of a worker once it has ended. The first process of a container
+// inherits the container's orphans, such as the children of a killed worker, so there reapWorker
+// reaps those, too.
+func reapWorker(p *os.Process) (status syscall.WaitStatus) {
 	if os.Getpid() != 1 {
 		if state, err := p.Wait(); err == nil {
 			status = state.Sys().(syscall.WaitStatus)
@@ -77,7 +78,7 @@ func wait(p *os.Process) (status syscall.WaitStatus) {
 	}
 }
 
-func (h *holder) spawn(s *worker) error {
+func (h *holder) spawnWorker(s *worker) error {
 	ours, theirs, err := socketPair()
 	if err != nil {
 		return err
@@ -86,18 +87,18 @@ func (h *holder) spawn(s *worker) error {
 	// The socket keeps its number, so that it displaces none of the files that the caller of this
 	// program has passed on. Only this goroutine starts processes.
 	if _, err = unix.FcntlInt(theirs.Fd(), unix.F_SETFD, 0); err == nil {
-		s.process, err = h.execute(s, int(theirs.Fd()))
+		s.process, err = h.startProcess(s, int(theirs.Fd()))
 	}
 	if err != nil {
 		ours.Close()
 		return err
 	}
 	s.socket = ours
-	h.rank(s)
+	h.setOOMScore(s)
 	return nil
 }
 
-func (h *holder) execute(s *worker, fd int) (*os.Process, error) {
+func (h *holder) startProcess(s *worker, fd int) (*os.Process, error) {
 	binary, input := h.binary, os.Stdin
 	if s.onTrial {
 		binary = h.trial
@@ -112,8 +113,8 @@ func (h *holder) execute(s *worker, fd int) (*os.Process, error) {
 	return os.StartProcess(fmt.Sprint("/proc/self/fd/", binary), h.cfg.Command(fd), attr)
 }
 
-// adopt takes the parent of this process for the present worker.
-func (h *holder) adopt(ctx context.Context, fd int) *worker {
+// adoptParent takes the parent of this process for the present worker.
+func (h *holder) adoptParent(ctx context.Context, fd int) *worker {
 	s, parent := h.newWorker(ctx), os.Getppid()
 	var err error
 	if s.socket, err = openSocket(fd); err == nil {
@@ -124,7 +125,7 @@ func (h *holder) adopt(ctx context.Context, fd int) *worker {
 		close(s.gone)
 		return s
 	}
-	go h.attend(s, func() {
+	go h.greetAndServe(s, func() {
 		// This process gets another parent when the worker's last thread has ended.
 		for h.served && os.Getppid() == parent {
 			time.Sleep(2 * time.Millisecond)
@@ -133,12 +134,13 @@ func (h *holder) adopt(ctx context.Context, fd int) *worker {
 	return s
 }
 
-// attend greets a worker and does its requests. awaitExit returns when the process is wholly gone.
-func (h *holder) attend(s *worker, awaitExit func()) {
+// greetAndServe greets a worker and does its requests. awaitExit returns when the process is wholly
+// gone.
+func (h *holder) greetAndServe(s *worker, awaitExit func()) {
 	defer close(s.gone)
 	defer s.socket.Close()
 	var err error
-	for k, it := range h.items.snapshot() {
+	for k, it := range h.items.allItems() {
 		if err == nil {
 			err = s.socket.send(message{Kind: kindKeep, Mount: k.mount, Name: k.name, Data: it.note}, it.fd)
 		}
@@ -151,7 +153,7 @@ func (h *holder) attend(s *worker, awaitExit func()) {
 	if err != nil { // the worker must not wait for the rest
 		_ = s.socket.CloseWrite()
 	}
-	h.serve(s)
+	h.serveRequests(s)
 	awaitExit()
 }
 
@@ -161,9 +163,9 @@ func (s *worker) signal(sig os.Signal) {
 	}
 }
 
-// fault reports whether the worker has failed by itself. Go ends a process with status 2 after a
-// panic or a fatal error, or with SIGABRT if GOTRACEBACK says so.
-func (s *worker) fault() bool {
+// hasCrashed reports whether the worker has failed by itself. Go ends a process with status 2 after
+// a panic or a fatal error, or with SIGABRT if GOTRACEBACK says so.
+func (s *worker) hasCrashed() bool {
 	if s.failure != "" || s.replaced {
 		return false
 	}
@@ -174,8 +176,8 @@ func (s *worker) fault() bool {
 	return s.status.ExitStatus() > 0
 }
 
-// outcome says for people how the worker has ended.
-func (s *worker) outcome() string {
+// describeExit says for people how the worker has ended.
+func (s *worker) describeExit() string {
 	const goCrash = 2
 	switch {
 	case s.failure != "":

@@ -26,12 +26,12 @@ func (s search) findCallers(tids chan<- int) (programs []string) {
 	self := fmt.Sprintf("/proc/%d/", os.Getpid())
 	for _, dir := range threads {
 		// the first process is systemd, which has to start the sleep
-		if strings.HasPrefix(dir, "/proc/1/") || strings.HasPrefix(dir, self) || !s.usesMount(dir) || s.spares(dir) {
+		if strings.HasPrefix(dir, "/proc/1/") || strings.HasPrefix(dir, self) || !s.usesMount(dir) || s.mustKeepRunning(dir) {
 			continue
 		}
 		tid, _ := strconv.Atoi(filepath.Base(dir))
 		tids <- tid
-		programs = append(programs, fmt.Sprintf("%q (%d)", strings.TrimSpace(read(dir+"/comm")), tid))
+		programs = append(programs, fmt.Sprintf("%q (%d)", strings.TrimSpace(readProcFile(dir+"/comm")), tid))
 	}
 	return programs
 }
@@ -40,7 +40,7 @@ func (s search) findCallers(tids chan<- int) (programs []string) {
 // kernel shows neither which FUSE filesystem a thread waits for, nor whose page it waits for. So a
 // thread counts if it waits for any FUSE answer, or if it is busy and has a file of a mount.
 func (s search) usesMount(thread string) bool {
-	place := read(thread + "/wchan") // the compiler may have merged a function into its caller
+	place := readProcFile(thread + "/wchan") // the compiler may have merged a function into its caller
 	if place == "request_wait_answer" || strings.Contains(place, "fuse_") && !strings.Contains(place, "fuse_dev") {
 		return true
 	}
@@ -50,13 +50,13 @@ func (s search) usesMount(thread string) bool {
 		return false
 	}
 	inMount := func(st *unix.Statx_t) bool { return slices.Contains(s.devices, unix.Mkdev(st.Dev_major, st.Dev_minor)) }
-	return hasFile(thread+"/cwd", inMount) || hasFile(thread+"/fd/*", inMount) ||
-		hasFile(filepath.Join(thread, "../../map_files/*"), inMount)
+	return linksToFile(thread+"/cwd", inMount) || linksToFile(thread+"/fd/*", inMount) ||
+		linksToFile(filepath.Join(thread, "../../map_files/*"), inMount)
 }
 
-// spares reports whether the sleep, or the calls of other programs, may wait for a thread.
-func (s search) spares(thread string) bool {
-	groups := strings.FieldsFunc(read(thread+"/cgroup"), func(r rune) bool { return r == '/' || r == '\n' })
+// mustKeepRunning reports whether the sleep, or the calls of other programs, may wait for a thread.
+func (s search) mustKeepRunning(thread string) bool {
+	groups := strings.FieldsFunc(readProcFile(thread+"/cgroup"), func(r rune) bool { return r == '/' || r == '\n' })
 	if slices.ContainsFunc(groups, func(name string) bool { return slices.Contains(s.spared, name) }) {
 		return true
 	}
@@ -68,13 +68,13 @@ func (s search) spares(thread string) bool {
 
 // servesFuse reports whether a process has /dev/fuse open, under any name.
 func servesFuse(process string) bool {
-	return hasFile(process+"/fd/*", func(st *unix.Statx_t) bool {
+	return linksToFile(process+"/fd/*", func(st *unix.Statx_t) bool {
 		return st.Mode&unix.S_IFMT == unix.S_IFCHR && st.Rdev_major == 10 && st.Rdev_minor == 229
 	})
 }
 
-// hasFile reports whether one of the links in /proc that match pattern leads to a wanted file.
-func hasFile(pattern string, wanted func(*unix.Statx_t) bool) bool {
+// linksToFile reports whether one of the links in /proc that match pattern leads to a wanted file.
+func linksToFile(pattern string, wanted func(*unix.Statx_t) bool) bool {
 	links, _ := filepath.Glob(pattern)
 	return slices.ContainsFunc(links, func(link string) bool {
 		var st unix.Statx_t // with these flags the kernel asks no mount, and also answers for other users' mounts
@@ -84,13 +84,13 @@ func hasFile(pattern string, wanted func(*unix.Statx_t) bool) bool {
 
 // readStat returns a thread's state and the id of its parent, which are "" if it has ended.
 func readStat(thread string) (state, parent string) {
-	stat := read(thread + "/stat")
+	stat := readProcFile(thread + "/stat")
 	_, _ = fmt.Sscan(stat[strings.LastIndexByte(stat, ')')+1:], &state, &parent) // behind the program's name
 	return state, parent
 }
 
-// read returns a file of /proc, or "" if its thread has ended.
-func read(path string) string {
+// readProcFile returns a file of /proc, or "" if its thread has ended.
+func readProcFile(path string) string {
 	b, _ := os.ReadFile(path)
 	return string(b)
 }

@@ -23,16 +23,17 @@ func (m Mount) Unit() string { return escapePath(m.Point) + ".mount" }
 
 // DropIn returns the text of a drop-in that makes the mount unit wait for its disks and servers.
 func (m Mount) DropIn() string {
-	text := "[Unit]\nRequiresMountsFor=" + strings.ReplaceAll(quote(withTargets(m.Dirs)...), "%", "%%") + "\n"
+	text := "[Unit]\nRequiresMountsFor=" + strings.ReplaceAll(quoteWords(withSymlinkTargets(m.Dirs)...), "%", "%%") + "\n"
 	if m.Network {
 		text += "After=" + servers + "\n"
 	}
 	return text
 }
 
-// withTargets adds the places to which symbolic links in dirs lead, because RequiresMountsFor
-// follows no link. The targets need not exist, as their disks may not be mounted yet.
-func withTargets(dirs []string) []string {
+// withSymlinkTargets adds the places to which symbolic links in dirs lead, because
+// RequiresMountsFor follows no link. The targets need not exist, as their disks may not be mounted
+// yet.
+func withSymlinkTargets(dirs []string) []string {
 	all := slices.Clone(dirs)
 	for _, dir := range dirs {
 		for link := dir; link != filepath.Dir(link); link = filepath.Dir(link) {
@@ -49,8 +50,8 @@ func withTargets(dirs []string) []string {
 	return all
 }
 
-// quote joins words to a list in the syntax of systemd.syntax(7).
-func quote(words ...string) string {
+// quoteWords joins words to a list in the syntax of systemd.syntax(7).
+func quoteWords(words ...string) string {
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	var quoted []string
 	for _, word := range words {

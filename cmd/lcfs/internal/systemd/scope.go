@@ -45,11 +45,12 @@ func FindCaller() Caller {
 	if err != nil {
 		return Unmanaged
 	}
-	return callerIn(string(groups))
+	return callerFromCgroups(string(groups))
 }
 
-// callerIn reads the text of /proc/PID/cgroup. The unit is the first name below the slices.
-func callerIn(groups string) Caller {
+// callerFromCgroups reads the text of /proc/PID/cgroup. The unit is the first name below the
+// slices.
+func callerFromCgroups(groups string) Caller {
 	for line := range strings.Lines(groups) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(f) < 3 || f[1] != "" && f[1] != "name=systemd" {
@@ -79,7 +80,7 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, scopeLimit)
 	defer cancel()
 	properties := []string{"DefaultDependencies=no", "Conflicts=umount.target",
-		"Before=umount.target " + quote(m.Unit()), "RequiresMountsFor=" + quote(withTargets(m.Dirs)...)}
+		"Before=umount.target " + quoteWords(m.Unit()), "RequiresMountsFor=" + quoteWords(withSymlinkTargets(m.Dirs)...)}
 	if m.Network {
 		properties = append(properties, "Before=remote-fs.target", "After=network.target network-online.target "+servers)
 	} else {
@@ -94,7 +95,7 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 	newer := []string{"--property=OOMPolicy=continue", "--expand-environment=no"}
 	for n := len(newer); n >= 0; n-- {
 		run := slices.Concat(run, newer[:n])
-		if err = execute(ctx, slices.Concat(run, []string{"--", "true"})...); err == nil {
+		if err = runCommand(ctx, slices.Concat(run, []string{"--", "true"})...); err == nil {
 			// a process id could come again while the scope lives, and a name must be unique
 			return append(run, fmt.Sprintf("--unit=lcfs-mount-%d.scope", rand.Uint64()), "--"), nil
 		}
@@ -108,11 +109,11 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 // MarkNetwork adds _netdev to a mount that mount(8) has not made. The kernel does not store that
 // option; mount(8) keeps it in a table of its own, which systemd watches.
 func (m Mount) MarkNetwork(ctx context.Context, source string) error {
-	return execute(ctx, "mount", "--fake", "--internal-only", "--no-canonicalize", "--types=fuse.lcfs",
+	return runCommand(ctx, "mount", "--fake", "--internal-only", "--no-canonicalize", "--types=fuse.lcfs",
 		"--options=_netdev", "--source="+source, "--target="+m.Point)
 }
 
-func execute(ctx context.Context, args ...string) error {
+func runCommand(ctx context.Context, args ...string) error {
 	if said, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", args[0], err, bytes.TrimSpace(said))
 	}

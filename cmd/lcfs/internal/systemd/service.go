@@ -20,7 +20,7 @@ func CheckServices(ctx context.Context, units ...string) error {
 			"see 'Without systemd' in INSTALL.md")
 	}
 	for _, unit := range units {
-		state, err := systemctl(ctx, "show", "--property=LoadState", "--value", unit)
+		state, err := runSystemctl(ctx, "show", "--property=LoadState", "--value", unit)
 		switch {
 		case err != nil:
 			return err
@@ -36,7 +36,7 @@ func CheckServices(ctx context.Context, units ...string) error {
 
 // Running reports whether a unit is active, or on its way into or out of that state.
 func Running(ctx context.Context, unit string) bool {
-	state, _ := systemctl(ctx, "show", "--property=ActiveState", "--value", unit)
+	state, _ := runSystemctl(ctx, "show", "--property=ActiveState", "--value", unit)
 	return state != "" && state != "inactive" && state != "failed"
 }
 
@@ -49,17 +49,17 @@ func Enabled(unit string) bool {
 // Start enables a unit, and returns when the unit is ready. With restart, a unit that runs starts
 // again, and so reads its settings.
 func Start(ctx context.Context, unit string, restart bool) error {
-	if _, err := systemctl(ctx, "enable", unit); err != nil {
+	if _, err := runSystemctl(ctx, "enable", unit); err != nil {
 		return err
 	}
 	verb := "start"
 	if restart {
 		verb = "restart"
 	}
-	if _, err := systemctl(ctx, verb, unit); err == nil || ctx.Err() != nil {
+	if _, err := runSystemctl(ctx, verb, unit); err == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if why, _ := systemctl(ctx, "show", "--property=StatusText", "--value", unit); why != "" {
+	if why, _ := runSystemctl(ctx, "show", "--property=StatusText", "--value", unit); why != "" {
 		return wire.RemoteError(lcfs.Other, why) // the server's own message
 	}
 	return lcfs.WithRemedy(errors.New("the service has failed"), "see 'journalctl -u %s'", unit)
@@ -71,7 +71,7 @@ func NeededForSleep(ctx context.Context) []string {
 	sleeps := []string{"systemd-suspend.service", "systemd-hibernate.service", "systemd-hybrid-sleep.service",
 		"systemd-suspend-then-hibernate.service"}
 	// a machine without systemd has no such services
-	before, _ := systemctl(ctx, append([]string{"show", "--property=After", "--value", "sleep.target"}, sleeps...)...)
+	before, _ := runSystemctl(ctx, append([]string{"show", "--property=After", "--value", "sleep.target"}, sleeps...)...)
 	units := append(sleeps, "systemd-logind.service", "systemd-journald.service", "systemd-udevd.service",
 		"dbus.service", "dbus-broker.service")
 	for unit := range strings.FieldsSeq(before) {
@@ -82,7 +82,7 @@ func NeededForSleep(ctx context.Context) []string {
 	return units
 }
 
-func systemctl(ctx context.Context, args ...string) (string, error) {
+func runSystemctl(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
 	var said bytes.Buffer
 	cmd.Stderr = &said

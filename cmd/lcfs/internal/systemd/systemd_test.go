@@ -32,7 +32,7 @@ func TestCallerIn(t *testing.T) {
 		"0::/system.slice/system-a.slice/a@b.service/job.scope\n":         Service,
 		"4:memory:/\n1:name=systemd:/system.slice/backup.service\n0::/\n": Service,
 	} {
-		if got := callerIn(groups); got != want {
+		if got := callerFromCgroups(groups); got != want {
 			t.Errorf("the caller in %q is %d, want %d", groups, got, want)
 		}
 	}

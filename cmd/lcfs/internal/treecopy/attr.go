@@ -12,30 +12,31 @@ import (
 // acls lists the extended attributes that new files inherit from their directory.
 var acls = []string{"system.posix_acl_access", "system.posix_acl_default"}
 
-// plain removes the access control lists that a new file has inherited.
-func plain(path string) {
+// removeInheritedACLs removes the access control lists that a new file has inherited.
+func removeInheritedACLs(path string) {
 	for _, name := range acls {
 		_ = unix.Removexattr(path, name) // usually there is none
 	}
 }
 
-// ours reports whether this process can create the copy with its final owner and mode.
-func ours(from place) bool {
+// canCreateWithFinalOwner reports whether this process can create the copy with its final owner and
+// mode.
+func canCreateWithFinalOwner(from sourceFile) bool {
 	return int(from.Uid) == os.Geteuid() && int(from.Gid) == os.Getegid() && from.Mode&0o7000 == 0
 }
 
-// dress gives an open copy the attributes of its source, which is open as src.
-func dress(from place, src, copied *os.File) error {
-	if err := permit(from, src, copied); err != nil {
+// copyAttributes gives an open copy the attributes of its source, which is open as src.
+func copyAttributes(from sourceFile, src, copied *os.File) error {
+	if err := copyPermissions(from, src, copied); err != nil {
 		return err
 	}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, self(copied), []unix.Timespec{from.Atim, from.Mtim}, 0)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, procFDPath(copied), []unix.Timespec{from.Atim, from.Mtim}, 0)
 }
 
-// permit gives an open copy the owner, mode and extended attributes of its source, which is open
-// as src. The source's name may lead to another file by now.
-func permit(from place, src, copied *os.File) error {
-	path, mode := self(copied), from.Mode&0o7777
+// copyPermissions gives an open copy the owner, mode and extended attributes of its source, which
+// is open as src. The source's name may lead to another file by now.
+func copyPermissions(from sourceFile, src, copied *os.File) error {
+	path, mode := procFDPath(copied), from.Mode&0o7777
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
 		if errors.Is(err, unix.EPERM) && !from.exact {
@@ -46,7 +47,7 @@ func permit(from place, src, copied *os.File) error {
 			return err
 		}
 	}
-	if err := xattrs(from, self(src), path); err != nil {
+	if err := copyXattrs(from, procFDPath(src), path); err != nil {
 		return err
 	}
 	if from.Mode&unix.S_IFMT == unix.S_IFLNK || from.dressed {
@@ -55,10 +56,10 @@ func permit(from place, src, copied *os.File) error {
 	return unix.Chmod(path, mode)
 }
 
-// xattrs copies extended attributes, including access control lists. For users other than root it
-// skips the attributes that only root may set.
-func xattrs(from place, src, path string) error {
-	list, err := grown(func(b []byte) (int, error) { return unix.Listxattr(src, b) })
+// copyXattrs copies extended attributes, including access control lists. For users other than root
+// it skips the attributes that only root may set.
+func copyXattrs(from sourceFile, src, path string) error {
+	list, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Listxattr(src, b) })
 	if errors.Is(err, unix.ENOTSUP) || len(list) == 0 && err == nil {
 		return nil
 	}
@@ -70,7 +71,7 @@ func xattrs(from place, src, path string) error {
 		names = append(slices.Delete(names, i, i+1), acls[0])
 	}
 	for _, name := range names {
-		value, err := grown(func(b []byte) (int, error) { return unix.Getxattr(src, name, b) })
+		value, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Getxattr(src, name, b) })
 		if err == nil {
 			err = unix.Setxattr(path, name, value, 0)
 		}
@@ -84,11 +85,11 @@ func xattrs(from place, src, path string) error {
 
 // Xattr returns an extended attribute.
 func Xattr(path, name string) ([]byte, error) {
-	return grown(func(b []byte) (int, error) { return unix.Getxattr(path, name, b) })
+	return readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Getxattr(path, name, b) })
 }
 
-// grown calls read with a buffer that is large enough for the result.
-func grown(read func([]byte) (int, error)) ([]byte, error) {
+// readWithGrowingBuffer calls read with a buffer that is large enough for the result.
+func readWithGrowingBuffer(read func([]byte) (int, error)) ([]byte, error) {
 	for {
 		n, err := read(nil)
 		if n == 0 || err != nil {

@@ -38,13 +38,13 @@ type Copier struct {
 
 	places chan struct{}
 	mu     sync.Mutex
-	links  map[inode]*first // files with several names; guarded by mu
+	links  map[inode]*firstCopy // files with several names; guarded by mu
 }
 
 type inode struct{ dev, ino uint64 }
 
-// first is the first copy of a file with several names.
-type first struct {
+// firstCopy is the first copy of a file with several names.
+type firstCopy struct {
 	made chan struct{} // closed when the copy exists or has failed
 	is   inode         // zero if the copy has failed
 	path string        // of the copy, or deep.Path
@@ -55,7 +55,7 @@ type first struct {
 // NewCopier returns a Copier that reports each failure to failed, one call at a time.
 func NewCopier(failed func(error)) *Copier {
 	var mu sync.Mutex
-	return &Copier{places: make(chan struct{}, beside), links: map[inode]*first{}, Failed: func(err error) {
+	return &Copier{places: make(chan struct{}, beside), links: map[inode]*firstCopy{}, Failed: func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		failed(err)
@@ -65,17 +65,17 @@ func NewCopier(failed func(error)) *Copier {
 // Copy copies from/name to to/as, which must not exist. It returns only an error of that top entry;
 // errors below it go to Failed. Once ctx ends, Copy starts no new file.
 func (c *Copier) Copy(ctx context.Context, from *Dir, name string, to *Dir, as string) error {
-	st, err := from.existing(name)
+	st, err := from.statExisting(name)
 	if err != nil {
 		return err
 	}
-	return c.copy(ctx, place{dir: from, name: name, Stat_t: st}, to, as, true)
+	return c.copyEntry(ctx, sourceFile{dir: from, name: name, Stat_t: st}, to, as, true)
 }
 
 // Clone copies the content and the attributes of the directory from/name into the empty directory
 // to, as a Copier with Exact does. It stops at the first failure.
 func Clone(ctx context.Context, from *Dir, name string, to *Dir) error {
-	st, err := from.existing(name)
+	st, err := from.statExisting(name)
 	if err != nil {
 		return err
 	}
@@ -83,12 +83,12 @@ func Clone(ctx context.Context, from *Dir, name string, to *Dir) error {
 	defer stop(nil)
 	c := NewCopier(stop)
 	c.Exact = true
-	err = c.fill(ctx, place{dir: from, name: name, Stat_t: st, exact: true}, to, true)
+	err = c.copyDirContent(ctx, sourceFile{dir: from, name: name, Stat_t: st, exact: true}, to, true)
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// place is a file to copy.
-type place struct {
+// sourceFile is a file to copy.
+type sourceFile struct {
 	dir  *Dir
 	name string
 	*unix.Stat_t
@@ -96,18 +96,18 @@ type place struct {
 	exact   bool // Copier.Exact
 }
 
-// copy implements Copy. If top is set, the copy may inherit access control lists from to, which
-// must be removed.
-func (c *Copier) copy(ctx context.Context, from place, to *Dir, as string, top bool) (err error) {
+// copyEntry implements Copy. If top is set, the copy may inherit access control lists from to,
+// which must be removed.
+func (c *Copier) copyEntry(ctx context.Context, from sourceFile, to *Dir, as string, top bool) (err error) {
 	from.exact = c.Exact
 	switch from.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
-		err = c.tree(ctx, from, to, as, top)
+		err = c.copyDir(ctx, from, to, as, top)
 	default:
 		if from.Nlink > 1 {
-			err = c.linked(from, to, as, top)
+			err = c.copyHardLinked(from, to, as, top)
 		} else {
-			err = c.single(from, to, as, top)
+			err = c.copyNonDirectory(from, to, as, top)
 		}
 	}
 	if err == nil {
@@ -116,35 +116,35 @@ func (c *Copier) copy(ctx context.Context, from place, to *Dir, as string, top b
 	return err
 }
 
-// tree copies a directory.
-func (c *Copier) tree(ctx context.Context, from place, to *Dir, as string, top bool) error {
+// copyDir copies a directory.
+func (c *Copier) copyDir(ctx context.Context, from sourceFile, to *Dir, as string, top bool) error {
 	if to.depth >= maxDepth {
-		return from.dir.fail("copy", from.name, errTooDeep)
+		return from.dir.pathError("copy", from.name, errTooDeep)
 	}
-	made, err := to.newDir(as)
+	made, err := to.createDir(as)
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	if err = c.fill(ctx, from, made, top); errors.Is(err, ErrLacking) {
+	if err = c.copyDirContent(ctx, from, made, top); errors.Is(err, ErrLacking) {
 		_ = unix.Unlinkat(to.Fd(), as, unix.AT_REMOVEDIR) // it would pass for a copy
 	}
 	return err
 }
 
-// fill copies the content of a directory into the new directory dst. dst gets its attributes last,
-// because its mode may forbid writing, and each new name changes its times.
-func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error {
-	src, err := from.dir.dirAs(from.name, from.Stat_t)
+// copyDirContent copies the content of a directory into the new directory dst. dst gets its
+// attributes last, because its mode may forbid writing, and each new name changes its times.
+func (c *Copier) copyDirContent(ctx context.Context, from sourceFile, dst *Dir, top bool) error {
+	src, err := from.dir.openExpectedDir(from.name, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
 	if top {
-		plain(self(dst.f))
+		removeInheritedACLs(procFDPath(dst.f))
 		_ = dst.f.Chmod(0o700) // an inherited set-group-ID bit would give the copies another group
 	}
-	names, err := src.names()
+	names, err := src.listNames()
 	if err != nil {
 		c.Failed(err)
 	}
@@ -158,9 +158,9 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 			switch {
 			case err == nil && st == nil: // deleted meanwhile
 			case err == nil && st.Dev != from.Dev:
-				err = src.fail("copy", name, errors.New("it is another filesystem"))
+				err = src.pathError("copy", name, errors.New("it is another filesystem"))
 			case err == nil:
-				err = c.copy(ctx, place{dir: src, name: name, Stat_t: st}, dst, name, false)
+				err = c.copyEntry(ctx, sourceFile{dir: src, name: name, Stat_t: st}, dst, name, false)
 			}
 			if err != nil {
 				c.Failed(err)
@@ -177,23 +177,23 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 		}
 	}
 	copies.Wait()
-	return dst.fail("set attributes of", "", dress(from, src.f, dst.f))
+	return dst.pathError("set attributes of", "", copyAttributes(from, src.f, dst.f))
 }
 
-// linked copies a file with several names once, and creates its other names as hard links.
-func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
+// copyHardLinked copies a file with several names once, and creates its other names as hard links.
+func (c *Copier) copyHardLinked(from sourceFile, to *Dir, as string, top bool) error {
 	key := inode{from.Dev, from.Ino}
 	c.mu.Lock()
 	f := c.links[key]
 	if f == nil {
-		f = &first{made: make(chan struct{}), path: to.path(as)}
+		f = &firstCopy{made: make(chan struct{}), path: to.path(as)}
 		if to.above != nil {
 			f.path, f.deep, f.name = to.Path, to, as
 		}
 		c.links[key] = f
 		c.mu.Unlock()
 		defer close(f.made)
-		err := c.single(from, to, as, top)
+		err := c.copyNonDirectory(from, to, as, top)
 		if st, e := to.stat(as); err == nil && e == nil && st != nil {
 			f.is = inode{st.Dev, st.Ino}
 		}
@@ -202,15 +202,15 @@ func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 	c.mu.Unlock()
 	<-f.made
 	if f.is != (inode{}) {
-		if err := c.link(f, to, as); err == nil || c.Exact {
-			return to.fail("link", as, err)
+		if err := c.addHardLink(f, to, as); err == nil || c.Exact {
+			return to.pathError("link", as, err)
 		}
 	}
-	return c.single(from, to, as, top) // the link failed, perhaps at the limit of links
+	return c.copyNonDirectory(from, to, as, top) // the link failed, perhaps at the limit of links
 }
 
-// moved records that a copy was renamed, so that later hard links find it.
-func (c *Copier) moved(from, to string) {
+// noteRename records that a copy was renamed, so that later hard links find it.
+func (c *Copier) noteRename(from, to string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, f := range c.links {
@@ -220,9 +220,9 @@ func (c *Copier) moved(from, to string) {
 	}
 }
 
-// link gives a copy another name. The copy's directory may be closed by now, so link opens the
-// path, and first checks that it still leads to the copy.
-func (c *Copier) link(f *first, to *Dir, as string) error {
+// addHardLink gives a copy another name. The copy's directory may be closed by now, so addHardLink
+// opens the path, and first checks that it still leads to the copy.
+func (c *Copier) addHardLink(f *firstCopy, to *Dir, as string) error {
 	dir, name := unix.AT_FDCWD, f.path
 	if f.deep != nil {
 		again, err := f.deep.reopen(f.path)
@@ -242,15 +242,15 @@ func (c *Copier) link(f *first, to *Dir, as string) error {
 	if err := unix.Fstat(fd, &st); err != nil || f.is != (inode{st.Dev, st.Ino}) {
 		return unix.ESTALE
 	}
-	return unix.Linkat(unix.AT_FDCWD, self(copied), to.Fd(), as, unix.AT_SYMLINK_FOLLOW)
+	return unix.Linkat(unix.AT_FDCWD, procFDPath(copied), to.Fd(), as, unix.AT_SYMLINK_FOLLOW)
 }
 
-// single copies a file of any type other than a directory.
-func (c *Copier) single(from place, to *Dir, as string, top bool) error {
+// copyNonDirectory copies a file of any type other than a directory.
+func (c *Copier) copyNonDirectory(from sourceFile, to *Dir, as string, top bool) error {
 	if from.Mode&unix.S_IFMT == unix.S_IFREG {
-		return c.file(from, to, as, top)
+		return c.copyRegularFile(from, to, as, top)
 	}
-	src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_PATH)
+	src, err := from.dir.openExpectedFile(from.name, from.Stat_t, unix.O_PATH)
 	if err != nil {
 		return err
 	}
@@ -259,66 +259,66 @@ func (c *Copier) single(from place, to *Dir, as string, top bool) error {
 		var target [unix.PathMax]byte // the kernel makes no longer one
 		n, failed := unix.Readlinkat(int(src.Fd()), "", target[:])
 		if failed != nil {
-			return from.dir.fail("readlink", from.name, failed)
+			return from.dir.pathError("readlink", from.name, failed)
 		}
 		err = unix.Symlinkat(string(target[:n]), to.Fd(), as)
 	} else {
 		err = unix.Mknodat(to.Fd(), as, from.Mode, int(from.Rdev))
 	}
 	if err != nil {
-		return to.fail("make", as, err)
+		return to.pathError("make", as, err)
 	}
-	made, err := to.made(as, from.Stat_t)
+	made, err := to.openNewNode(as, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	return to.fail("set attributes of", as, dress(from, src, made))
+	return to.pathError("set attributes of", as, copyAttributes(from, src, made))
 }
 
-// file copies a regular file. Source and copy then share their bytes.
-func (c *Copier) file(from place, to *Dir, as string, top bool) error {
-	src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_RDONLY)
+// copyRegularFile copies a regular file. Source and copy then share their bytes.
+func (c *Copier) copyRegularFile(from sourceFile, to *Dir, as string, top bool) error {
+	src, err := from.dir.openExpectedFile(from.name, from.Stat_t, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
 	mode := uint32(0o600)
-	if from.dressed = !top && !c.Exact && ours(from); from.dressed {
+	if from.dressed = !top && !c.Exact && canCreateWithFinalOwner(from); from.dressed {
 		mode = from.Mode & 0o777
 	}
-	dst, unnamed, err := c.begin(to, as, mode)
+	dst, unnamed, err := c.createTarget(to, as, mode)
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
 	if top {
-		plain(self(dst))
+		removeInheritedACLs(procFDPath(dst))
 	}
-	if err := c.content(src, dst, from.Size); err != nil {
+	if err := c.copyBytes(src, dst, from.Size); err != nil {
 		if !unnamed {
 			_ = unix.Unlinkat(to.Fd(), as, 0) // half a file is worse than none
 		}
-		return to.fail("copy to", as, err)
+		return to.pathError("copy to", as, err)
 	}
-	err = dress(from, src, dst)
+	err = copyAttributes(from, src, dst)
 	if unnamed {
-		if e := unix.Linkat(unix.AT_FDCWD, self(dst), to.Fd(), as, unix.AT_SYMLINK_FOLLOW); e != nil {
-			return to.fail("make", as, e)
+		if e := unix.Linkat(unix.AT_FDCWD, procFDPath(dst), to.Fd(), as, unix.AT_SYMLINK_FOLLOW); e != nil {
+			return to.pathError("make", as, e)
 		}
 	}
 	if e := dst.Close(); err == nil {
 		err = e // close reports errors of writing back
 	}
-	return to.fail("set attributes of", as, err)
+	return to.pathError("set attributes of", as, err)
 }
 
 // seekAbove is the size above which a file's holes are skipped. One request copies only so much,
 // also of a hole, and a sparse file may have petabytes.
 const seekAbove = 1 << 30
 
-// content copies the bytes of src, which had this size a moment ago, into the empty file dst.
-func (c *Copier) content(src, dst *os.File, size int64) error {
+// copyBytes copies the bytes of src, which had this size a moment ago, into the empty file dst.
+func (c *Copier) copyBytes(src, dst *os.File, size int64) error {
 	for off := int64(0); size > 0; {
 		if size > seekAbove {
 			data, err := src.Seek(off, unix.SEEK_DATA)
@@ -343,9 +343,9 @@ func (c *Copier) content(src, dst *os.File, size int64) error {
 	return nil
 }
 
-// begin creates the target file. If unnamed is true, the file has no name yet, and vanishes unless
-// the caller links it.
-func (c *Copier) begin(to *Dir, as string, mode uint32) (f *os.File, unnamed bool, err error) {
+// createTarget creates the target file. If unnamed is true, the file has no name yet, and vanishes
+// unless the caller links it.
+func (c *Copier) createTarget(to *Dir, as string, mode uint32) (f *os.File, unnamed bool, err error) {
 	if c.Whole {
 		f, err = to.OpenFile(".", unix.O_WRONLY|unix.O_TMPFILE, mode)
 		if err == nil || !errors.Is(err, unix.EOPNOTSUPP) { // kernels before 6.2 lack O_TMPFILE here

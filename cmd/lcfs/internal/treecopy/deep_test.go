@@ -61,9 +61,9 @@ func TestDeepNames(t *testing.T) {
 			if st.Mode&unix.S_IFMT != unix.S_IFDIR {
 				return nil
 			}
-			return d.each(name, st, age)
+			return d.forEachInSubdir(name, st, age)
 		}
-		st, err := d.existing(name)
+		st, err := d.statExisting(name)
 		must(t, errors.Join(err, age(d, name, st)))
 		s, err := d.Survey(t.Context(), name, nil, new(atomic.Int64))
 		must(t, err)

@@ -22,7 +22,7 @@ type Dir struct {
 	name  string
 
 	depth  int      // below the directory of Open
-	marked []string // cached result of with; nil before the first call
+	marked []string // cached result of namesContaining; nil before the first call
 }
 
 // Open opens the directory at path.
@@ -49,24 +49,24 @@ func (d *Dir) Dir(name string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.below(name, f), nil
+	return d.newSubdir(name, f), nil
 }
 
-// dirAs is like Dir, but fails unless the directory is the inode that is describes.
-func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
-	f, err := d.openAs(name, is, unix.O_RDONLY|unix.O_DIRECTORY)
+// openExpectedDir is like Dir, but fails unless the directory is the inode that is describes.
+func (d *Dir) openExpectedDir(name string, is *unix.Stat_t) (*Dir, error) {
+	f, err := d.openExpectedFile(name, is, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return nil, err
 	}
-	return d.below(name, f), nil
+	return d.newSubdir(name, f), nil
 }
 
 // maxPath is the longest Path. The kernel takes it with any name behind it. Without a limit, the
 // paths of a deep tree would take memory by the square of its depth.
 const maxPath = unix.PathMax - 2 - unix.NAME_MAX
 
-// below returns the Dir for f, which is the subdirectory name.
-func (d *Dir) below(name string, f *os.File) *Dir {
+// newSubdir returns the Dir for f, which is the subdirectory name.
+func (d *Dir) newSubdir(name string, f *os.File) *Dir {
 	sub := &Dir{f: f, Path: d.path(name), depth: d.depth + 1}
 	if d.above != nil || len(sub.Path) > maxPath {
 		sub.Path, sub.above, sub.name = d.Path, d, name
@@ -77,13 +77,13 @@ func (d *Dir) below(name string, f *os.File) *Dir {
 // path returns the path of name, which is only good for messages if d lies below maxPath.
 func (d *Dir) path(name string) string {
 	if d.above != nil {
-		return abridge(d.Path, name)
+		return abridgePath(d.Path, name)
 	}
 	return filepath.Join(d.Path, name)
 }
 
-// abridge names a file far below path, for messages.
-func abridge(path, name string) string { return fmt.Sprintf("%.200s…/%s", path, name) }
+// abridgePath names a file far below path, for messages.
+func abridgePath(path, name string) string { return fmt.Sprintf("%.200s…/%s", path, name) }
 
 // reopen opens d again, given that its Path is now this one.
 func (d *Dir) reopen(path string) (*Dir, error) {
@@ -105,11 +105,11 @@ func (d *Dir) OpenFile(name string, flags int, mode uint32) (*os.File, error) {
 		if err == nil {
 			return os.NewFile(uintptr(fd), d.path(name)), nil
 		}
-		if flags&unix.O_DIRECTORY != 0 && lacks(d.at(name), err) {
+		if flags&unix.O_DIRECTORY != 0 && isMissingFromSnapshot(d.procPath(name), err) {
 			err = ErrLacking
 		}
 		if !errors.Is(err, unix.EINTR) {
-			return nil, d.fail("open", name, err)
+			return nil, d.pathError("open", name, err)
 		}
 	}
 }
@@ -117,17 +117,17 @@ func (d *Dir) OpenFile(name string, flags int, mode uint32) (*os.File, error) {
 // ErrLacking is the error for the top directory of a project that a snapshot lacks.
 var ErrLacking = errors.New("the snapshot lacks this project, because its snapshots were off")
 
-// lacks reports whether err, the error of opening a directory in a mount, means ErrLacking. The
-// kernel checks permissions itself, so any other EACCES comes from the mount.
-func lacks(path string, err error) bool {
+// isMissingFromSnapshot reports whether err, the error of opening a directory in a mount, means
+// ErrLacking. The kernel checks permissions itself, so any other EACCES comes from the mount.
+func isMissingFromSnapshot(path string, err error) bool {
 	return errors.Is(err, unix.EACCES) && unix.Access(path, unix.R_OK) == nil
 }
 
 // errSwapped means that another process gave the name to another file in the meantime.
 var errSwapped = errors.New("it was replaced by another file meanwhile")
 
-// openAs is like OpenFile, but fails unless the file is the inode that is describes.
-func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) {
+// openExpectedFile is like OpenFile, but fails unless the file is the inode that is describes.
+func (d *Dir) openExpectedFile(name string, is *unix.Stat_t, flags int) (*os.File, error) {
 	f, err := d.OpenFile(name, flags|unix.O_NONBLOCK, 0) // opening a pipe would wait for a writer
 	if err != nil {
 		return nil, err
@@ -138,16 +138,16 @@ func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) 
 	}
 	if err != nil {
 		f.Close()
-		return nil, d.fail("open", name, err)
+		return nil, d.pathError("open", name, err)
 	}
 	return f, nil
 }
 
-// newDir creates a directory and opens it. If another process swaps the directory in between,
-// newDir accepts the substitute only if it is empty and belongs to this user.
-func (d *Dir) newDir(name string) (*Dir, error) {
+// createDir creates a directory and opens it. If another process swaps the directory in between,
+// createDir accepts the substitute only if it is empty and belongs to this user.
+func (d *Dir) createDir(name string) (*Dir, error) {
 	if err := unix.Mkdirat(d.Fd(), name, 0o700); err != nil {
-		return nil, d.fail("make", name, err)
+		return nil, d.pathError("make", name, err)
 	}
 	made, err := d.Dir(name)
 	if err != nil {
@@ -160,14 +160,14 @@ func (d *Dir) newDir(name string) (*Dir, error) {
 	}
 	if err != nil {
 		made.Close()
-		return nil, d.fail("make", name, err)
+		return nil, d.pathError("make", name, err)
 	}
 	return made, nil
 }
 
-// made opens a link or device that this process has just created, in order to set its attributes.
-// The file must have the type and device number of like.
-func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
+// openNewNode opens a link or device that this process has just created, in order to set its
+// attributes. The file must have the type and device number of like.
+func (d *Dir) openNewNode(name string, like *unix.Stat_t) (*os.File, error) {
 	f, err := d.OpenFile(name, unix.O_PATH, 0)
 	if err != nil {
 		return nil, err
@@ -180,13 +180,13 @@ func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, d.fail("make", name, err)
+		return nil, d.pathError("make", name, err)
 	}
 	return f, nil
 }
 
-// names lists the directory. It works only once for each Dir.
-func (d *Dir) names() ([]string, error) { return d.f.Readdirnames(-1) }
+// listNames lists the directory. It works only once for each Dir.
+func (d *Dir) listNames() ([]string, error) { return d.f.Readdirnames(-1) }
 
 // Names lists the directory as it is now.
 func (d *Dir) Names() ([]string, error) {
@@ -195,14 +195,14 @@ func (d *Dir) Names() ([]string, error) {
 		return nil, err
 	}
 	defer again.Close()
-	return again.names()
+	return again.listNames()
 }
 
-// with lists the names that contain mark, and caches the list. Callers must always pass the same
-// mark, and must not also call names.
-func (d *Dir) with(mark string) []string {
+// namesContaining lists the names that contain mark, and caches the list. Callers must always pass
+// the same mark, and must not also call listNames.
+func (d *Dir) namesContaining(mark string) []string {
 	if d.marked == nil {
-		all, _ := d.names()
+		all, _ := d.listNames()
 		d.marked = slices.DeleteFunc(append([]string{}, all...),
 			func(name string) bool { return !strings.Contains(name, mark) })
 	}
@@ -216,26 +216,26 @@ func (d *Dir) stat(name string) (*unix.Stat_t, error) {
 	if errors.Is(err, unix.ENOENT) {
 		return nil, nil
 	}
-	return &st, d.fail("stat", name, err)
+	return &st, d.pathError("stat", name, err)
 }
 
-// existing is like stat, for a name that must exist.
-func (d *Dir) existing(name string) (*unix.Stat_t, error) {
+// statExisting is like stat, for a name that must exist.
+func (d *Dir) statExisting(name string) (*unix.Stat_t, error) {
 	st, err := d.stat(name)
 	if err == nil && st == nil {
-		err = d.fail("stat", name, unix.ENOENT)
+		err = d.pathError("stat", name, unix.ENOENT)
 	}
 	return st, err
 }
 
-// at returns a path to name in d that stays valid if d is renamed, for system calls that take no
-// descriptor.
-func (d *Dir) at(name string) string { return self(d.f) + "/" + name }
+// procPath returns a path to name in d that stays valid if d is renamed, for system calls that take
+// no descriptor.
+func (d *Dir) procPath(name string) string { return procFDPath(d.f) + "/" + name }
 
-// self returns a path that leads to an open file.
-func self(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
+// procFDPath returns a path that leads to an open file.
+func procFDPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
-func (d *Dir) fail(op, name string, err error) error {
+func (d *Dir) pathError(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -31,24 +31,24 @@ const (
 // same name, Draft waits for that process, and calls waiting once. The error is unix.EEXIST if as
 // exists.
 func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, error) {
-	n := &Draft{dir: d, as: as, mark: "." + shortened(as) + markSuffix}
+	n := &Draft{dir: d, as: as, mark: "." + truncateName(as) + markSuffix}
 	if rest, err := d.stat(n.mark); err != nil || rest == nil {
-		if err := n.vacant(); err != nil {
+		if err := n.refuseExistingName(); err != nil {
 			return nil, err
 		}
 	}
-	first, err := n.take(ctx, waiting)
+	first, err := n.lockMark(ctx, waiting)
 	if err != nil {
 		return nil, err
 	}
 	if !first {
-		err = n.removeOld()
+		err = n.removeLeftovers()
 	}
 	if err == nil {
-		err = n.vacant()
+		err = n.refuseExistingName()
 	}
 	if err != nil {
-		n.end()
+		n.unlockMark()
 		return nil, err
 	}
 	n.Name = n.newName()
@@ -66,17 +66,17 @@ func DraftFor(name string) (as string, ok bool) {
 
 func (n *Draft) newName() string { return n.mark + "-" + rand.Text() }
 
-func (n *Draft) vacant() error {
+func (n *Draft) refuseExistingName() error {
 	is, err := n.dir.stat(n.as)
 	if err == nil && is != nil {
-		err = n.dir.fail("make", n.as, unix.EEXIST)
+		err = n.dir.pathError("make", n.as, unix.EEXIST)
 	}
 	return err
 }
 
-// take locks the mark. first is true if there was no mark, so no Draft for this name was
+// lockMark locks the mark. first is true if there was no mark, so no Draft for this name was
 // interrupted.
-func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error) {
+func (n *Draft) lockMark(ctx context.Context, waiting func()) (first bool, err error) {
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(lockEvery) {
 		first = true
 		n.lock, err = n.dir.OpenFile(n.mark, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL, 0o600)
@@ -91,12 +91,12 @@ func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error
 			return false, err
 		}
 		err = unix.Flock(int(n.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil && n.holds() {
+		if err == nil && n.holdsMark() {
 			return first, nil
 		}
 		n.lock.Close()
 		if err != nil && !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, unix.EINTR) {
-			return false, n.dir.fail("lock", n.mark, err)
+			return false, n.dir.pathError("lock", n.mark, err)
 		}
 		if waiting != nil && time.Since(began) > sayAfter {
 			waiting()
@@ -106,15 +106,15 @@ func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error
 	return false, ctx.Err()
 }
 
-// holds reports whether the lock is on the file that has the mark's name now.
-func (n *Draft) holds() bool {
+// holdsMark reports whether the lock is on the file that has the mark's name now.
+func (n *Draft) holdsMark() bool {
 	var st unix.Stat_t
 	is, err := n.dir.stat(n.mark)
 	return err == nil && is != nil && unix.Fstat(int(n.lock.Fd()), &st) == nil && st.Ino == is.Ino
 }
 
-// removeOld removes the leftovers of interrupted drafts.
-func (n *Draft) removeOld() error {
+// removeLeftovers removes the leftovers of interrupted drafts.
+func (n *Draft) removeLeftovers() error {
 	names, err := n.dir.Names()
 	for _, name := range names {
 		if !strings.HasPrefix(name, n.mark+"-") || err != nil {
@@ -128,15 +128,15 @@ func (n *Draft) removeOld() error {
 		} else if errors.Is(err, unix.ENOENT) {
 			err = nil
 		} else {
-			err = n.dir.fail("remove", name, err)
+			err = n.dir.pathError("remove", name, err)
 		}
 	}
 	return err
 }
 
-// end removes the mark, unless it is another process's by now, and releases the lock.
-func (n *Draft) end() {
-	if unix.Flock(int(n.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil && n.holds() {
+// unlockMark removes the mark, unless it is another process's by now, and releases the lock.
+func (n *Draft) unlockMark() {
+	if unix.Flock(int(n.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil && n.holdsMark() {
 		_ = unix.Unlinkat(n.dir.Fd(), n.mark, 0)
 	}
 	n.lock.Close()
@@ -148,16 +148,16 @@ func (n *Draft) Publish() error {
 	dir := n.dir.Fd()
 	err := unix.Renameat2(dir, n.Name, dir, n.as, unix.RENAME_NOREPLACE)
 	if err == nil {
-		n.end()
+		n.unlockMark()
 	}
-	return n.dir.fail("make", n.as, err)
+	return n.dir.pathError("make", n.as, err)
 }
 
 // Discard removes the draft, complete or not.
 func (n *Draft) Discard() error {
 	err := n.dir.Remove(n.Name)
 	if err == nil {
-		n.end()
+		n.unlockMark()
 	} else {
 		n.lock.Close() // keep the mark, so that the next Draft tries again
 	}

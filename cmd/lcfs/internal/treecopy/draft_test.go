@@ -103,7 +103,7 @@ func TestDraftWithLostLock(t *testing.T) {
 		t.Fatal("a draft was published while its files were being removed")
 	}
 	must(t, old.Discard())
-	if !next.holds() {
+	if !next.holdsMark() {
 		t.Error("the old maker has removed its successor's mark")
 	}
 }

@@ -19,14 +19,14 @@ func (d *Dir) GiveToGroup(ctx context.Context, gid uint32, failed func(error)) e
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if _, err := giveFile(d.f, gid); err != nil {
-		return d.fail("change the group of", ".", err)
+	if _, err := giveFileToGroup(d.f, gid); err != nil {
+		return d.pathError("change the group of", ".", err)
 	}
-	return d.giveEntries(ctx, gid, failed)
+	return d.giveEntriesToGroup(ctx, gid, failed)
 }
 
-// giveEntries takes one name at a time, because a user chooses how many there are.
-func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) error {
+// giveEntriesToGroup takes one name at a time, because a user chooses how many there are.
+func (d *Dir) giveEntriesToGroup(ctx context.Context, gid uint32, failed func(error)) error {
 	list, err := d.Dir(".")
 	if err != nil {
 		return err
@@ -39,8 +39,8 @@ func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) e
 		} else if err != nil {
 			return err
 		}
-		switch err := d.giveEntry(ctx, next[0], gid, failed); {
-		case err == nil, vanished(err):
+		switch err := d.giveEntryToGroup(ctx, next[0], gid, failed); {
+		case err == nil, isAlreadyRemoved(err):
 		case errors.Is(err, unix.EIO), errors.Is(err, errTooDeep):
 			failed(err)
 		default:
@@ -49,8 +49,8 @@ func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) e
 	}
 }
 
-// giveEntry resolves the name only once, because a user may replace it at any time.
-func (d *Dir) giveEntry(ctx context.Context, name string, gid uint32, failed func(error)) error {
+// giveEntryToGroup resolves the name only once, because a user may replace it at any time.
+func (d *Dir) giveEntryToGroup(ctx context.Context, name string, gid uint32, failed func(error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -62,18 +62,18 @@ func (d *Dir) giveEntry(ctx context.Context, name string, gid uint32, failed fun
 	if isMountRoot(int(f.Fd())) {
 		return nil
 	}
-	isDir, err := giveFile(f, gid)
+	isDir, err := giveFileToGroup(f, gid)
 	if isDir && err == nil {
 		if d.depth < maxDepth {
-			return d.below(name, f).giveEntries(ctx, gid, failed)
+			return d.newSubdir(name, f).giveEntriesToGroup(ctx, gid, failed)
 		}
 		err = errTooDeep
 	}
-	return d.fail("change the group of", name, err)
+	return d.pathError("change the group of", name, err)
 }
 
-// giveFile changes an open file only as far as necessary, so a second call changes nothing.
-func giveFile(f *os.File, gid uint32) (isDir bool, err error) {
+// giveFileToGroup changes an open file only as far as necessary, so a second call changes nothing.
+func giveFileToGroup(f *os.File, gid uint32) (isDir bool, err error) {
 	var st unix.Stat_t
 	fd := int(f.Fd())
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT == unix.S_IFLNK {
@@ -94,7 +94,7 @@ func giveFile(f *os.File, gid uint32) (isDir bool, err error) {
 		want &^= unix.S_ISUID | unix.S_ISGID
 	}
 	if want != st.Mode {
-		err = unix.Chmod(self(f), want&0o7777)
+		err = unix.Chmod(procFDPath(f), want&0o7777)
 	}
 	return isDir, err
 }

@@ -28,9 +28,9 @@ func TestSourceExchanged(t *testing.T) {
 				t.Skip(err)
 			}
 			source, target := open(t, from), open(t, to)
-			st, err := source.existing("mine")
+			st, err := source.statExisting("mine")
 			must(t, err)
-			mine := place{dir: source, name: "mine", Stat_t: st}
+			mine := sourceFile{dir: source, name: "mine", Stat_t: st}
 			exchange := func(error) {
 				must(t, unix.Renameat2(source.Fd(), "mine", source.Fd(), "closed", unix.RENAME_EXCHANGE))
 			}
@@ -38,20 +38,20 @@ func TestSourceExchanged(t *testing.T) {
 			switch kind {
 			case "directory": // the taken name fails between the content and the attributes
 				must(t, create(to+"/copy"))
-				must(t, c.fill(t.Context(), mine, open(t, to+"/copy"), true))
+				must(t, c.copyDirContent(t.Context(), mine, open(t, to+"/copy"), true))
 			case "restored":
 				must(t, create(to+"/mine"))
-				is, err := target.existing("mine")
+				is, err := target.statExisting("mine")
 				must(t, err)
 				exchange(nil)
-				_ = (&Restorer{Copier: c, Told: func(Outcome, string) {}}).permit(mine, target, is)
+				_ = (&Restorer{Copier: c, Told: func(Outcome, string) {}}).restorePermissions(mine, target, is)
 				must(t, os.Rename(to+"/mine", to+"/copy"))
 			default:
 				must(t, c.Copy(t.Context(), source, "closed", target, "closed"))
 				_, err := unix.Lgetxattr(to+"/closed", secret, nil) // a file's own attribute is copied
 				must(t, err)
 				exchange(nil)
-				_ = c.copy(t.Context(), mine, target, "copy", true)
+				_ = c.copyEntry(t.Context(), mine, target, "copy", true)
 			}
 			if _, err := unix.Lgetxattr(to+"/copy", secret, nil); err == nil {
 				t.Error("the copy has an attribute of the other file")

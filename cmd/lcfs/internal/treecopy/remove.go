@@ -44,28 +44,30 @@ type level struct {
 	left []string // the first is being removed
 }
 
-// vanished reports whether another process, which removes the same tree, has been faster.
-func vanished(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) }
+// isAlreadyRemoved reports whether another process, which removes the same tree, has been faster.
+func isAlreadyRemoved(err error) bool {
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE)
+}
 
 // removeNext removes the next name. If that is a directory, removeNext enters it and closes l.dir.
 func (l *level) removeNext() (sub *level, err error) {
 	name := l.left[0]
 	if err = unix.Unlinkat(l.dir.Fd(), name, 0); err == unix.EISDIR {
-		if sub, err = l.enter(name); err == nil {
+		if sub, err = l.enterSubdir(name); err == nil {
 			l.dir.Close()
 			return sub, nil
 		}
 	} else {
-		err = l.dir.fail("remove", name, err)
+		err = l.dir.pathError("remove", name, err)
 	}
-	if l.left = l.left[1:]; vanished(err) {
+	if l.left = l.left[1:]; isAlreadyRemoved(err) {
 		return nil, nil
 	}
 	return nil, err
 }
 
-// enter opens and lists a subdirectory, even if its mode forbids that.
-func (l *level) enter(name string) (*level, error) {
+// enterSubdir opens and lists a subdirectory, even if its mode forbids that.
+func (l *level) enterSubdir(name string) (*level, error) {
 	f, err := l.dir.OpenFile(name, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
@@ -79,17 +81,17 @@ func (l *level) enter(name string) (*level, error) {
 	case isMountRoot(int(f.Fd())):
 		err = errors.New("it is a bind mount")
 	case there.Mode&0o700 != 0o700:
-		err = unix.Chmod(self(f), 0o700)
+		err = unix.Chmod(procFDPath(f), 0o700)
 	}
 	if err != nil {
-		return nil, l.dir.fail("remove", name, err)
+		return nil, l.dir.pathError("remove", name, err)
 	}
 	l.is = inode{here.Dev, here.Ino}
-	sub := &level{dir: l.dir.below(name, f)}
+	sub := &level{dir: l.dir.newSubdir(name, f)}
 	if sub.dir.f, err = sub.dir.OpenFile(".", unix.O_RDONLY|unix.O_DIRECTORY, 0); err != nil {
 		return nil, err
 	}
-	if sub.left, err = sub.dir.names(); err != nil {
+	if sub.left, err = sub.dir.listNames(); err != nil {
 		sub.dir.Close()
 		return nil, err
 	}
@@ -98,15 +100,15 @@ func (l *level) enter(name string) (*level, error) {
 
 // removeEmptied returns from the subdirectory sub, and removes it.
 func (l *level) removeEmptied(sub *Dir) error {
-	f, err := sub.openAs("..", &unix.Stat_t{Dev: l.is.dev, Ino: l.is.ino}, unix.O_RDONLY|unix.O_DIRECTORY)
+	f, err := sub.openExpectedFile("..", &unix.Stat_t{Dev: l.is.dev, Ino: l.is.ino}, unix.O_RDONLY|unix.O_DIRECTORY)
 	sub.Close()
 	if err != nil {
 		return err
 	}
 	name := l.left[0]
 	l.dir.f, l.left = f, l.left[1:]
-	if err := unix.Unlinkat(l.dir.Fd(), name, unix.AT_REMOVEDIR); !vanished(err) {
-		return l.dir.fail("remove", name, err)
+	if err := unix.Unlinkat(l.dir.Fd(), name, unix.AT_REMOVEDIR); !isAlreadyRemoved(err) {
+		return l.dir.pathError("remove", name, err)
 	}
 	return nil
 }

@@ -45,15 +45,15 @@ type fate struct {
 	is inode // the file that has the name now, if any
 }
 
-// settle adds a change to the plan in a dry run. In a real run it refuses a change that is not in
-// the plan.
-func (r *Restorer) settle(o Outcome, now *Dir, name string, is *unix.Stat_t) error {
+// planOrCheckChange adds a change to the plan in a dry run. In a real run it refuses a change that
+// is not in the plan.
+func (r *Restorer) planOrCheckChange(o Outcome, now *Dir, name string, is *unix.Stat_t) error {
 	if r.Plan == nil {
 		return nil
 	}
 	var dir unix.Stat_t
 	if err := unix.Fstat(int(now.f.Fd()), &dir); err != nil {
-		return now.fail("stat", "", err)
+		return now.pathError("stat", "", err)
 	}
 	key, will := named{inode{dir.Dev, dir.Ino}, name}, fate{Outcome: o}
 	if is != nil {
@@ -62,7 +62,7 @@ func (r *Restorer) settle(o Outcome, now *Dir, name string, is *unix.Stat_t) err
 	if r.Dry {
 		r.Plan[key] = will
 	} else if r.Plan[key] != will {
-		return now.fail("bring back", name, errors.New("it has changed since it was shown: run this again"))
+		return now.pathError("bring back", name, errors.New("it has changed since it was shown: run this again"))
 	}
 	return nil
 }
@@ -73,34 +73,34 @@ func (r *Restorer) Path(ctx context.Context, past, now *Dir, rest []string) erro
 	name := rest[0]
 	was, err := past.stat(name)
 	if err == nil && was == nil {
-		err = past.fail("find", name, unix.ENOENT)
+		err = past.pathError("find", name, unix.ENOENT)
 	}
 	if err != nil {
 		return err
 	}
 	if len(rest) == 1 {
-		return r.one(ctx, place{dir: past, name: name, Stat_t: was}, now)
+		return r.restoreEntry(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now)
 	}
 	is, err := now.stat(name)
 	if err != nil {
 		return err
 	}
 	if is == nil {
-		return r.below(ctx, place{dir: past, name: name, Stat_t: was}, now, rest)
+		return r.restoreBelowMissingDir(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now, rest)
 	}
-	return r.both(place{dir: past, name: name, Stat_t: was}, now, is, func(past, now *Dir) error {
+	return r.withBothDirs(sourceFile{dir: past, name: name, Stat_t: was}, now, is, func(past, now *Dir) error {
 		return r.Path(ctx, past, now, rest[1:])
 	})
 }
 
-// both opens a directory in the snapshot and in the present, and calls do.
-func (r *Restorer) both(from place, now *Dir, is *unix.Stat_t, do func(past, now *Dir) error) error {
-	p, err := from.dir.dirAs(from.name, from.Stat_t)
+// withBothDirs opens a directory in the snapshot and in the present, and calls do.
+func (r *Restorer) withBothDirs(from sourceFile, now *Dir, is *unix.Stat_t, do func(past, now *Dir) error) error {
+	p, err := from.dir.openExpectedDir(from.name, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
-	n, err := now.dirAs(from.name, is)
+	n, err := now.openExpectedDir(from.name, is)
 	if err != nil {
 		return err
 	}
@@ -108,29 +108,29 @@ func (r *Restorer) both(from place, now *Dir, is *unix.Stat_t, do func(past, now
 	return do(p, n)
 }
 
-// below implements Path if the first directory of rest is missing. It recreates that directory
-// without its other content.
-func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []string) error {
-	if err := r.settle(Back, now, from.name, nil); err != nil {
+// restoreBelowMissingDir implements Path if the first directory of rest is missing. It recreates
+// that directory without its other content.
+func (r *Restorer) restoreBelowMissingDir(ctx context.Context, from sourceFile, now *Dir, rest []string) error {
+	if err := r.planOrCheckChange(Back, now, from.name, nil); err != nil {
 		return err
 	}
 	if r.Dry {
 		r.Told(Back, now.path(filepath.Join(rest...)))
 		return nil
 	}
-	past, err := from.dir.dirAs(from.name, from.Stat_t)
+	past, err := from.dir.openExpectedDir(from.name, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer past.Close()
-	made, err := now.newDir(from.name)
+	made, err := now.createDir(from.name)
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	plain(self(made.f))
-	if err := dress(from, past.f, made.f); err != nil {
-		return made.fail("set attributes of", "", err)
+	removeInheritedACLs(procFDPath(made.f))
+	if err := copyAttributes(from, past.f, made.f); err != nil {
+		return made.pathError("set attributes of", "", err)
 	}
 	all := *r
 	all.Plan = nil // the plan has no entries below a missing directory
@@ -139,7 +139,7 @@ func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []strin
 
 // All restores the whole content of a directory.
 func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
-	names, err := past.names()
+	names, err := past.listNames()
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
 		}
 		was, err := past.stat(name)
 		if err == nil && was != nil {
-			err = r.one(ctx, place{dir: past, name: name, Stat_t: was}, now)
+			err = r.restoreEntry(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now)
 		}
 		if err != nil {
 			r.Failed(err)
@@ -158,7 +158,7 @@ func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
 	return nil
 }
 
-func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
+func (r *Restorer) restoreEntry(ctx context.Context, from sourceFile, now *Dir) error {
 	is, err := now.stat(from.name)
 	if err != nil {
 		return err
@@ -172,29 +172,29 @@ func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
 		}
 	}
 	if is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR {
-		err := r.both(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
-		if err != nil || permitted(from, is) {
+		err := r.withBothDirs(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
+		if err != nil || hasSamePermissions(from, is) {
 			return err
 		}
-		return r.permit(from, now, is)
+		return r.restorePermissions(from, now, is)
 	}
-	same := is != nil && r.same(ctx, from, place{dir: now, name: from.name, Stat_t: is})
+	same := is != nil && r.hasSameContent(ctx, from, sourceFile{dir: now, name: from.name, Stat_t: is})
 	switch {
 	case ctx.Err() != nil: // the comparison may be incomplete
 		return nil
-	case same && !permitted(from, is):
-		return r.permit(from, now, is)
+	case same && !hasSamePermissions(from, is):
+		return r.restorePermissions(from, now, is)
 	case same:
 		r.Told(Stays, now.path(from.name))
 		return nil
 	case is != nil:
-		return r.replace(ctx, from, now, is)
+		return r.replaceFile(ctx, from, now, is)
 	}
-	if err := r.settle(Back, now, from.name, nil); err != nil {
+	if err := r.planOrCheckChange(Back, now, from.name, nil); err != nil {
 		return err
 	}
 	if !r.Dry {
-		if err := r.copy(ctx, from, now, from.name, true); err != nil {
+		if err := r.copyEntry(ctx, from, now, from.name, true); err != nil {
 			return err
 		}
 	}
@@ -202,39 +202,40 @@ func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
 	return nil
 }
 
-// permitted reports whether a file has the owner and mode that it had.
-func permitted(from place, is *unix.Stat_t) bool {
+// hasSamePermissions reports whether a file has the owner and mode that it had.
+func hasSamePermissions(from sourceFile, is *unix.Stat_t) bool {
 	return from.Mode == is.Mode && from.Uid == is.Uid && from.Gid == is.Gid
 }
 
-// permit restores the owner and mode of a file.
-func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
-	if err := r.settle(Permitted, now, from.name, is); err != nil {
+// restorePermissions restores the owner and mode of a file.
+func (r *Restorer) restorePermissions(from sourceFile, now *Dir, is *unix.Stat_t) error {
+	if err := r.planOrCheckChange(Permitted, now, from.name, is); err != nil {
 		return err
 	}
 	if !r.Dry {
-		src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_PATH)
+		src, err := from.dir.openExpectedFile(from.name, from.Stat_t, unix.O_PATH)
 		if err != nil {
 			return err
 		}
 		defer src.Close()
-		f, err := now.openAs(from.name, is, unix.O_PATH)
+		f, err := now.openExpectedFile(from.name, is, unix.O_PATH)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		if err := permit(from, src, f); err != nil {
-			return now.fail("set attributes of", from.name, err)
+		if err := copyPermissions(from, src, f); err != nil {
+			return now.pathError("set attributes of", from.name, err)
 		}
 	}
 	r.Told(Permitted, now.path(from.name))
 	return nil
 }
 
-// replace creates the old file under the name that the present file is to get, and then exchanges
-// the two, so that the name always exists. A directory is exchanged empty, and filled afterwards.
-func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.Stat_t) error {
-	if err := r.settle(Replaced, now, from.name, is); err != nil {
+// replaceFile creates the old file under the name that the present file is to get, and then
+// exchanges the two, so that the name always exists. A directory is exchanged empty, and filled
+// afterwards.
+func (r *Restorer) replaceFile(ctx context.Context, from sourceFile, now *Dir, is *unix.Stat_t) error {
+	if err := r.planOrCheckChange(Replaced, now, from.name, is); err != nil {
 		return err
 	}
 	if r.Dry {
@@ -244,40 +245,40 @@ func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.S
 	kept, dir := from.name+r.Kept+r.Now, int(now.f.Fd())
 	var made *Dir
 	var err error
-	if left := r.leftover(ctx, from, now); left != "" {
-		err = now.fail("rename", left, unix.Renameat2(dir, left, dir, kept, unix.RENAME_NOREPLACE))
+	if left := r.findLeftoverCopy(ctx, from, now); left != "" {
+		err = now.pathError("rename", left, unix.Renameat2(dir, left, dir, kept, unix.RENAME_NOREPLACE))
 	} else if from.Mode&unix.S_IFMT == unix.S_IFDIR {
-		if made, err = now.newDir(kept); err == nil {
+		if made, err = now.createDir(kept); err == nil {
 			defer made.Close()
 		}
 	} else {
-		err = r.copy(ctx, from, now, kept, true)
+		err = r.copyEntry(ctx, from, now, kept, true)
 	}
 	if err != nil {
 		return err
 	}
 	if err := unix.Renameat2(dir, kept, dir, from.name, unix.RENAME_EXCHANGE); err != nil {
-		return now.fail("replace", from.name, err)
+		return now.pathError("replace", from.name, err)
 	}
-	r.moved(now.path(kept), now.path(from.name))
+	r.noteRename(now.path(kept), now.path(from.name))
 	r.Told(Replaced, now.path(from.name))
 	if made == nil {
 		return nil
 	}
 	made.Path = now.path(from.name)
-	return r.fill(ctx, from, made, true)
+	return r.copyDirContent(ctx, from, made, true)
 }
 
-// leftover returns the name of a copy of the old file that a killed run created but did not
+// findLeftoverCopy returns the name of a copy of the old file that a killed run created but did not
 // exchange, or "".
-func (r *Restorer) leftover(ctx context.Context, from place, now *Dir) string {
+func (r *Restorer) findLeftoverCopy(ctx context.Context, from sourceFile, now *Dir) string {
 	if from.Mode&unix.S_IFMT == unix.S_IFDIR || from.Nlink > 1 || r.Kept == "" {
 		return ""
 	}
-	for _, name := range now.with(r.Kept) {
+	for _, name := range now.namesContaining(r.Kept) {
 		if strings.HasPrefix(name, from.name+r.Kept) {
-			if is, err := now.stat(name); err == nil && is != nil && permitted(from, is) &&
-				r.same(ctx, from, place{dir: now, name: name, Stat_t: is}) {
+			if is, err := now.stat(name); err == nil && is != nil && hasSamePermissions(from, is) &&
+				r.hasSameContent(ctx, from, sourceFile{dir: now, name: name, Stat_t: is}) {
 				return name
 			}
 		}

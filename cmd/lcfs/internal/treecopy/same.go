@@ -26,34 +26,34 @@ type version struct {
 
 func versionOf(st *unix.Stat_t) version { return version{inode{st.Dev, st.Ino}, st.Ctim} }
 
-// same reports whether the present file has the same content as the file in the snapshot. A regular
-// file must also have the same time of modification.
-func (r *Restorer) same(ctx context.Context, from, is place) bool {
+// hasSameContent reports whether the present file has the same content as the file in the snapshot.
+// A regular file must also have the same time of modification.
+func (r *Restorer) hasSameContent(ctx context.Context, from, is sourceFile) bool {
 	if from.Mode&unix.S_IFMT != is.Mode&unix.S_IFMT || from.Size != is.Size || from.Rdev != is.Rdev {
 		return false
 	}
 	switch from.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
 		untouched := from.Ino&ownBits == is.Ino&ownBits && from.Ctim == is.Ctim
-		return from.Mtim == is.Mtim && (untouched || is.Size == 0 || r.sameBytes(ctx, from, is))
+		return from.Mtim == is.Mtim && (untouched || is.Size == 0 || r.hasSameBytes(ctx, from, is))
 	case unix.S_IFLNK:
-		a, err := os.Readlink(from.dir.at(from.name))
-		b, other := os.Readlink(is.dir.at(is.name))
+		a, err := os.Readlink(from.dir.procPath(from.name))
+		b, other := os.Readlink(is.dir.procPath(is.name))
 		return err == nil && other == nil && a == b
 	}
 	return true
 }
 
-// sameBytes compares two regular files of one size. A file that cannot be read counts as different:
-// the Restorer then keeps both.
-func (r *Restorer) sameBytes(ctx context.Context, from, is place) bool {
+// hasSameBytes compares two regular files of one size. A file that cannot be read counts as
+// different: the Restorer then keeps both.
+func (r *Restorer) hasSameBytes(ctx context.Context, from, is sourceFile) bool {
 	pair := [2]version{versionOf(from.Stat_t), versionOf(is.Stat_t)}
 	if equal, known := r.Compared[pair]; known {
 		return equal
 	}
 	var files [2]filecmp.File
-	for i, p := range []place{from, is} {
-		f, err := p.dir.openAs(p.name, p.Stat_t, unix.O_RDONLY)
+	for i, p := range []sourceFile{from, is} {
+		f, err := p.dir.openExpectedFile(p.name, p.Stat_t, unix.O_RDONLY)
 		if err != nil {
 			return false
 		}

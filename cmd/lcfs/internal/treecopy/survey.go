@@ -33,8 +33,8 @@ type links struct {
 	unmet uint64
 }
 
-// look is the part of a file's attributes that its copy has, too.
-type look struct {
+// copiedAttrs is the part of a file's attributes that its copy has, too.
+type copiedAttrs struct {
 	mode, uid, gid uint32
 	rdev           uint64
 	size           int64
@@ -43,57 +43,57 @@ type look struct {
 
 var seed = maphash.MakeSeed()
 
-// trail stands for the path of a file, in a size that does not grow with the depth.
-type trail struct {
+// pathDigest stands for the path of a file, in a size that does not grow with the depth.
+type pathDigest struct {
 	shown string // for messages
 	hash  uint64 // of all names in the path
 }
 
-func (t trail) below(name string) trail {
+func (t pathDigest) child(name string) pathDigest {
 	shown := filepath.Join(t.shown, name)
 	if len(shown) > maxPath {
-		shown = abridge(t.shown, name)
+		shown = abridgePath(t.shown, name)
 	}
-	return trail{shown, maphash.Comparable(seed, trail{name, t.hash})}
+	return pathDigest{shown, maphash.Comparable(seed, pathDigest{name, t.hash})}
 }
 
 // Survey walks the tree at name, and adds each name in it to count. earlier may be nil.
 func (d *Dir) Survey(ctx context.Context, name string, earlier *Survey, count *atomic.Int64) (*Survey, error) {
-	top, err := d.existing(name)
+	top, err := d.statExisting(name)
 	if err != nil {
 		return nil, err
 	}
 	s := &Survey{dev: top.Dev, states: map[uint64]uint64{}, links: map[uint64]*links{}}
 	top.Ctim = unix.Timespec{} // a Swap changes it
-	var walk func(d *Dir, name string, path trail, st *unix.Stat_t) error
-	walk = func(d *Dir, name string, path trail, st *unix.Stat_t) error {
+	var walk func(d *Dir, name string, path pathDigest, st *unix.Stat_t) error
+	walk = func(d *Dir, name string, path pathDigest, st *unix.Stat_t) error {
 		if st.Dev != s.dev {
-			return d.fail("read", name, errors.New("it is another filesystem"))
+			return d.pathError("read", name, errors.New("it is another filesystem"))
 		}
 		defer s.add(path, st, earlier) // after its content, so that Changed rather names a file
 		if st.Mode&unix.S_IFMT != unix.S_IFDIR {
 			return ctx.Err()
 		}
 		if d.depth >= maxDepth {
-			return d.fail("read", name, errTooDeep)
+			return d.pathError("read", name, errTooDeep)
 		}
-		return d.each(name, st, func(dir *Dir, name string, st *unix.Stat_t) error {
+		return d.forEachInSubdir(name, st, func(dir *Dir, name string, st *unix.Stat_t) error {
 			s.Names++
 			count.Add(1)
-			return walk(dir, name, path.below(name), st)
+			return walk(dir, name, path.child(name), st)
 		})
 	}
-	return s, walk(d, name, trail{shown: "."}, top)
+	return s, walk(d, name, pathDigest{shown: "."}, top)
 }
 
-// each calls do for each name in the subdirectory that is describes, until do fails.
-func (d *Dir) each(name string, is *unix.Stat_t, do func(*Dir, string, *unix.Stat_t) error) error {
-	dir, err := d.dirAs(name, is)
+// forEachInSubdir calls do for each name in the subdirectory that is describes, until do fails.
+func (d *Dir) forEachInSubdir(name string, is *unix.Stat_t, do func(*Dir, string, *unix.Stat_t) error) error {
+	dir, err := d.openExpectedDir(name, is)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	names, err := dir.names()
+	names, err := dir.listNames()
 	for i := 0; i < len(names) && err == nil; i++ {
 		var st *unix.Stat_t
 		if st, err = dir.stat(names[i]); err == nil && st != nil {
@@ -103,8 +103,8 @@ func (d *Dir) each(name string, is *unix.Stat_t, do func(*Dir, string, *unix.Sta
 	return err
 }
 
-func (s *Survey) add(path trail, st *unix.Stat_t, earlier *Survey) {
-	l := look{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim}
+func (s *Survey) add(path pathDigest, st *unix.Stat_t, earlier *Survey) {
+	l := copiedAttrs{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim}
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		l.size = 0
 	} else if st.Nlink > 1 {

@@ -21,11 +21,11 @@ type Swap struct {
 	draft   Draft
 }
 
-// shortened leaves room for an ending, within the 255 bytes that a name can have.
-func shortened(name string) string { return strings.ToValidUTF8(name[:min(len(name), 200)], "") }
+// truncateName leaves room for an ending, within the 255 bytes that a name can have.
+func truncateName(name string) string { return strings.ToValidUTF8(name[:min(len(name), 200)], "") }
 
 func (d *Dir) newSwap(name string) *Swap {
-	hidden := "." + shortened(name) + ".converting"
+	hidden := "." + truncateName(name) + ".converting"
 	return &Swap{Hidden: hidden, draft: Draft{dir: d, as: name, mark: hidden + ".lock"}}
 }
 
@@ -39,7 +39,7 @@ func (d *Dir) Swapping(name string) bool {
 // process, and calls waiting once. The caller calls Clear first, and End last.
 func (d *Dir) Swap(ctx context.Context, name string, waiting func()) (*Swap, error) {
 	s := d.newSwap(name)
-	first, err := s.draft.take(ctx, waiting)
+	first, err := s.draft.lockMark(ctx, waiting)
 	if err != nil {
 		return nil, err
 	}
@@ -52,41 +52,41 @@ func (d *Dir) Swap(ctx context.Context, name string, waiting func()) (*Swap, err
 	}
 	if err != nil {
 		s.draft.lock.Close()
-		return nil, d.fail("lock", s.draft.mark, err)
+		return nil, d.pathError("lock", s.draft.mark, err)
 	}
 	s.Resumed = !first
 	return s, nil
 }
 
-func noteOf(ino uint64) []byte { return fmt.Appendf(nil, "%020d\n", ino) }
+func encodeInodeNote(ino uint64) []byte { return fmt.Appendf(nil, "%020d\n", ino) }
 
 // Fill copies the directory's content and attributes into Hidden. Hidden must be a new directory of
 // mode 0700, with the inode number ino. Like Copier.Copy, Fill returns only an error of the top.
 func (s *Swap) Fill(ctx context.Context, c *Copier, ino uint64) error {
 	d, lock := s.draft.dir, s.draft.lock
-	from, err := d.existing(s.draft.as)
+	from, err := d.statExisting(s.draft.as)
 	if err != nil {
 		return err
 	}
-	to, err := d.dirAs(s.Hidden, &unix.Stat_t{Dev: from.Dev, Ino: ino})
+	to, err := d.openExpectedDir(s.Hidden, &unix.Stat_t{Dev: from.Dev, Ino: ino})
 	if err != nil {
 		return err
 	}
 	defer to.Close()
-	if _, err = lock.WriteAt(noteOf(ino), 0); err == nil {
+	if _, err = lock.WriteAt(encodeInodeNote(ino), 0); err == nil {
 		err = lock.Sync()
 	}
 	if err != nil {
 		return err
 	}
-	return c.fill(ctx, place{dir: d, name: s.draft.as, Stat_t: from, exact: c.Exact}, to, true)
+	return c.copyDirContent(ctx, sourceFile{dir: d, name: s.draft.as, Stat_t: from, exact: c.Exact}, to, true)
 }
 
 // Exchange gives the copy the directory's name, and the directory the name Hidden.
 func (s *Swap) Exchange() error {
 	d := s.draft.dir
 	fd := d.Fd()
-	return d.fail("replace", s.draft.as, unix.Renameat2(fd, s.Hidden, fd, s.draft.as, unix.RENAME_EXCHANGE))
+	return d.pathError("replace", s.draft.as, unix.Renameat2(fd, s.Hidden, fd, s.draft.as, unix.RENAME_EXCHANGE))
 }
 
 // Clear frees the name Hidden. It removes the copy, or an empty directory. Any other directory may
@@ -97,7 +97,7 @@ func (s *Swap) Clear() (kept string, err error) {
 	if err != nil || st == nil {
 		return "", err
 	}
-	want := noteOf(st.Ino)
+	want := encodeInodeNote(st.Ino)
 	note := make([]byte, len(want))
 	if n, _ := s.draft.lock.ReadAt(note, 0); string(note[:n]) == string(want) {
 		return "", d.Remove(s.Hidden)
@@ -107,13 +107,13 @@ func (s *Swap) Clear() (kept string, err error) {
 		return "", nil
 	}
 	for i := 1; ; i++ {
-		if kept = shortened(s.draft.as) + ".before"; i > 1 {
+		if kept = truncateName(s.draft.as) + ".before"; i > 1 {
 			kept += fmt.Sprint("-", i)
 		}
 		if err := unix.Renameat2(fd, s.Hidden, fd, kept, unix.RENAME_NOREPLACE); err == nil {
 			return kept, nil
 		} else if !errors.Is(err, unix.EEXIST) {
-			return "", d.fail("rename", s.Hidden, err)
+			return "", d.pathError("rename", s.Hidden, err)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (s *Swap) Clear() (kept string, err error) {
 // End releases the lock. The lock file stays if Hidden exists, so that the next Swap is Resumed.
 func (s *Swap) End() {
 	if st, err := s.draft.dir.stat(s.Hidden); err == nil && st == nil {
-		s.draft.end()
+		s.draft.unlockMark()
 	} else {
 		s.draft.lock.Close()
 	}

@@ -98,13 +98,15 @@ func tree(t *testing.T, dir string) map[string]string {
 			must(t, err)
 			what += fmt.Sprintf(", %q", strings.Trim(string(b), "\x00"))
 		}
-		list, err := grown(func(b []byte) (int, error) { return unix.Llistxattr(path, b) })
+		list, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Llistxattr(path, b) })
 		must(t, err)
 		attrs := strings.Split(string(list), "\x00")
 		slices.Sort(attrs)
 		for _, name := range attrs {
 			if name != "" {
-				value, err := grown(func(b []byte) (int, error) { return unix.Lgetxattr(path, name, b) })
+				value, err := readWithGrowingBuffer(func(b []byte) (int, error) {
+					return unix.Lgetxattr(path, name, b)
+				})
 				must(t, err)
 				what += fmt.Sprintf(", %s %x", name, value)
 			}
