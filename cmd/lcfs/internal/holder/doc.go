@@ -34,7 +34,7 @@
 //     the same binary again, through a descriptor: the file may have another content by now.
 //   - The binary of a "replace" ends before "serving", or takes too long. The holder starts the
 //     previous binary again, and tells it why.
-//   - Starts keep failing. The holder waits longer each time, and finally ends (pace.go). That
+//   - Starts keep failing. The holder waits longer each time, and finally ends (backoff.go). That
 //     closes the kernel connections, so programs get errors and do not hang.
 //   - Memory is short. The OOM killer takes the worker before the holder (oom.go). The holder waits
 //     longer each time, and does not end.
