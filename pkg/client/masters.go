@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -141,10 +142,7 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 			}
 		}
 		rounds++
-		select {
-		case <-time.After(pause(rounds)):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, pause(rounds))
 	}
 }
 
@@ -243,12 +241,7 @@ func (m *Masters) closeSparesExcept(but []string) {
 // keepSpareConns keeps connections to all followers while there is a leader, until ctx ends. It
 // makes none just after a leader change, when the new leader has thousands of peers to welcome.
 func (m *Masters) keepSpareConns(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(spareEvery/2 + rand.N(spareEvery)): // spread the processes' handshakes
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, spareEvery/2+rand.N(spareEvery)) == nil { // spread the processes' handshakes
 		m.mu.Lock()
 		addrs := m.addrs
 		settled := m.leads && time.Since(m.since) >= spareEvery/2

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -40,10 +41,7 @@ func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, 
 			said = err.Error()
 			log.Warn("certificate not renewed", "until", id.Current().Cert.Leaf.NotAfter, "err", err)
 		}
-		select {
-		case <-time.After(RenewEvery(id.Current().Life())):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, RenewEvery(id.Current().Life()))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -121,10 +122,7 @@ func (s *splitter) accept() {
 			s.cancel()
 			return
 		}
-		select {
-		case <-time.After(acceptPause):
-		case <-s.ctx.Done():
-		}
+		_ = wait.Sleep(s.ctx, acceptPause)
 	}
 }
 

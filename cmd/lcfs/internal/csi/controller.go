@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
+	"lcfs/internal/wait"
 )
 
 const (
@@ -172,10 +173,7 @@ func (c *controller) removeEntry(ctx context.Context, in folder, id string) erro
 	if found {
 		_ = c.Fault.At("csi.trashed")
 		c.Log.Info(in.noun()+" deleted", "id", id)
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wait.Wake(c.wake)
 	}
 	return err
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/internal/wait"
 )
 
 // startLimit is how long a worker may take to start if the holder has something else to do: to go
@@ -99,20 +101,17 @@ func runWorkers(ctx context.Context, cfg Config,
 			return s.status, nil
 		}
 		h.recordExit(s)
-		wait, again := p.delayAfterExit(time.Now(), s.served, s.hasCrashed(), ctx.Err() != nil)
+		delay, again := p.delayAfterExit(time.Now(), s.served, s.hasCrashed(), ctx.Err() != nil)
 		if s.starved && ctx.Err() == nil {
-			wait, again = p.delayAfterOOMKill(time.Now(), s.served), true
+			delay, again = p.delayAfterOOMKill(time.Now(), s.served), true
 		}
 		if !again {
 			return 0, fmt.Errorf("its worker keeps failing: %s", s.describeExit())
 		}
 		if !s.replaced {
-			cfg.Log.Warn("the mount's worker has ended; starting the next one", "why", s.describeExit(), "wait", wait)
+			cfg.Log.Warn("the mount's worker has ended; starting the next one", "why", s.describeExit(), "wait", delay)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, delay)
 		if s.starved {
 			h.awaitFreeMemory(ctx)
 		}

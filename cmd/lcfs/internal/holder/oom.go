@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lcfs/internal/wait"
 )
 
 // The OOM killer takes the process with the most memory, to which it adds oom_score_adj thousandths
@@ -47,9 +49,7 @@ func (h *holder) awaitFreeMemory(ctx context.Context) {
 			h.cfg.Log.Warn("the mount waits for memory; raise the limit of its control group")
 		}
 		debug.FreeOSMemory() // the holder's own garbage must not use up the rest
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, time.Second) != nil {
 			return
 		}
 	}
