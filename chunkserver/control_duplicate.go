@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"lcfs/internal/wait"
 )
 
 const (
@@ -39,10 +41,7 @@ func (r *duplicateGuard) yieldToDuplicate(ctx context.Context, c *controlStream,
 		s.log.Error(advice, "server", s.id, "addr", s.Addr(), "pause", rest)
 	}
 	if rest > 0 {
-		select {
-		case <-time.After(rest):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, rest) // the caller checks ctx
 	}
 }
 

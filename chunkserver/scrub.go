@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/wait"
 )
 
 // scrub reads replicas back from the disks until ctx ends: new replicas within Config.ReadBack, all
@@ -57,10 +58,7 @@ func (s *Server) scrubRound(ctx context.Context) {
 		rate = max(rate, float64(fresh)/(s.cfg.ReadBack/4).Seconds())
 	}
 	pause := func(n int) {
-		select {
-		case <-time.After(time.Duration(float64(n) / rate * float64(time.Second))):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, time.Duration(float64(n)/rate*float64(time.Second))) // the loop checks ctx
 	}
 	for _, r := range due {
 		for more := true; more; {

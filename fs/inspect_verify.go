@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
@@ -198,10 +199,8 @@ func (in *inspector) closeOwnChunk(ctx context.Context, row *wire.ChunkRow) (*wi
 		if !writing {
 			break
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return nil, lcfs.E("verify", lcfs.Interrupted, ctx.Err())
+		if err := wait.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return nil, lcfs.E("verify", lcfs.Interrupted, err)
 		}
 		var err error
 		if row, err = in.db.Chunk(ctx, id, true); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -89,15 +90,8 @@ func (c *currentKeyring) installKeyring(k *keys.Keyring) error {
 	if c.ring.Write(0) != before {
 		c.newKey()
 	}
-	signal(c.rekeyed)
+	wait.Wake(c.rekeyed)
 	return nil
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // chooseKeyring verifies the masters' keyring, and returns the keyring to trust. If the masters'
@@ -125,7 +119,7 @@ func (c *currentKeyring) chooseKeyring(b []byte) (*keys.Keyring, error) {
 		return nil, errors.Join(ErrOldKeyring, refused, err)
 	}
 	c.log.Warn("the masters have an older keyring than this machine, and get the newer one", "err", refused)
-	signal(c.wentBack)
+	wait.Wake(c.wentBack)
 	return offer, nil
 }
 

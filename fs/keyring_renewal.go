@@ -9,6 +9,7 @@ import (
 
 	"lcfs/fs/internal/keyrenewal"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -99,10 +100,8 @@ func (v *Volume) awaitMountsOnNewKey(ctx context.Context) error {
 		if err != nil && lcfs.KindOf(err) != lcfs.Unavailable {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(catchUpEvery):
+		if err := wait.Sleep(ctx, catchUpEvery); err != nil {
+			return err
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -79,10 +80,7 @@ func (s *Store) noteWriteResult(d *disk, err error) error {
 	case v == full && d.isFull():
 	default:
 		s.countFailure(d, &d.writing, err)
-		select {
-		case d.checkNow <- struct{}{}:
-		default: // a check is already pending
-		}
+		wait.Wake(d.checkNow)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -281,14 +282,10 @@ func (v *DB) mustWait(tx *Tx) bool {
 }
 
 func sleepOrInterrupt(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return lcfs.E("wait for master", lcfs.Interrupted, ctx.Err())
+	if err := wait.Sleep(ctx, d); err != nil {
+		return lcfs.E("wait for master", lcfs.Interrupted, err)
 	}
+	return nil
 }
 
 // awaitChannel waits for ch without the lock.
@@ -321,12 +318,7 @@ func (v *DB) Reset(cause error, renew func()) {
 }
 
 // scheduleOpenRecheck has Run recheck the doubted inodes.
-func (v *DB) scheduleOpenRecheck() {
-	select {
-	case v.sessionEnded <- struct{}{}:
-	default:
-	}
-}
+func (v *DB) scheduleOpenRecheck() { wait.Wake(v.sessionEnded) }
 
 // Session returns a number that changes when a session ends. It takes no lock.
 func (v *DB) Session() uint64 { return v.began.Load() }

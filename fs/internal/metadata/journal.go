@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/losses"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -198,10 +199,7 @@ func (j *journal) scheduleNextBatch() {
 		j.sendNextBatch()
 		return
 	}
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(j.wake)
 }
 
 // run sends batches that are old enough, until ctx ends.
@@ -212,7 +210,7 @@ func (j *journal) run(ctx context.Context) error {
 			return nil
 		case <-j.wake:
 		}
-		if sleepOrInterrupt(ctx, batchAge) != nil {
+		if wait.Sleep(ctx, batchAge) != nil {
 			return nil
 		}
 		j.cache.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -148,17 +149,10 @@ func (rs *Rooms) pinRoom(id lcfs.ProjectID) (r *room, leave func()) {
 }
 
 func sleepOrInterrupt(ctx context.Context, d time.Duration) error {
-	if d == 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if d != 0 && wait.Sleep(ctx, d) != nil {
 		return interruptedError(ctx)
 	}
+	return nil
 }
 
 func interruptedError(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -130,14 +131,7 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 	}
 	r := rs.findOrCreate(id) // the reservation may be that of the previous process
 	r.recalled, r.holds, r.step = true, true, lcfs.Amount{}
-	rs.wake()
-}
-
-func (rs *Rooms) wake() {
-	select {
-	case rs.recalled <- struct{}{}:
-	default:
-	}
+	wait.Wake(rs.recalled)
 }
 
 // Run returns room that is idle or recalled, until ctx ends.
@@ -193,6 +187,6 @@ func (rs *Rooms) returnRoom(ctx context.Context, r *room) {
 	defer rs.mu.Unlock()
 	r.returning = false
 	if r.recalled && err == nil { // after an error, the next tick tries again
-		rs.wake()
+		wait.Wake(rs.recalled)
 	}
 }
