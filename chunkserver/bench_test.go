@@ -17,33 +17,33 @@ func BenchmarkAppend(b *testing.B) {
 	for _, n := range []int{1, 2} {
 		b.Run(fmt.Sprintf("replicas=%d", n), func(b *testing.B) {
 			c := newCluster(b, n)
-			c.direct()
+			c.bypassGates()
 			p := randomBytes(benchPiece)
 			b.SetBytes(benchPiece)
-			w, t := c.opened()
+			w, t := c.openWithTree()
 			for b.Loop() {
 				if t.Len()+benchPiece > lcfs.MaxChunkSize {
-					finish(b, c, w, t)
-					w, t = c.opened()
+					awaitAllAppends(b, c, w, t)
+					w, t = c.openWithTree()
 				}
 				off := uint32(t.Len())
 				t.Write(p)
 				check(b, w.chain.AppendHashed(off, p, t.Root()))
 			}
-			finish(b, c, w, t)
+			awaitAllAppends(b, c, w, t)
 		})
 	}
 }
 
-// opened returns an open chunk and the tree over its header.
-func (c *cluster) opened() (*written, *merkle.Tree) {
-	w, t := c.open(), merkle.NewTree(merkle.BLAKE3)
+// openWithTree returns an open chunk and the tree over its header.
+func (c *cluster) openWithTree() (*written, *merkle.Tree) {
+	w, t := c.openForWriting(), merkle.NewTree(merkle.BLAKE3)
 	t.Write(w.row.Header)
 	return w, t
 }
 
-// finish waits until the servers have everything.
-func finish(b *testing.B, c *cluster, w *written, t *merkle.Tree) {
+// awaitAllAppends waits until the servers have everything.
+func awaitAllAppends(b *testing.B, c *cluster, w *written, t *merkle.Tree) {
 	_, err := w.chain.Sync(b.Context(), uint32(t.Len()), t.Root())
 	check(b, err)
 	w.chain.Close()
@@ -61,8 +61,8 @@ func BenchmarkRead(b *testing.B) {
 	for _, n := range []int{4 << 10, 128 << 10, benchPiece} {
 		b.Run(fmt.Sprintf("bytes=%d", n), func(b *testing.B) {
 			c := newCluster(b, 1)
-			c.direct()
-			w := c.open()
+			c.bypassGates()
+			w := c.openForWriting()
 			check(b, w.append(32<<20))
 			_, err := w.chain.Sync(b.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 			check(b, err)
@@ -81,12 +81,12 @@ func BenchmarkRead(b *testing.B) {
 // BenchmarkSync is a small append and its sync, on all replicas.
 func BenchmarkSync(b *testing.B) {
 	c := newCluster(b, 2)
-	c.direct()
-	w, t := c.opened()
+	c.bypassGates()
+	w, t := c.openWithTree()
 	p := randomBytes(4 << 10)
 	for b.Loop() {
 		if t.Len()+4<<10 > lcfs.MaxChunkSize {
-			w, t = c.opened()
+			w, t = c.openWithTree()
 		}
 		off := uint32(t.Len())
 		t.Write(p)

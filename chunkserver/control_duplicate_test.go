@@ -37,7 +37,7 @@ func TestCopiedDisk(t *testing.T) {
 	go func() { ended <- Run(ctx, cfg, nil) }()
 	key := pki.NewTicketKey()
 	for range manyLosses + 1 {
-		stream := m.next(t)
+		stream := m.awaitStream(t)
 		stream.attach(t, 1, key)
 		close(stream.end)
 	}

@@ -16,8 +16,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// put gives a store a replica that is finalized, or else one that is being written.
-func put(t *testing.T, s *store.Store, id lcfs.ChunkID, epoch lcfs.Epoch, finalized bool) (root lcfs.Hash) {
+// putReplica gives a store a replica that is finalized, or else one that is being written.
+func putReplica(t *testing.T, s *store.Store, id lcfs.ChunkID, epoch lcfs.Epoch, finalized bool) (root lcfs.Hash) {
 	t.Helper()
 	header := [lcfs.ChunkHeaderSize]byte(seal.Header{Chunk: id, Suite: 1, Salt: lcfs.NewSalt()}.Append(nil))
 	leaves := []lcfs.Hash{merkle.LeafHash(merkle.BLAKE3, header[:])}
@@ -63,7 +63,7 @@ func TestHeldRanges(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, ready := make(chan error, 1), make(chan *Server, 1)
 	go func() { ended <- Run(ctx, cfg, func(s *Server) { ready <- s }) }()
-	stream := m.next(t)
+	stream := m.awaitStream(t)
 	stream.attach(t, 1, pki.NewTicketKey())
 
 	s := (<-ready).store
@@ -73,18 +73,18 @@ func TestHeldRanges(t *testing.T) {
 		sum := putShard(t, s, first+lcfs.ChunkID(r<<14+3))
 		for k := range 3 {
 			id, epoch := first+lcfs.ChunkID(r<<14+k), lcfs.Epoch(7+k)
-			if root := put(t, s, id, epoch, k > 0); k > 0 {
+			if root := putReplica(t, s, id, epoch, k > 0); k > 0 {
 				sum += meta.ReplicaSum(id, epoch, lcfs.ChunkHeaderSize, root)
 			}
 		}
 		want[meta.RangeOf(first)+uint64(r)] = fmt.Sprint(4, sum)
 	}
 	close(stream.end)
-	stream = m.next(t)
-	stream.report(t)
+	stream = m.awaitStream(t)
+	stream.nextReport(t)
 	check(t, stream.Send(&wire.Order{Term: 2, Incarnation: 1,
 		Body: &wire.Order_Attached{Attached: &wire.Attached{Ranges: true}}}))
-	held, got := stream.report(t).GetHeldRanges(), map[uint64]string{}
+	held, got := stream.nextReport(t).GetHeldRanges(), map[uint64]string{}
 	for k, r := range held.GetRanges() {
 		got[r] = fmt.Sprint(held.Replicas[k], held.Sums[k])
 	}
@@ -93,7 +93,7 @@ func TestHeldRanges(t *testing.T) {
 	}
 	check(t, stream.Send(&wire.Order{Term: 2, Incarnation: 1, Body: &wire.Order_GetInventory{
 		GetInventory: &wire.GetInventory{Ranges: []uint64{meta.RangeOf(first) + 1, meta.RangeOf(first) + 2}}}}))
-	replicas := stream.report(t).GetInventory().GetReplicas()
+	replicas := stream.nextReport(t).GetInventory().GetReplicas()
 	for _, h := range replicas {
 		if meta.RangeOf(lcfs.ChunkID(h.Chunk)) == meta.RangeOf(first) {
 			t.Errorf("not asked for: %v", h)

@@ -58,8 +58,8 @@ func startMaster(t *testing.T, ca *pki.CA) (m *fakeMaster, addr string) {
 	return m, l.Addr().String()
 }
 
-// next waits for a server that looks for a leader.
-func (m *fakeMaster) next(t *testing.T) *fakeStream {
+// awaitStream waits for a server that looks for a leader.
+func (m *fakeMaster) awaitStream(t *testing.T) *fakeStream {
 	t.Helper()
 	select {
 	case s := <-m.streams:
@@ -70,8 +70,8 @@ func (m *fakeMaster) next(t *testing.T) *fakeStream {
 	}
 }
 
-// report returns the next report that is not a heartbeat.
-func (s *fakeStream) report(t *testing.T) *wire.Report {
+// nextReport returns the next report that is not a heartbeat.
+func (s *fakeStream) nextReport(t *testing.T) *wire.Report {
 	t.Helper()
 	for {
 		r, err := s.Recv()
@@ -86,7 +86,7 @@ func (s *fakeStream) report(t *testing.T) *wire.Report {
 
 func (s *fakeStream) attach(t *testing.T, term uint64, key pki.TicketKey) []*wire.Held {
 	t.Helper()
-	a := s.report(t).GetAttach()
+	a := s.nextReport(t).GetAttach()
 	check(t, s.Send(&wire.Order{Term: term, Incarnation: 1,
 		Body: &wire.Order_Attached{Attached: &wire.Attached{Now: time.Now().UnixNano()}}}))
 	keys := &wire.Keys{Now: time.Now().UnixNano()}
@@ -94,19 +94,19 @@ func (s *fakeStream) attach(t *testing.T, term uint64, key pki.TicketKey) []*wir
 		keys.Keys = append(keys.Keys, &wire.HourKey{Hour: k.Hour, Key: k.Key[:]})
 	}
 	check(t, s.Send(&wire.Order{Term: term, Incarnation: 1, Body: &wire.Order_Keys{Keys: keys}}))
-	i := s.report(t).GetInventory()
+	i := s.nextReport(t).GetInventory()
 	if a == nil || !i.GetDone() {
 		t.Fatalf("attach %v, inventory %v", a, i)
 	}
 	return i.Replicas
 }
 
-// order has the server do something and gives its report.
-func (s *fakeStream) order(t *testing.T, o *wire.Order) *wire.Report {
+// runOrder has the server do something and gives its report.
+func (s *fakeStream) runOrder(t *testing.T, o *wire.Order) *wire.Report {
 	t.Helper()
 	o.Id, o.Incarnation = 77, 1
 	check(t, s.Send(o))
-	r := s.report(t)
+	r := s.nextReport(t)
 	if r.Id != o.Id {
 		t.Errorf("report %v answers another order", r)
 	}
@@ -138,18 +138,18 @@ func TestControl(t *testing.T) {
 	stream, _, stop := run(1)
 	c.data = client.NewData(client.Config{CID: c.cid})
 	defer c.data.Close()
-	c.direct()
-	w := c.open()
+	c.bypassGates()
+	w := c.openForWriting()
 	check(t, w.append(100_000))
 	length, root := uint32(len(w.bytes)), w.root(len(w.bytes))
 	_, err = w.chain.Sync(t.Context(), length, root)
 	check(t, err)
 	finalize := &wire.Finalize{Chunk: w.row.Id, Salt: saltOf(w.row.Header), Epoch: 7, Length: length, Root: root[:]}
-	r := stream.order(t, &wire.Order{Term: 1, Body: &wire.Order_Finalize{Finalize: finalize}})
+	r := stream.runOrder(t, &wire.Order{Term: 1, Body: &wire.Order_Finalize{Finalize: finalize}})
 	if r.Kind != 0 || r.GetFinalized().GetLength() != length {
 		t.Errorf("got %v", r)
 	}
-	check(t, c.open().append(1000)) // stays open
+	check(t, c.openForWriting().append(1000)) // stays open
 
 	close(stream.end)
 	stream = <-m.streams
@@ -166,11 +166,11 @@ func TestControl(t *testing.T) {
 		t.Errorf("inventory after a restart: %v", held)
 	}
 	finalize.Epoch++
-	if r = stream.order(t, &wire.Order{Term: 2, Body: &wire.Order_Finalize{Finalize: finalize}}); lcfs.Kind(
+	if r = stream.runOrder(t, &wire.Order{Term: 2, Body: &wire.Order_Finalize{Finalize: finalize}}); lcfs.Kind(
 		r.Kind) != lcfs.NotFound {
 		t.Errorf("order for another replica: %v", r)
 	}
-	r = stream.order(t, &wire.Order{Term: 2, Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: w.row.Id,
+	r = stream.runOrder(t, &wire.Order{Term: 2, Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: w.row.Id,
 		Salt: saltOf(w.row.Header), Epoch: 7}}})
 	if _, err := c.servers[0].store.Get(1); r.Kind != 0 || r.GetErased() == nil || !errors.Is(err, lcfs.NotFound) {
 		t.Errorf("got %v, then %v", r, err)
@@ -199,8 +199,8 @@ func TestLeaderGoes(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- Run(ctx, cfg, nil) }()
 	for range 2 {
-		stream := m.next(t)
-		stream.report(t)
+		stream := m.awaitStream(t)
+		stream.nextReport(t)
 		check(t, stream.Send(&wire.Order{Term: 1, Incarnation: 1,
 			Body: &wire.Order_Attached{Attached: &wire.Attached{}}}))
 		close(stream.end)
@@ -225,7 +225,7 @@ func TestHangingDisk(t *testing.T) {
 	ended, ready := make(chan error, 1), make(chan *Server, 1)
 	go func() { ended <- Run(ctx, cfg, func(s *Server) { ready <- s }) }()
 	key := pki.NewTicketKey()
-	stream := m.next(t)
+	stream := m.awaitStream(t)
 	stream.attach(t, 1, key)
 
 	header := seal.Header{Chunk: 1, Suite: 1, Salt: lcfs.NewSalt()}.Append(nil)
@@ -238,12 +238,12 @@ func TestHangingDisk(t *testing.T) {
 	check(t, stream.Send(&wire.Order{Term: 1, Incarnation: 1, Body: finalize}))
 	<-reached
 	close(stream.end)
-	stream = m.next(t)
+	stream = m.awaitStream(t)
 	if held := stream.attach(t, 2, key); len(held) != 1 || store.State(held[0].State) != store.Frozen {
 		t.Errorf("inventory: %v", held)
 	}
 	release()
-	if r := stream.order(t, &wire.Order{Term: 2, Body: finalize}); r.Kind != 0 || r.GetFinalized() == nil {
+	if r := stream.runOrder(t, &wire.Order{Term: 2, Body: finalize}); r.Kind != 0 || r.GetFinalized() == nil {
 		t.Errorf("got %v", r)
 	}
 	cancel()

@@ -60,8 +60,8 @@ func (c *codedChunk) source(server int) client.Replica {
 	return sourceOf(&wire.Copy{Chunk: 1, Header: c.row.Header}, c.entries[server])
 }
 
-// order returns an order with a new epoch.
-func (c *codedChunk) order(s erasure.Shard, from ...int) *wire.Copy {
+// newOrder returns an order with a new epoch.
+func (c *codedChunk) newOrder(s erasure.Shard, from ...int) *wire.Copy {
 	c.epoch++
 	root := c.root(len(c.bytes))
 	o := &wire.Copy{Chunk: 1, Header: c.row.Header, Epoch: c.epoch, Length: uint32(len(c.bytes)), Root: root[:],
@@ -72,25 +72,25 @@ func (c *codedChunk) order(s erasure.Shard, from ...int) *wire.Copy {
 	return o
 }
 
-// make has a server make a replica, and returns the bytes that the other servers have sent.
-func (c *codedChunk) make(server int, s erasure.Shard, from ...int) (sent int64) {
+// makeReplica has a server make a replica, and returns the bytes that the other servers have sent.
+func (c *codedChunk) makeReplica(server int, s erasure.Shard, from ...int) (sent int64) {
 	c.t.Helper()
 	for _, other := range c.servers {
 		other.counts.read.Store(0)
 	}
-	check(c.t, c.servers[server].copyChunk(c.t.Context(), c.order(s, from...)))
+	check(c.t, c.servers[server].copyChunk(c.t.Context(), c.newOrder(s, from...)))
 	c.entries[server].Shard, c.entries[server].Epoch = uint32(s), c.epoch
-	c.holds(server, s)
+	c.checkHoldsShard(server, s)
 	for _, other := range c.servers {
 		sent += other.counts.read.Load()
 	}
 	return sent
 }
 
-// spread gives shard i to server i.
-func (c *codedChunk) spread() {
+// spreadShards gives shard i to server i.
+func (c *codedChunk) spreadShards() {
 	for s := range c.code.Shards() {
-		c.make(int(s+1), s+1, 0)
+		c.makeReplica(int(s+1), s+1, 0)
 	}
 }
 
@@ -104,27 +104,27 @@ func (c *codedChunk) bytesOf(s erasure.Shard) []byte {
 	return b
 }
 
-func (c *codedChunk) file(server int, ext string) string {
+func (c *codedChunk) filePath(server int, ext string) string {
 	return filepath.Join(c.dirs[server], "chunks", "01", "0000000000000001"+ext)
 }
 
-func (c *codedChunk) holds(server int, s erasure.Shard) {
+func (c *codedChunk) checkHoldsShard(server int, s erasure.Shard) {
 	c.t.Helper()
 	ext := ".shard"
 	if s == erasure.Whole {
 		ext = ".chunk"
 	}
-	files, _ := filepath.Glob(c.file(server, "*"))
-	if b, err := os.ReadFile(c.file(server, ext)); !bytes.Equal(b, c.bytesOf(s)) || len(files) != 2 {
+	files, _ := filepath.Glob(c.filePath(server, "*"))
+	if b, err := os.ReadFile(c.filePath(server, ext)); !bytes.Equal(b, c.bytesOf(s)) || len(files) != 2 {
 		c.t.Fatalf("server %d lacks shard %d: %q, %v", server, s, files, err)
 	}
 }
 
-func (c *codedChunk) flip(server, at int) {
-	b, err := os.ReadFile(c.file(server, ".shard"))
+func (c *codedChunk) flipByte(server, at int) {
+	b, err := os.ReadFile(c.filePath(server, ".shard"))
 	check(c.t, err)
 	b[at] ^= 1
-	check(c.t, os.WriteFile(c.file(server, ".shard"), b, 0o600))
+	check(c.t, os.WriteFile(c.filePath(server, ".shard"), b, 0o600))
 }
 
 func wantKind(t *testing.T, what string, err error, kind lcfs.Kind) {
@@ -141,7 +141,7 @@ func TestMakeShards(t *testing.T) {
 		t.Run(code.String(), func(t *testing.T) {
 			spare := int(code.Shards()) + 1
 			c := newCodedChunk(t, spare+1, code, length)
-			c.spread()
+			c.spreadShards()
 			for s := range code.Shards() + 1 {
 				var from []int
 				for i := spare - 1; len(from) < int(code.Data); i-- {
@@ -149,16 +149,16 @@ func TestMakeShards(t *testing.T) {
 						from = append(from, i)
 					}
 				}
-				c.make(spare, s, from...)
+				c.makeReplica(spare, s, from...)
 				check(t, c.servers[spare].store.Erase(1, lcfs.Salt(saltOf(c.row.Header)), lcfs.Epoch(c.epoch)))
-				wantKind(t, "too few shards", c.servers[spare].copyChunk(t.Context(), c.order(s, from[1:]...)),
+				wantKind(t, "too few shards", c.servers[spare].copyChunk(t.Context(), c.newOrder(s, from[1:]...)),
 					lcfs.Corrupt)
 			}
 			last := code.Shards()
-			if sent := c.make(spare, last, 0, 1, 2, int(last)); sent != int64(len(c.bytesOf(last))) {
+			if sent := c.makeReplica(spare, last, 0, 1, 2, int(last)); sent != int64(len(c.bytesOf(last))) {
 				t.Errorf("moving parity has sent %d bytes", sent)
 			}
-			if sent := c.make(0, last, 1, 2); sent != 0 {
+			if sent := c.makeReplica(0, last, 1, 2); sent != 0 {
 				t.Errorf("a whole replica has become parity with %d bytes from others", sent)
 			}
 		})
@@ -170,20 +170,20 @@ var twoAndOne = erasure.Code{Data: 2, Parity: 1}
 // TestMendShards: all three shards are damaged, in different leaves.
 func TestMendShards(t *testing.T) {
 	c := newCodedChunk(t, 5, twoAndOne, 8*lcfs.LeafSize)
-	c.spread()
+	c.spreadShards()
 	for i := 1; i <= 3; i++ {
-		c.flip(i, i*lcfs.LeafSize)
+		c.flipByte(i, i*lcfs.LeafSize)
 	}
-	c.make(4, 3, 1, 2, 3)
+	c.makeReplica(4, 3, 1, 2, 3)
 	if len(c.servers[3].store.ToCheck()) == 0 {
 		t.Fatal("the source of wrong parity checks nothing")
 	}
 	for s, from := range [][]int{{2, 3}, {1, 3}, {1, 2}} {
-		if sent := c.make(s+1, erasure.Shard(s+1), from...); sent != 2*lcfs.LeafSize {
+		if sent := c.makeReplica(s+1, erasure.Shard(s+1), from...); sent != 2*lcfs.LeafSize {
 			t.Errorf("one leaf of shard %d is mended with %d bytes", s+1, sent)
 		}
-		check(t, os.Remove(c.file(s+1, ".shardleaves")))
-		if sent := c.make(s+1, erasure.Shard(s+1), from...); sent != 0 {
+		check(t, os.Remove(c.filePath(s+1, ".shardleaves")))
+		if sent := c.makeReplica(s+1, erasure.Shard(s+1), from...); sent != 0 {
 			t.Errorf("the leaves of shard %d are mended with %d bytes", s+1, sent)
 		}
 	}
@@ -191,9 +191,9 @@ func TestMendShards(t *testing.T) {
 
 func TestGrow(t *testing.T) {
 	c := newCodedChunk(t, 4, twoAndOne, 5*lcfs.LeafSize-1)
-	c.spread()
+	c.spreadShards()
 	for server, other := range map[int]int{1: 2, 3: 2} {
-		first, grow := c.order(erasure.Shard(server), 0), c.order(erasure.Whole)
+		first, grow := c.newOrder(erasure.Shard(server), 0), c.newOrder(erasure.Whole)
 		first.Epoch, grow.Epoch, grow.Grow = c.entries[server].Epoch, c.entries[server].Epoch, true
 		carryOut := func(o *wire.Copy) error {
 			r, err := c.servers[server].executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Copy{Copy: o}})
@@ -206,11 +206,11 @@ func TestGrow(t *testing.T) {
 			t.Error("a shard has grown without sources")
 		}
 		check(t, carryOut(first))
-		c.holds(server, erasure.Shard(server))
+		c.checkHoldsShard(server, erasure.Shard(server))
 		grow.Sources = c.entries[other : other+1]
 		for _, o := range []*wire.Copy{grow, grow, first} {
 			check(t, carryOut(o))
-			c.holds(server, erasure.Whole)
+			c.checkHoldsShard(server, erasure.Whole)
 		}
 		first.Epoch--
 		wantKind(t, "an older order", carryOut(first), lcfs.Exist)
@@ -233,16 +233,16 @@ func TestBadShardOrders(t *testing.T) {
 		{&wire.Code{Data: 2, Parity: 1, Roots: [][]byte{{1}}}, 3, lcfs.Invalid},
 		{&wire.Code{Data: 2, Parity: 1, Roots: [][]byte{make([]byte, 32)}}, 3, lcfs.Corrupt},
 	} {
-		o := c.order(0)
+		o := c.newOrder(0)
 		o.Code, o.Shard = k.code, k.shard
 		wantKind(t, fmt.Sprint("order ", i), c.servers[0].copyChunk(t.Context(), o), k.kind)
-		c.holds(0, erasure.Whole)
+		c.checkHoldsShard(0, erasure.Whole)
 	}
 }
 
 func TestReadShards(t *testing.T) {
 	c := newCodedChunk(t, 4, twoAndOne, 6*lcfs.LeafSize-5)
-	c.spread()
+	c.spreadShards()
 	ctx, parity := t.Context(), erasure.Form{Code: twoAndOne, Shard: 3}
 	const span = 3 * lcfs.LeafSize
 	for _, n := range []int{100, 2 * sendFileFrom} {

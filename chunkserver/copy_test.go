@@ -37,5 +37,5 @@ func TestCopyOrderedTwice(t *testing.T) {
 	release()
 	check(t, <-first)
 	check(t, c.servers[1].copyChunk(t.Context(), order)) // the report was lost
-	c.has(1, 1, root)
+	c.checkDiskHasChunk(1, 1, root)
 }

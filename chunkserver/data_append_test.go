@@ -18,7 +18,7 @@ func TestChangedAppend(t *testing.T) {
 	for at := range 2 {
 		for _, redo := range []bool{false, true} {
 			c := newCluster(t, 2)
-			w := c.open()
+			w := c.openForWriting()
 			check(t, w.append(100_000))
 			length := len(w.bytes)
 			_, err := w.chain.Sync(t.Context(), uint32(length), w.root(length))
@@ -53,7 +53,7 @@ func TestChangedAppend(t *testing.T) {
 				}
 				_, err = s.executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: order}})
 				check(t, err)
-				c.has(i, lcfs.ChunkID(w.row.Id), root)
+				c.checkDiskHasChunk(i, lcfs.ChunkID(w.row.Id), root)
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func TestServersWithoutRoots(t *testing.T) {
 			}
 		})
 	}
-	w := c.open()
+	w := c.openForWriting()
 	for _, n := range []int{100, 100_000, 2 * lcfs.MaxAppend} {
 		check(t, w.append(n))
 		_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))

@@ -10,10 +10,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// write has a mount write something, and read it again.
-func (c *cluster) write() *written {
+// writeAndReadBack has a mount write something, and read it again.
+func (c *cluster) writeAndReadBack() *written {
 	c.t.Helper()
-	w := c.open()
+	w := c.openForWriting()
 	check(c.t, w.append(100_000))
 	_, err := w.chain.Sync(c.t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(c.t, err)
@@ -30,14 +30,14 @@ func (c *cluster) read(w *written) error {
 // servers go on, and so does this mount in its next session.
 func TestEndedSession(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.write()
+	w := c.writeAndReadBack()
 	other := &cluster{t: t, cid: c.cid, key: c.key, session: lcfs.NewSessionID(), servers: c.servers, chunks: 100}
 	other.data = client.NewData(client.Config{CID: c.cid})
 	defer other.data.Close()
-	other.data.SetServers(other.list(lcfs.RoleClient))
-	theirs := other.write()
+	other.data.SetServers(other.serverList(lcfs.RoleClient))
+	theirs := other.writeAndReadBack()
 
-	server := c.list(lcfs.RoleClient).Servers[0]
+	server := c.serverList(lcfs.RoleClient).Servers[0]
 	raw, err := net.Dial("tcp", server.Addr)
 	check(t, err)
 	defer raw.Close()
@@ -72,7 +72,7 @@ func TestEndedSession(t *testing.T) {
 	check(t, theirs.append(1000))
 	_, err = theirs.chain.Sync(t.Context(), uint32(len(theirs.bytes)), theirs.root(len(theirs.bytes)))
 	check(t, err)
-	c.renew(w.row)
+	c.renewSession(w.row)
 	check(t, c.read(w))
-	c.write()
+	c.writeAndReadBack()
 }

@@ -70,13 +70,13 @@ func TestFileThatHangs(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	c.direct()
-	w := c.open()
+	c.bypassGates()
+	w := c.openForWriting()
 	check(t, w.append(100_000))
 	_, err = w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
 	w.row.Synced = uint32(len(w.bytes))
-	c.reads(w, 64, 100_000)
+	c.checkRead(w, 64, 100_000)
 	select {
 	case <-asked:
 	case <-time.After(time.Minute):
@@ -84,7 +84,7 @@ func TestFileThatHangs(t *testing.T) {
 	}
 	// On a busy machine the mount gives that request up, and a later read repeats it.
 	for end := time.Now().Add(time.Minute); len(given) == 0; time.Sleep(100 * time.Millisecond) {
-		if c.reads(w, 64, 100_000); time.Now().After(end) {
+		if c.checkRead(w, 64, 100_000); time.Now().After(end) {
 			t.Fatal("the mount gets no descriptor")
 		}
 	}

@@ -16,11 +16,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// near has a mount on the servers' machine write a chunk, and wait until it has its file.
-func (c *cluster) near(n int) *written {
+// writeNearby has a mount on the servers' machine write a chunk, and wait until it has its file.
+func (c *cluster) writeNearby(n int) *written {
 	c.t.Helper()
-	c.direct()
-	w := c.open()
+	c.bypassGates()
+	w := c.openForWriting()
 	check(c.t, w.append(n))
 	_, err := w.chain.Sync(c.t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(c.t, err)
@@ -34,8 +34,8 @@ func (c *cluster) near(n int) *written {
 	return w
 }
 
-// reads wants the right bytes from any replica.
-func (c *cluster) reads(w *written, off, n int) {
+// checkRead wants the right bytes from any replica.
+func (c *cluster) checkRead(w *written, off, n int) {
 	c.t.Helper()
 	got, want := make([]byte, n), w.bytes[off:][:n]
 	check(c.t, c.data.Read(c.t.Context(), w.row, uint32(off), got, func(b []byte) error {
@@ -52,9 +52,9 @@ func (c *cluster) reads(w *written, off, n int) {
 // TestReadWithoutServer reads a replica on the same machine although its server does nothing.
 func TestReadWithoutServer(t *testing.T) {
 	c := newCluster(t, 1)
-	w := c.near(3 << 20)
+	w := c.writeNearby(3 << 20)
 	c.faults[0].Fail("chunkserver.read", 0, nil)
-	c.reads(w, 1000, 2<<20)
+	c.checkRead(w, 1000, 2<<20)
 	got := make([]byte, 4096)
 	if !c.data.ReadNear(w.row, 70_000, got) || !bytes.Equal(got, w.bytes[70_000:][:4096]) {
 		t.Error("a few bytes of it are not at hand")
@@ -74,8 +74,8 @@ func TestFileOfAnotherServer(t *testing.T) {
 	l, err := net.Listen("unix", socket)
 	check(t, err)
 	defer l.Close()
-	w := c.near(100_000)
-	c.reads(w, 64, 100_000)
+	w := c.writeNearby(100_000)
+	c.checkRead(w, 64, 100_000)
 }
 
 // TestReadFileThatWentBad reads while a mount has a replica's file that is damaged, cut, or of a
@@ -102,9 +102,9 @@ func TestReadFileThatWentBad(t *testing.T) {
 		for i := range 2 { // the mount has the file of one of them
 			t.Run(name, func(t *testing.T) {
 				c := newCluster(t, 2)
-				w := c.near(1 << 20)
+				w := c.writeNearby(1 << 20)
 				check(t, harm(c, w, i))
-				c.reads(w, 64, 1<<20)
+				c.checkRead(w, 64, 1<<20)
 			})
 		}
 	}
@@ -113,10 +113,10 @@ func TestReadFileThatWentBad(t *testing.T) {
 // TestFileIsRefused asks for a replica's file with what does not allow it, and over TCP.
 func TestFileIsRefused(t *testing.T) {
 	c := newCluster(t, 1)
-	w := c.near(1000)
+	w := c.writeNearby(1000)
 	header, err := seal.ParseHeader(w.row.Header)
 	check(t, err)
-	mount := c.list(lcfs.RoleClient).Servers[0]
+	mount := c.serverList(lcfs.RoleClient).Servers[0]
 	ask := func(network, addr string, change func(*pki.Capability)) (*os.File, error) {
 		raw, err := net.Dial(network, addr)
 		check(t, err)

@@ -12,7 +12,7 @@ import (
 // chain. The writer gets the error at once.
 func TestHungServer(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.open()
+	w := c.openForWriting()
 	reached, release := c.faults[0].Block("chunkserver.append", 1)
 	defer release()
 	written := make(chan error, 1)
@@ -83,7 +83,7 @@ func TestHungDisk(t *testing.T) {
 				time.Now().Before(deadline); {
 				time.Sleep(time.Millisecond)
 			}
-			check(t, c.open().append(1000))
+			check(t, c.openForWriting().append(1000))
 		})
 	}
 }

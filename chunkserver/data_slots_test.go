@@ -14,7 +14,7 @@ func TestPlacesOfOneSession(t *testing.T) {
 	const most = 32
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Connections = most })
 	fill := func(role lcfs.Role) (served int) {
-		server := c.list(role).Servers[0]
+		server := c.serverList(role).Servers[0]
 		for {
 			raw, err := net.Dial("tcp", c.servers[0].Addr())
 			check(t, err)

@@ -20,7 +20,7 @@ import (
 
 func TestWriteAndRead(t *testing.T) {
 	c := newCluster(t, 3)
-	w := c.open()
+	w := c.openForWriting()
 	for _, n := range []int{1, 100, 3 << 20, 65536, 5 << 20} {
 		check(t, w.append(n))
 	}
@@ -42,7 +42,7 @@ func TestWriteAndRead(t *testing.T) {
 		}
 	}
 	w.chain.Close()
-	check(t, c.open().append(10)) // on the same connections
+	check(t, c.openForWriting().append(10)) // on the same connections
 	got := make([]byte, lcfs.MaxDataFrame)
 	check(t, c.data.Read(t.Context(), w.row, 123, got, func(b []byte) error {
 		if !bytes.Equal(b, w.bytes[123:][:len(b)]) {
@@ -58,7 +58,7 @@ func TestWriteAndRead(t *testing.T) {
 
 func TestWrongRootIsNotSynced(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(100))
 	if _, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), lcfs.Hash{1}); !errors.Is(err, lcfs.Corrupt) {
 		t.Errorf("got %v", err)
@@ -81,13 +81,13 @@ func TestFailedServerIsNamed(t *testing.T) {
 			t.Run(how+"-"+string(rune('1'+i)), func(t *testing.T) {
 				t.Parallel()
 				c := newCluster(t, 3)
-				w := c.open()
+				w := c.openForWriting()
 				check(t, w.append(1<<20))
 				switch how {
 				case "killed":
 					c.gates[i].kill()
 				case "stopped":
-					c.gates[i].stop(true)
+					c.gates[i].setStopped(true)
 				case "disk":
 					c.faults[i].Fail("store.sync", 0, nil)
 				}
@@ -111,7 +111,7 @@ func TestFailedServerIsNamed(t *testing.T) {
 
 func TestReadUsesAnotherReplica(t *testing.T) {
 	c := newCluster(t, 3)
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(1<<20))
 	_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
@@ -147,9 +147,9 @@ func TestReadUsesAnotherReplica(t *testing.T) {
 		t.Error("wrong leaves of a good replica")
 	}
 
-	c.gates[1].stop(true)
-	check(t, read()) // from the third
-	c.gates[2].cut() // idle connections break; nobody notices
+	c.gates[1].setStopped(true)
+	check(t, read())            // from the third
+	c.gates[2].cutConnections() // idle connections break; nobody notices
 	check(t, read())
 	c.gates[1].kill()
 	c.gates[2].kill()
@@ -160,7 +160,7 @@ func TestReadUsesAnotherReplica(t *testing.T) {
 
 func TestAllReplicasBad(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(100))
 	_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
@@ -173,7 +173,7 @@ func TestAllReplicasBad(t *testing.T) {
 // TestReadGathersLeaves reads a chunk whose replicas are damaged in two neighbouring leaves.
 func TestReadGathersLeaves(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(300_000))
 	length, root := uint32(len(w.bytes)), w.root(len(w.bytes))
 	_, err := w.chain.Sync(t.Context(), length, root)
@@ -213,7 +213,7 @@ func TestStrangersTakeNoPlace(t *testing.T) {
 		check(t, err)
 		defer conn.Close()
 	}
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(1000))
 	_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
@@ -223,7 +223,7 @@ func TestStrangersTakeNoPlace(t *testing.T) {
 // The server refuses every operation that the capability does not allow.
 func TestCapabilities(t *testing.T) {
 	c := newCluster(t, 2)
-	w := c.open()
+	w := c.openForWriting()
 	check(t, w.append(1000))
 	_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
@@ -334,7 +334,7 @@ func TestCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.has(2, 1, root)
+	c.checkDiskHasChunk(2, 1, root)
 	all := int64(merkle.LeafCount(int64(length)))
 	if n := &c.servers[2].counts; n.fetched.Load() != all || n.bad.Load() != 1 {
 		t.Fatalf("fetched %d leaves of %d, and %d were bad", n.fetched.Load(), all, n.bad.Load())
@@ -350,7 +350,7 @@ func TestCopy(t *testing.T) {
 	order.GetCopy().Epoch, order.GetCopy().Sources = 9, row.Replicas[1:2]
 	_, err = s.executeOrder(t.Context(), order)
 	check(t, err)
-	c.has(0, 1, root)
+	c.checkDiskHasChunk(0, 1, root)
 	if n, u := s.counts.fetched.Load(), s.store.Usage(); n != 1 || u.Damaged != 0 {
 		t.Errorf("fetched %d leaves for one that was bad, and left %d damaged replicas", n, u.Damaged)
 	}
@@ -365,8 +365,8 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// has checks that a server's disk has a chunk with this root.
-func (c *cluster) has(server int, chunk lcfs.ChunkID, root lcfs.Hash) {
+// checkDiskHasChunk checks that a server's disk has a chunk with this root.
+func (c *cluster) checkDiskHasChunk(server int, chunk lcfs.ChunkID, root lcfs.Hash) {
 	c.t.Helper()
 	r, err := c.servers[server].store.Get(chunk)
 	check(c.t, err)

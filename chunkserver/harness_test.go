@@ -54,10 +54,10 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 		c.gates = append(c.gates, newGate(t, s.Addr()))
 	}
 	for _, s := range c.servers {
-		s.peers.SetServers(c.list(lcfs.RoleChunkserver))
+		s.peers.SetServers(c.serverList(lcfs.RoleChunkserver))
 	}
 	c.data = client.NewData(client.Config{CID: c.cid})
-	c.data.SetServers(c.list(lcfs.RoleClient))
+	c.data.SetServers(c.serverList(lcfs.RoleClient))
 	t.Cleanup(func() {
 		c.data.Close()
 		for i, s := range c.servers {
@@ -72,7 +72,7 @@ func (c *cluster) serverKey(id lcfs.ServerID) pki.ServerKey {
 	return c.key.Server(id, pki.Hour(time.Now()))
 }
 
-func (c *cluster) list(role lcfs.Role) *wire.Servers {
+func (c *cluster) serverList(role lcfs.Role) *wire.Servers {
 	l := &wire.Servers{}
 	for i, s := range c.servers {
 		t := pki.Ticket{Server: s.id, Role: role, Expiry: time.Now().Add(time.Hour).UnixMilli()}
@@ -111,10 +111,10 @@ func (c *cluster) openChunk() *wire.ChunkRow {
 	return row
 }
 
-// renew begins another session: the mount gets new tickets, and row new capabilities.
-func (c *cluster) renew(row *wire.ChunkRow) {
+// renewSession begins another session: the mount gets new tickets, and row new capabilities.
+func (c *cluster) renewSession(row *wire.ChunkRow) {
 	c.session = lcfs.NewSessionID()
-	c.data.SetServers(c.list(lcfs.RoleClient))
+	c.data.SetServers(c.serverList(lcfs.RoleClient))
 	h, err := seal.ParseHeader(row.Header)
 	check(c.t, err)
 	for _, r := range row.Replicas {
@@ -136,7 +136,7 @@ func (w *written) root(n int) lcfs.Hash {
 	return t.Root()
 }
 
-func (c *cluster) open() *written {
+func (c *cluster) openForWriting() *written {
 	row := c.openChunk()
 	chain, err := c.data.Open(c.t.Context(), row)
 	check(c.t, err)
@@ -197,8 +197,8 @@ func newGate(t testing.TB, to string) *gate {
 			g.mu.Lock()
 			g.conns = append(g.conns, in, out)
 			g.mu.Unlock()
-			go g.pass(in, out)
-			go g.pass(out, in)
+			go g.forward(in, out)
+			go g.forward(out, in)
 		}
 	}()
 	return g
@@ -206,7 +206,7 @@ func newGate(t testing.TB, to string) *gate {
 
 func (g *gate) addr() string { return g.l.Addr().String() }
 
-func (g *gate) pass(to, from net.Conn) {
+func (g *gate) forward(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	_, _ = io.Copy(writerFunc(func(b []byte) (int, error) {
@@ -227,7 +227,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-func (g *gate) stop(stopped bool) {
+func (g *gate) setStopped(stopped bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.stopped = stopped
@@ -244,12 +244,12 @@ func (g *gate) tamper(f func([]byte)) {
 // kill closes everything, also for the future.
 func (g *gate) kill() {
 	g.l.Close()
-	g.cut()
-	g.stop(false)
+	g.cutConnections()
+	g.setStopped(false)
 }
 
-// cut closes the connections there are.
-func (g *gate) cut() {
+// cutConnections closes the connections there are.
+func (g *gate) cutConnections() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.conns {
@@ -258,10 +258,10 @@ func (g *gate) cut() {
 	g.conns = nil
 }
 
-// direct takes the gates out of the way.
-func (c *cluster) direct() {
+// bypassGates takes the gates out of the way.
+func (c *cluster) bypassGates() {
 	for _, role := range []lcfs.Role{lcfs.RoleClient, lcfs.RoleChunkserver} {
-		l := c.list(role)
+		l := c.serverList(role)
 		for i, s := range c.servers {
 			l.Servers[i].Addr = s.Addr()
 		}

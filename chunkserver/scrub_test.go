@@ -16,7 +16,7 @@ func TestScrubRate(t *testing.T) {
 	c := newCluster(t, 1)
 	var total int64
 	for range 3 {
-		w := c.open()
+		w := c.openForWriting()
 		check(t, w.append(5<<20))
 		_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 		check(t, err)

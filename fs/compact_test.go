@@ -16,7 +16,7 @@ import (
 // can go, and stay the same.
 func TestCompaction(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	waitFor(t, v, true)
 	content := func(i int) []byte { return bytes.Repeat([]byte{byte(i), byte(i >> 8), 1}, 20_000) }
 	files := map[int]lcfs.Ino{}
@@ -38,7 +38,7 @@ func TestCompaction(t *testing.T) {
 	}
 	must(t, v.Close(bg)) // which closes its chunks
 
-	v = open(t, cfg)
+	v = openVolume(t, cfg)
 	before := chunksOf(t, v, files)
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		stay := false

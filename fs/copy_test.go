@@ -15,7 +15,7 @@ func copyFile(t *testing.T, v *Volume, from, to string) lcfs.Ino {
 	t.Helper()
 	a, err := v.ops.Lookup(bg, lcfs.RootIno, from)
 	must(t, err)
-	ino := store(t, v, to, "")
+	ino := storeFile(t, v, to, "")
 	f, err := v.ops.Open(bg, ino, false)
 	must(t, err)
 	defer v.ops.Release(ino)
@@ -28,11 +28,11 @@ func copyFile(t *testing.T, v *Volume, from, to string) lcfs.Ino {
 // TestCopiesStay removes most files of a chunk, among them those that others were copied from, and
 // changes the volume's key. The copies move elsewhere, so that the chunk can go, and stay the same.
 func TestCopiesStay(t *testing.T) {
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
 	content := func(i int) string { return string(bytes.Repeat([]byte{byte(i), byte(i >> 8), 1}, 20_000)) }
 	for i := range 100 {
-		store(t, v, fmt.Sprint(i), content(i))
+		storeFile(t, v, fmt.Sprint(i), content(i))
 	}
 	copies := map[int]lcfs.Ino{}
 	for i := 0; i < 100; i += 10 {
@@ -45,7 +45,7 @@ func TestCopiesStay(t *testing.T) {
 	must(t, v.Rotate(bg))
 	must(t, v.Close(bg)) // which closes its chunks
 
-	v = open(t, v.cfg)
+	v = openVolume(t, v.cfg)
 	before := chunksOf(t, v, copies)
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		moved := true
@@ -61,7 +61,7 @@ func TestCopiesStay(t *testing.T) {
 	}
 	for i := range copies {
 		for _, name := range []string{"first-", "copy-"} {
-			if got, err := load(v, fmt.Sprint(name, i)); err != nil || got != content(i) {
+			if got, err := loadFile(v, fmt.Sprint(name, i)); err != nil || got != content(i) {
 				t.Errorf("%s%d has %d other bytes, %v", name, i, len(got), err)
 			}
 		}
@@ -71,8 +71,8 @@ func TestCopiesStay(t *testing.T) {
 
 // TestVerifyCopy checks bytes that two files share, once for both.
 func TestVerifyCopy(t *testing.T) {
-	v := open(t, newConfig(t))
-	store(t, v, "a", "some content")
+	v := openVolume(t, newConfig(t))
+	storeFile(t, v, "a", "some content")
 	copyFile(t, v, "a", "b")
 	must(t, v.Sync(bg))
 	c, err := v.Contents(bg, "")
@@ -93,18 +93,18 @@ func TestVerifyCopy(t *testing.T) {
 // TestCopyThenGone copies files that have no name any more, and closes them: the masters must not
 // free them before they hear of the copy.
 func TestCopyThenGone(t *testing.T) {
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	for i := range 5 {
-		store(t, v, "a", "some content")
+		storeFile(t, v, "a", "some content")
 		must(t, v.Close(bg)) // which closes its chunks
-		v = open(t, v.cfg)
+		v = openVolume(t, v.cfg)
 		waitFor(t, v, true)
 		a, err := v.ops.Lookup(bg, lcfs.RootIno, "a")
 		must(t, err)
 		from, err := v.ops.Open(bg, a.Ino, false)
 		must(t, err)
 		name := fmt.Sprint("copy-", i)
-		to, err := v.ops.Open(bg, store(t, v, name, ""), false)
+		to, err := v.ops.Open(bg, storeFile(t, v, name, ""), false)
 		must(t, err)
 		must(t, v.ops.Unlink(bg, lcfs.RootIno, "a"))
 		must(t, v.Sync(bg))
@@ -116,7 +116,7 @@ func TestCopyThenGone(t *testing.T) {
 			t.Errorf("the copy is lost: %v", err)
 		}
 		v.ops.Release(to.Ino)
-		if got, err := load(v, name); err != nil || got != "some content" {
+		if got, err := loadFile(v, name); err != nil || got != "some content" {
 			t.Errorf("the copy has %q, %v", got, err)
 		}
 	}

@@ -20,7 +20,7 @@ func TestPlainMode(t *testing.T) {
 	cfg := newCluster(t)
 	cfg.Log = nil
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	files := v.Files()
 	_, named, err := files.CreateFile(bg, lcfs.RootIno, "named", 0o644, Caller{}, false)
 	must(t, err)
@@ -41,55 +41,55 @@ func TestPlainMode(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
-func second[T any](_ T, err error) error        { return err }
-func third[S, T any](_ S, _ T, err error) error { return err }
+func errorOfTwo[T any](_ T, err error) error           { return err }
+func errorOfThree[S, T any](_ S, _ T, err error) error { return err }
 
 // TestBadArguments makes calls that the kernel never makes. Each must fail and leave no trace.
 func TestBadArguments(t *testing.T) {
 	const root, most = lcfs.RootIno, math.MaxInt64
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	f, text, all := v.Files(), []byte("text"), lcfs.Range{Len: 10}
-	file, err := f.Open(bg, store(t, v, "file", "bytes"), false)
+	file, err := f.Open(bg, storeFile(t, v, "file", "bytes"), false)
 	must(t, err)
 	a, err := f.Create(bg, root, "fifo", meta.TypeFIFO|0o644, 0, Caller{})
 	must(t, err)
 	fifo, err := f.Open(bg, a.Ino, false)
 	must(t, err)
 	must(t, v.Sync(bg))
-	snapshot(t, v, "before")
+	takeSnapshot(t, v, "before")
 	past, err := v.Snapshot(bg, "before")
 	must(t, err)
 	source, dir := Source{Ino: file.Ino, FID: file.FID}, f.OpenDir(root)
 	for name, err := range map[string]error{
-		"unknown type":     second(f.Create(bg, root, "a", 0o030644, 0, Caller{})),
-		"os.ModeDir":       second(f.Create(bg, root, "b", uint32(os.ModeDir|0o755), 0, Caller{})),
-		"link by Create":   second(f.Create(bg, root, "c", meta.TypeSymlink|0o777, 0, Caller{})),
-		"wide umask":       second(f.Create(bg, root, "d", meta.TypeDir|0o777, 0, Caller{Umask: noID})),
-		"project's umask":  second(v.CreateProject(bg, root, "e", 0o777, Caller{Umask: noID}, ProjectChange{})),
-		"no owner":         third(f.CreateFile(bg, root, "f", 0o644, Caller{UID: noID}, false)),
-		"open directory":   third(f.CreateFile(bg, root, "g", meta.TypeDir|0o755, Caller{}, false)),
-		"unnamed FIFO":     third(f.Tmpfile(bg, root, meta.TypeFIFO|0o644, Caller{}, false)),
-		"no target":        second(f.Symlink(bg, root, "h", "", Caller{})),
-		"no name":          second(f.Create(bg, root, "", 0o644, 0, Caller{})),
-		"path as name":     second(f.Link(bg, file.Ino, root, "i/j")),
-		"inode 0":          second(f.Open(bg, 0, false)),
+		"unknown type":     errorOfTwo(f.Create(bg, root, "a", 0o030644, 0, Caller{})),
+		"os.ModeDir":       errorOfTwo(f.Create(bg, root, "b", uint32(os.ModeDir|0o755), 0, Caller{})),
+		"link by Create":   errorOfTwo(f.Create(bg, root, "c", meta.TypeSymlink|0o777, 0, Caller{})),
+		"wide umask":       errorOfTwo(f.Create(bg, root, "d", meta.TypeDir|0o777, 0, Caller{Umask: noID})),
+		"project's umask":  errorOfTwo(v.CreateProject(bg, root, "e", 0o777, Caller{Umask: noID}, ProjectChange{})),
+		"no owner":         errorOfThree(f.CreateFile(bg, root, "f", 0o644, Caller{UID: noID}, false)),
+		"open directory":   errorOfThree(f.CreateFile(bg, root, "g", meta.TypeDir|0o755, Caller{}, false)),
+		"unnamed FIFO":     errorOfThree(f.Tmpfile(bg, root, meta.TypeFIFO|0o644, Caller{}, false)),
+		"no target":        errorOfTwo(f.Symlink(bg, root, "h", "", Caller{})),
+		"no name":          errorOfTwo(f.Create(bg, root, "", 0o644, 0, Caller{})),
+		"path as name":     errorOfTwo(f.Link(bg, file.Ino, root, "i/j")),
+		"inode 0":          errorOfTwo(f.Open(bg, 0, false)),
 		"write to FIFO":    f.Write(bg, fifo, 0, text),
-		"write to dir":     second(f.WriteSome(bg, dir, 0, text)),
+		"write to dir":     errorOfTwo(f.WriteSome(bg, dir, 0, text)),
 		"write, no FID":    f.Write(bg, File{Ino: file.Ino}, 0, text),
 		"write too far":    f.Write(bg, file, most-1, text),
-		"read in front":    second(f.Read(bg, file, -1, text)),
-		"read in the past": second(past.Read(bg, file, -1, text)),
+		"read in front":    errorOfTwo(f.Read(bg, file, -1, text)),
+		"read in the past": errorOfTwo(past.Read(bg, file, -1, text)),
 		"allocate dir":     f.Allocate(bg, root, 0, all),
 		"allocate too far": f.Allocate(bg, file.Ino, 0, lcfs.Range{Off: most, Len: most}),
-		"copy to FIFO":     second(f.Copy(bg, source, 0, fifo, 0, 5)),
-		"copy, no FID":     second(f.Copy(bg, Source{Ino: file.Ino}, 0, file, 10, 5)),
+		"copy to FIFO":     errorOfTwo(f.Copy(bg, source, 0, fifo, 0, 5)),
+		"copy, no FID":     errorOfTwo(f.Copy(bg, Source{Ino: file.Ino}, 0, file, 10, 5)),
 		"fsync, no handle": f.FsyncFile(bg, File{Ino: file.Ino}),
 		"list, no cursor":  f.Next(bg, root, nil),
 		"lock of no bytes": f.Lock(bg, locks.Lock{Ino: file.Ino, Range: lcfs.Range{Off: 5, Len: -1}}, false),
 		"long list":        f.SetXattr(bg, root, "system.posix_acl_access", accessList(lcfs.MaxXattr/4), 0),
 		"list's name":      f.SetACL(bg, root, "", accessList(1), false),
-		"no identity":      second(Open(bg, Config{Keys: cfg.Keys})),
+		"no identity":      errorOfTwo(Open(bg, Config{Keys: cfg.Keys})),
 		"no keys":          Format(bg, Config{Identity: cfg.Identity}, nil),
 	} {
 		if err == nil {
@@ -102,7 +102,7 @@ func TestBadArguments(t *testing.T) {
 		f.CloseDir(root)
 	}
 	nobody := uint32(noID)
-	must(t, second(f.SetAttr(bg, file.Ino, Change{UID: &nobody, GID: &nobody})))
+	must(t, errorOfTwo(f.SetAttr(bg, file.Ino, Change{UID: &nobody, GID: &nobody})))
 	if changes, err := v.Diff(bg, "before", "", "/"); err != nil || len(changes) > 0 {
 		t.Errorf("the calls have changed %+v: %v", changes, err)
 	}
@@ -128,12 +128,12 @@ func TestInodesWithoutType(t *testing.T) {
 		t.Skip("nothing can be mounted: ", err)
 	}
 	dir, point := t.TempDir(), t.TempDir()
-	unpack(t, filepath.Join("testdata", "bad-modes-bc2561e6.tar.zst"), dir)
+	unpackArchive(t, filepath.Join("testdata", "bad-modes-bc2561e6.tar.zst"), dir)
 	cfg := clusterIn(t, filepath.Join(dir, "data"))
 	var err error
 	cfg.Keys, err = keys.LoadIdentity(filepath.Join(dir, "volume.key"))
 	must(t, err)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	m, err := v.Mount(point, false, false)
 	must(t, err)
 	t.Cleanup(m.Abandon)

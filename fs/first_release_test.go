@@ -19,7 +19,7 @@ import (
 // --state-dir. From then on it has snapshots, also after a restart.
 func TestFirstRelease(t *testing.T) {
 	dir := t.TempDir()
-	unpack(t, filepath.Join("testdata", "first-release.tar.zst"), dir)
+	unpackArchive(t, filepath.Join("testdata", "first-release.tar.zst"), dir)
 	key, err := keys.LoadIdentity(filepath.Join(dir, "volume.key"))
 	must(t, err)
 	const old = "the first release wrote this\n"
@@ -27,12 +27,12 @@ func TestFirstRelease(t *testing.T) {
 		t.Run(fmt.Sprint("life ", life+1), func(t *testing.T) {
 			cfg := clusterIn(t, filepath.Join(dir, "data"))
 			cfg.Keys = key
-			v := open(t, cfg)
+			v := openVolume(t, cfg)
 			if life == 0 {
-				if got := letter(t, v.Files()); got != old {
+				if got := readLetter(t, v.Files()); got != old {
 					t.Errorf("the file has %q", got)
 				}
-				snapshot(t, v, "first")
+				takeSnapshot(t, v, "first")
 				a := letterAt(t, v.Files())
 				f, err := v.Files().Open(bg, a.Ino, false)
 				must(t, err)
@@ -40,12 +40,12 @@ func TestFirstRelease(t *testing.T) {
 				v.Files().Release(a.Ino)
 				must(t, v.Sync(bg))
 			}
-			if got := letter(t, v.Files()); got != "THE"+old[3:] {
+			if got := readLetter(t, v.Files()); got != "THE"+old[3:] {
 				t.Errorf("the file has %q", got)
 			}
 			s, err := v.Snapshot(bg, "first")
 			must(t, err)
-			if got := letter(t, s); got != old {
+			if got := readLetter(t, s); got != old {
 				t.Errorf("the file in the snapshot has %q", got)
 			}
 			must(t, v.Close(bg))
@@ -62,7 +62,7 @@ func letterAt(t *testing.T, f reads) Attr {
 	return a
 }
 
-func letter(t *testing.T, f reads) string {
+func readLetter(t *testing.T, f reads) string {
 	t.Helper()
 	a := letterAt(t, f)
 	open, err := f.Open(bg, a.Ino, false)
@@ -74,8 +74,8 @@ func letter(t *testing.T, f reads) string {
 	return string(text[:n])
 }
 
-// unpack extracts an archive of directories and files.
-func unpack(t *testing.T, archive, dir string) {
+// unpackArchive extracts an archive of directories and files.
+func unpackArchive(t *testing.T, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)
 	must(t, err)

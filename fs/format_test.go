@@ -60,7 +60,7 @@ func TestFormatAgain(t *testing.T) {
 			cfg.Keys = k
 		}
 	}
-	must(t, open(t, cfg).Close(bg))
+	must(t, openVolume(t, cfg).Close(bg))
 }
 
 // TestOldKeyring shows a keyring to a machine that has seen a later one, through another of its
@@ -68,7 +68,7 @@ func TestFormatAgain(t *testing.T) {
 func TestOldKeyring(t *testing.T) {
 	cfg := newConfig(t)
 	cfg.LastKeyring = filepath.Join(t.TempDir(), "keyring")
-	first, second := open(t, cfg), open(t, cfg)
+	first, second := openVolume(t, cfg), openVolume(t, cfg)
 	for _, v := range []*Volume{first, second} { // each adds to what the other has made
 		friend, err := keys.NewIdentity()
 		must(t, err)
@@ -76,7 +76,7 @@ func TestOldKeyring(t *testing.T) {
 	}
 	must(t, first.Close(bg))
 	must(t, second.Close(bg))
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	if n := len(v.Keyring().Slots()); n != 3 {
 		t.Errorf("%d slots", n)
 	}
@@ -92,9 +92,9 @@ func TestOldKeyring(t *testing.T) {
 	if _, err := Open(bg, reader); !errors.Is(err, ErrOldKeyring) {
 		t.Errorf("open: %v", err)
 	}
-	v = open(t, cfg) // gives the masters the later keyring
+	v = openVolume(t, cfg) // gives the masters the later keyring
 	must(t, v.Close(bg))
-	if v = open(t, reader); len(v.Keyring().Slots()) != 4 {
+	if v = openVolume(t, reader); len(v.Keyring().Slots()) != 4 {
 		t.Errorf("%d slots", len(v.Keyring().Slots()))
 	}
 	must(t, v.Close(bg))
@@ -104,9 +104,9 @@ func TestOldKeyring(t *testing.T) {
 // which this machine has seen to its end.
 func TestForgottenKeyChange(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
-	guest := member(t, v, cfg, "guest")
-	store(t, v, "old", "written before")
+	v := openVolume(t, cfg)
+	guest := addMember(t, v, cfg, "guest")
+	storeFile(t, v, "old", "written before")
 	must(t, v.Close(bg))
 	remember := func(gone ...uint64) string {
 		k, err := v.Keyring().Rotate(cfg.Keys, gone...)
@@ -127,14 +127,14 @@ func TestForgottenKeyChange(t *testing.T) {
 	if _, err := Open(bg, guest); !errors.Is(err, ErrOldKeyring) {
 		t.Errorf("without the root key: %v", err)
 	}
-	owner, friend := open(t, cfg), open(t, guest)
-	if got, err := load(friend, "old"); err != nil || got != "written before" {
+	owner, friend := openVolume(t, cfg), openVolume(t, guest)
+	if got, err := loadFile(friend, "old"); err != nil || got != "written before" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if e := epochOf(t, friend, store(t, friend, "new", "written after")); e != 2 {
+	if e := epochOf(t, friend, storeFile(t, friend, "new", "written after")); e != 2 {
 		t.Errorf("new rows have epoch %d", e)
 	}
-	member(t, owner, cfg, "next") // the masters take further changes
+	addMember(t, owner, cfg, "next") // the masters take further changes
 	must(t, errors.Join(friend.Close(bg), owner.Close(bg)))
 }
 
@@ -142,7 +142,7 @@ func TestForgottenKeyChange(t *testing.T) {
 // through two.
 func TestAddSlots(t *testing.T) {
 	cfg := newConfig(t)
-	mounts := []*Volume{open(t, cfg), open(t, cfg)}
+	mounts := []*Volume{openVolume(t, cfg), openVolume(t, cfg)}
 	var all []*keys.Identity
 	var adding sync.WaitGroup
 	for i := range 4 {
@@ -165,6 +165,6 @@ func TestAddSlots(t *testing.T) {
 	}
 	for _, id := range all {
 		cfg.Keys = id
-		must(t, open(t, cfg).Close(bg))
+		must(t, openVolume(t, cfg).Close(bg))
 	}
 }

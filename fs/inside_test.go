@@ -19,7 +19,7 @@ import (
 // connection to it.
 func TestNoSockets(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	a, err := v.ops.Create(bg, lcfs.RootIno, "f", meta.TypeFile|0o644, 0, ops.Caller{})
 	must(t, err)
 	f, err := v.ops.Open(bg, a.Ino, false)
@@ -29,12 +29,12 @@ func TestNoSockets(t *testing.T) {
 
 	conn, err := net.Dial("tcp", cfg.Masters[0])
 	must(t, err)
-	if connections(t, cfg.Masters[0]) == 0 {
+	if countConnections(t, cfg.Masters[0]) == 0 {
 		t.Fatal("this test sees no connection")
 	}
 	must(t, conn.Close())
 	// somebody may just ask whether his certificate needs another
-	for end := time.Now().Add(time.Minute); connections(t, cfg.Masters[0]) > 0; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); countConnections(t, cfg.Masters[0]) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("somebody stays connected to the master")
 		}
@@ -43,8 +43,8 @@ func TestNoSockets(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
-// connections counts those to addr: state 01 in /proc/net/tcp, proc(5).
-func connections(t *testing.T, addr string) (n int) {
+// countConnections counts those to addr: state 01 in /proc/net/tcp, proc(5).
+func countConnections(t *testing.T, addr string) (n int) {
 	t.Helper()
 	to, err := netip.ParseAddrPort(addr)
 	must(t, err)

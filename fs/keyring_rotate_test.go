@@ -17,8 +17,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// member lets a new machine in.
-func member(t *testing.T, v *Volume, cfg Config, label string) Config {
+// addMember lets a new machine in.
+func addMember(t *testing.T, v *Volume, cfg Config, label string) Config {
 	t.Helper()
 	id, err := keys.NewIdentity()
 	must(t, err)
@@ -28,8 +28,8 @@ func member(t *testing.T, v *Volume, cfg Config, label string) Config {
 	return cfg
 }
 
-// store makes a file through one volume and gives its inode.
-func store(t *testing.T, v *Volume, name, content string) lcfs.Ino {
+// storeFile makes a file through one volume and gives its inode.
+func storeFile(t *testing.T, v *Volume, name, content string) lcfs.Ino {
 	t.Helper()
 	a, f, err := v.ops.CreateFile(bg, lcfs.RootIno, name, 0o100644, ops.Caller{}, false)
 	must(t, err)
@@ -39,7 +39,7 @@ func store(t *testing.T, v *Volume, name, content string) lcfs.Ino {
 	return a.Ino
 }
 
-func load(v *Volume, name string) (string, error) {
+func loadFile(v *Volume, name string) (string, error) {
 	a, err := v.ops.Lookup(bg, lcfs.RootIno, name)
 	if err != nil {
 		return "", err
@@ -83,23 +83,24 @@ func sealedUnder(t *testing.T, v *Volume, path string) uint32 {
 // key that he does not have.
 func TestTakeOut(t *testing.T) {
 	cfg := newConfig(t)
-	owner := open(t, cfg)
-	friend, leaver := open(t, member(t, owner, cfg, "friend")), open(t, member(t, owner, cfg, "leaver"))
-	old := store(t, leaver, "old", "written before")
+	owner := openVolume(t, cfg)
+	friend := openVolume(t, addMember(t, owner, cfg, "friend"))
+	leaver := openVolume(t, addMember(t, owner, cfg, "leaver"))
+	old := storeFile(t, leaver, "old", "written before")
 	if e := epochOf(t, owner, old); e != 1 {
 		t.Fatalf("the volume begins with epoch %d", e)
 	}
 	for _, v := range []*Volume{owner, friend} { // each has a chunk to which it goes on writing
-		store(t, v, "before-"+v.cfg.Keys.Recipient(), "also written before")
+		storeFile(t, v, "before-"+v.cfg.Keys.Recipient(), "also written before")
 	}
 	must(t, owner.Rotate(bg, leaver.cfg.Keys.Recipient()))
 
 	for i, v := range []*Volume{owner, friend} {
 		name := string(rune('a' + i))
-		if _, err := load(v, "old"); err != nil { // by the time it has an answer it has the new key
+		if _, err := loadFile(v, "old"); err != nil { // by the time it has an answer it has the new key
 			t.Fatal(err)
 		}
-		ino := store(t, v, name, "new "+name)
+		ino := storeFile(t, v, name, "new "+name)
 		if e := epochOf(t, v, ino); e != 2 {
 			t.Errorf("mount %d writes under epoch %d", i, e)
 		}
@@ -109,7 +110,7 @@ func TestTakeOut(t *testing.T) {
 	}
 	for name, want := range map[string]string{"old": "written before", "a": "new a", "b": "new b"} {
 		for i, v := range []*Volume{owner, friend} {
-			if got, err := load(v, name); err != nil || got != want {
+			if got, err := loadFile(v, name); err != nil || got != want {
 				t.Errorf("mount %d reads %q from %s, %v", i, got, name, err)
 			}
 		}
@@ -118,7 +119,7 @@ func TestTakeOut(t *testing.T) {
 		t.Error("who was taken out has the new key")
 	}
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		_, err := load(leaver, "old")
+		_, err := loadFile(leaver, "old")
 		if lcfs.KindOf(err) == lcfs.Unauthenticated {
 			break
 		}
@@ -137,31 +138,31 @@ func TestTakeOut(t *testing.T) {
 			t.Fatal("records that are sealed with the old key are accepted for ever")
 		}
 	}
-	if got, err := load(friend, "old"); err != nil || got != "written before" || epochOf(t, friend, old) != 2 {
+	if got, err := loadFile(friend, "old"); err != nil || got != "written before" || epochOf(t, friend, old) != 2 {
 		t.Errorf("what was there before is %q, %v", got, err)
 	}
 	_ = leaver.Close(bg) // what it had is lost, or not
 	must(t, friend.Close(bg))
 	must(t, owner.Close(bg))
-	must(t, open(t, friend.cfg).Close(bg))
+	must(t, openVolume(t, friend.cfg).Close(bg))
 }
 
 // TestRekeyedBesideStuck changes the key while another process of a machine, which has been
 // stopped, holds the lock on its last keyring.
 func TestRekeyedBesideStuck(t *testing.T) {
 	cfg := newConfig(t)
-	owner := open(t, cfg)
-	guest := member(t, owner, cfg, "friend")
+	owner := openVolume(t, cfg)
+	guest := addMember(t, owner, cfg, "friend")
 	guest.LastKeyring = filepath.Join(t.TempDir(), "keyring")
-	friend := open(t, guest)
+	friend := openVolume(t, guest)
 	dir, err := os.Open(filepath.Dir(guest.LastKeyring))
 	must(t, err)
 	must(t, unix.Flock(int(dir.Fd()), unix.LOCK_EX))
 	must(t, owner.Rotate(bg))
-	store(t, owner, "new", "content")
+	storeFile(t, owner, "new", "content")
 	read := make(chan error, 1)
 	go func() {
-		_, err := load(friend, "new")
+		_, err := loadFile(friend, "new")
 		read <- err
 	}()
 	select {
@@ -183,7 +184,7 @@ func TestRekeyedBesideStuck(t *testing.T) {
 // they come from an old copy of a disk.
 func TestOlderAtMasters(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	ahead := v.Keyring()
 	for range 2 {
 		var err error

@@ -29,7 +29,7 @@ func TestMount(t *testing.T) {
 	}
 	cfg, dir := newConfig(t), t.TempDir()
 	cfg.Metrics = NewMetrics()
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	m, err := v.Mount(dir, false, false)
 	must(t, err)
 	t.Cleanup(m.Abandon)
@@ -79,7 +79,7 @@ func TestSeizeInHaste(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skip("nothing can be mounted: ", err)
 	}
-	v, dir := open(t, newConfig(t)), t.TempDir()
+	v, dir := openVolume(t, newConfig(t)), t.TempDir()
 	m, err := v.Mount(dir, false, false)
 	must(t, err)
 	t.Cleanup(m.Abandon)

@@ -17,7 +17,7 @@ import (
 func TestNamedLate(t *testing.T) {
 	cfg := newConfig(t)
 	cfg.Fault = new(fault.Set)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	waitFor(t, v, true)
 	a, f, err := v.ops.Tmpfile(bg, lcfs.RootIno, meta.TypeFile|0o644, ops.Caller{}, false)
 	must(t, err)

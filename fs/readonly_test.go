@@ -12,13 +12,13 @@ import (
 // of its own accord or for the masters either.
 func TestReadOnly(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	_, err := v.Files().Create(bg, lcfs.RootIno, "a", 0o100644, 0, Caller{})
 	must(t, err)
 	must(t, v.Close(bg))
 
 	cfg.ReadOnly = true
-	v = open(t, cfg)
+	v = openVolume(t, cfg)
 	defer func() { must(t, v.Close(bg)) }()
 	if _, err := v.Files().Create(bg, lcfs.RootIno, "b", 0o100644, 0, Caller{}); lcfs.KindOf(err) != lcfs.NotPermitted {
 		t.Errorf("a new file: %v", err)

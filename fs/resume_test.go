@@ -58,7 +58,7 @@ func busyMemory(t *testing.T) (*Volume, []byte) {
 	}
 	cfg, dir, holder := newConfig(t), t.TempDir(), &ownHolder{}
 	cfg.Holder, cfg.Fault = holder, new(fault.Set)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	m, err := v.Mount(dir, false, false)
 	must(t, err)
 	waitFor(t, v, true)
@@ -87,8 +87,8 @@ read go; printf "$2" >&3; mkdir sent; read go; ln -s sent pending`, "sh", dir, u
 	return v, image
 }
 
-// secrets collects the first 32 bytes of all byte strings that can be reached from v.
-func secrets(v reflect.Value, found map[[32]byte]bool, seen map[unsafe.Pointer]bool) {
+// collectSecrets collects the first 32 bytes of all byte strings that can be reached from v.
+func collectSecrets(v reflect.Value, found map[[32]byte]bool, seen map[unsafe.Pointer]bool) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if v.Kind() == reflect.Pointer {
@@ -97,19 +97,19 @@ func secrets(v reflect.Value, found map[[32]byte]bool, seen map[unsafe.Pointer]b
 			}
 			seen[v.UnsafePointer()] = true
 		}
-		secrets(v.Elem(), found, seen)
+		collectSecrets(v.Elem(), found, seen)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			secrets(v.Field(i), found, seen)
+			collectSecrets(v.Field(i), found, seen)
 		}
 	case reflect.Map:
 		for it := v.MapRange(); it.Next(); {
-			secrets(it.Value(), found, seen)
+			collectSecrets(it.Value(), found, seen)
 		}
 	case reflect.Slice, reflect.Array:
 		if v.Type().Elem().Kind() != reflect.Uint8 {
 			for i := range v.Len() {
-				secrets(v.Index(i), found, seen)
+				collectSecrets(v.Index(i), found, seen)
 			}
 		} else if v.Len() >= 32 {
 			var key [32]byte
@@ -126,7 +126,7 @@ func TestNoKeyInSharedMemory(t *testing.T) {
 	volumeKeys, err := v.ring.Keys(0, v.ring.Write(0))
 	must(t, err)
 	found := map[[32]byte]bool{}
-	secrets(reflect.ValueOf([]any{v.cfg.Keys, volumeKeys}), found, map[unsafe.Pointer]bool{})
+	collectSecrets(reflect.ValueOf([]any{v.cfg.Keys, volumeKeys}), found, map[unsafe.Pointer]bool{})
 	delete(found, [32]byte{})
 	checked := 0
 	for key := range found {

@@ -17,7 +17,7 @@ import (
 // now, with all that there is.
 func TestDiff(t *testing.T) {
 	t.Log("seed", *seed)
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
 	w := opstest.New(*seed, 0, []lcfs.Ino{lcfs.RootIno}, v.ops)
 	var all []map[string]string
@@ -26,9 +26,9 @@ func TestDiff(t *testing.T) {
 			must(t, w.Step())
 		}
 		if i < 4 {
-			snapshot(t, v, fmt.Sprint("s", i))
+			takeSnapshot(t, v, fmt.Sprint("s", i))
 		}
-		all = append(all, everything(t, v.ops, lcfs.RootIno, "", map[string]string{}))
+		all = append(all, describeTree(t, v.ops, lcfs.RootIno, "", map[string]string{}))
 	}
 	for from := range 4 {
 		for to := range 5 {
@@ -38,7 +38,7 @@ func TestDiff(t *testing.T) {
 			}
 			list, err := v.Diff(bg, fmt.Sprint("s", from), name, "/")
 			must(t, err)
-			explain(t, all[from], all[to], list)
+			checkDifferences(t, all[from], all[to], list)
 		}
 	}
 	if _, err := v.Diff(bg, "s0", "", "/nowhere"); lcfs.KindOf(err) != lcfs.NotFound {
@@ -49,14 +49,14 @@ func TestDiff(t *testing.T) {
 
 // TestDiffLinked changes a file that has a second name in a directory where nothing else changes.
 func TestDiffLinked(t *testing.T) {
-	v := open(t, newConfig(t))
-	file := store(t, v, "a", "before")
+	v := openVolume(t, newConfig(t))
+	file := storeFile(t, v, "a", "before")
 	dir, err := v.ops.Create(bg, lcfs.RootIno, "d", meta.TypeDir|0o755, 0, ops.Caller{})
 	must(t, err)
 	_, err = v.ops.Link(bg, file, dir.Ino, "b")
 	must(t, err)
 	must(t, v.Sync(bg))
-	snapshot(t, v, "s")
+	takeSnapshot(t, v, "s")
 	_, err = v.ops.SetAttr(bg, file, ops.Change{Size: new(int64)})
 	must(t, err)
 	list, err := v.Diff(bg, "s", "", "/")
@@ -71,7 +71,7 @@ func TestDiffLinked(t *testing.T) {
 // which of them have changed.
 func TestDiffSameTime(t *testing.T) {
 	const far = 1 << 40
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	write := func(ino lcfs.Ino, off int64, text string) {
 		f, err := v.ops.Open(bg, ino, false)
 		must(t, err)
@@ -86,11 +86,11 @@ func TestDiffSameTime(t *testing.T) {
 	}{"start": {0, "S"}, "hole": {far / 2, "h"}, "end": {far, "E"}, "same bytes": {far, "end"}, "only dated": {}}
 	inos := map[string]lcfs.Ino{}
 	for name := range later {
-		inos[name] = store(t, v, name, "start")
+		inos[name] = storeFile(t, v, name, "start")
 		write(inos[name], far, "end")
 	}
 	must(t, v.Sync(bg))
-	snapshot(t, v, "before")
+	takeSnapshot(t, v, "before")
 	for name, w := range later {
 		write(inos[name], w.off, w.text)
 	}
@@ -98,7 +98,7 @@ func TestDiffSameTime(t *testing.T) {
 		{What: diff.Changed, Path: "start"}}
 	for _, to := range []string{"", "after"} {
 		if to != "" {
-			snapshot(t, v, to)
+			takeSnapshot(t, v, to)
 		}
 		if got, err := v.Diff(bg, "before", to, "/"); err != nil || !slices.Equal(got, want) {
 			t.Errorf("up to %q: %+v, %v; want %+v", to, got, err, want)
@@ -111,9 +111,9 @@ func TestDiffSameTime(t *testing.T) {
 // the masters after the new ctime: a scheduled snapshot in between would differ from the present
 // in its bytes alone.
 func TestDatedOverwrite(t *testing.T) {
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
-	f, err := v.ops.Open(bg, store(t, v, "file", "old"), false)
+	f, err := v.ops.Open(bg, storeFile(t, v, "file", "old"), false)
 	must(t, err)
 	must(t, v.Sync(bg))
 	must(t, v.ops.Write(bg, f, 0, []byte("new")))
@@ -126,8 +126,8 @@ func TestDatedOverwrite(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
-// explain checks that differences name each path that is not the same before and after.
-func explain(t *testing.T, before, after map[string]string, list []Difference) {
+// checkDifferences checks that differences name each path that is not the same before and after.
+func checkDifferences(t *testing.T, before, after map[string]string, list []Difference) {
 	t.Helper()
 	named := func(path string, of func(*Difference) string) bool {
 		return slices.ContainsFunc(list, func(d Difference) bool {

@@ -11,7 +11,7 @@ import (
 // TestLackingByNumber asks the masters for each kind of row of a project that a snapshot lacks, as
 // a mount of any release does. They refuse, and the session goes on.
 func TestLackingByNumber(t *testing.T) {
-	v := open(t, newConfig(t))
+	v := openVolume(t, newConfig(t))
 	defer func() { must(t, v.Close(bg)) }()
 	_, err := v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{}, ProjectChange{Snapshots: new(bool)})
 	must(t, err)
@@ -19,7 +19,7 @@ func TestLackingByNumber(t *testing.T) {
 	must(t, err)
 	file, err := v.ops.Create(bg, dir.Ino, "f", meta.TypeFile|0o644, 0, Caller{})
 	must(t, err)
-	snapshot(t, v, "s")
+	takeSnapshot(t, v, "s")
 	s, err := v.Snapshot(bg, "s")
 	must(t, err)
 	session, top, ino := v.db.Session(), uint64(dir.Ino), uint64(file.Ino)

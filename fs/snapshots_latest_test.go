@@ -13,9 +13,9 @@ import (
 const perlLoop = `perl -e '$| = 1; sub cat { open my $f, "<", shift or return print "$!\n"; print <$f> }
 eval, print $@ while <STDIN>'`
 
-// converse starts a shell or perlLoop by a script in dir. The returned function has that process
-// run a line, and compares the one line that it prints.
-func converse(t *testing.T, dir, script string) (prints func(line, want string)) {
+// startDialogue starts a shell or perlLoop by a script in dir. The returned function has that
+// process run a line, and compares the one line that it prints.
+func startDialogue(t *testing.T, dir, script string) (prints func(line, want string)) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", `cd "$1" && export M="$PWD" && `+script, "sh", dir)
 	in, err := cmd.StdinPipe()
@@ -41,11 +41,11 @@ func converse(t *testing.T, dir, script string) (prints func(line, want string))
 
 // TestShellGetsNewest has shells that stay open enter latest after each new snapshot.
 func TestShellGetsNewest(t *testing.T) {
-	v, dir, run := mounted(t)
-	shells := []func(line, want string){converse(t, dir, "exec sh"), converse(t, dir, "exec bash")}
+	v, dir, run := mountNewVolume(t)
+	shells := []func(line, want string){startDialogue(t, dir, "exec sh"), startDialogue(t, dir, "exec bash")}
 	for _, day := range []string{"monday", "tuesday", "wednesday"} {
 		run("writing", "echo "+day+" >f")
-		snapshot(t, v, day)
+		takeSnapshot(t, v, day)
 		for _, prints := range shells {
 			prints(`cd "$M/.snapshots/latest" && cat f`, day)
 			prints(`read f <f && echo "$f" *`, day+" f")
@@ -60,22 +60,22 @@ func TestShellGetsNewest(t *testing.T) {
 
 // TestBackupKeepsMoment takes a snapshot while programs read, and has others enter the new one.
 func TestBackupKeepsMoment(t *testing.T) {
-	v, dir, run := mounted(t)
+	v, dir, run := mountNewVolume(t)
 	run("writing", `mkdir d; echo 1 >d/f; touch -d 2001-02-03 d/f`)
-	snapshot(t, v, "first")
+	takeSnapshot(t, v, "first")
 	const link, backup = `cat "$ENV{M}/.snapshots/latest/d/f"`, `cat "$ENV{M}/.snapshots/.backup/latest/d/f"`
-	byPath := converse(t, dir, "exec "+perlLoop)
+	byPath := startDialogue(t, dir, "exec "+perlLoop)
 	byPath(link, "1")
 	byPath(backup, "1")
-	inside := converse(t, dir, "cd .snapshots/latest && exec "+perlLoop)
+	inside := startDialogue(t, dir, "cd .snapshots/latest && exec "+perlLoop)
 	inside(`print "ready\n"`, "ready")
-	left := converse(t, dir, "cd .snapshots/latest && exec "+perlLoop)
+	left := startDialogue(t, dir, "cd .snapshots/latest && exec "+perlLoop)
 	left(`cat "d/f"; chdir "/"`, "1")
-	shell := converse(t, dir, "exec sh")
+	shell := startDialogue(t, dir, "exec sh")
 	shell(`cd .snapshots/latest && cat d/f`, "1")
 
 	run("writing", `echo 2 >d/f; touch -d 2001-02-03 d/f`)
-	snapshot(t, v, "second")
+	takeSnapshot(t, v, "second")
 	const enterNewest = `cd .snapshots/latest; test "$(cat d/f)" = 2`
 	for _, prints := range []func(line, want string){byPath, inside, left} {
 		run("entering the newest", enterNewest)
@@ -93,13 +93,13 @@ func TestBackupKeepsMoment(t *testing.T) {
 
 // TestTwoBackups has two programs read different snapshots by the same path at the same time.
 func TestTwoBackups(t *testing.T) {
-	v, dir, run := mounted(t)
+	v, dir, run := mountNewVolume(t)
 	var readers []func(line, want string)
 	const path = `"$ENV{M}/.snapshots/.backup/latest/d/f"`
 	for _, n := range []string{"0", "1"} {
 		run("writing", "mkdir -p d; echo "+n+" >d/f")
-		snapshot(t, v, n)
-		prints := converse(t, dir, "exec "+perlLoop)
+		takeSnapshot(t, v, n)
+		prints := startDialogue(t, dir, "exec "+perlLoop)
 		prints("cat "+path, n)
 		readers = append(readers, prints)
 	}
@@ -114,11 +114,11 @@ func TestTwoBackups(t *testing.T) {
 
 // TestSnapshotNamedBackup has a snapshot with the name of the directory for backups.
 func TestSnapshotNamedBackup(t *testing.T) {
-	v, _, run := mounted(t)
+	v, _, run := mountNewVolume(t)
 	run("writing", `echo 1 >f`)
-	snapshot(t, v, ".backup")
+	takeSnapshot(t, v, ".backup")
 	run("writing", `echo 2 >f`)
-	snapshot(t, v, "second")
+	takeSnapshot(t, v, "second")
 	run("reading", `cd .snapshots/latest; test "$(cat f ../.backup/f | xargs)" = "2 1"`)
 }
 
@@ -136,7 +136,7 @@ func TestIncrementalTar(t *testing.T) {
 		t.Run(night.name, func(t *testing.T) {
 			v, _, run := mountedWith(t, cfg)
 			run("writing", night.before)
-			snapshot(t, v, night.name)
+			takeSnapshot(t, v, night.name)
 			run("writing", night.between)
 			run("backing up", `cd .snapshots/latest
 tar --listed-incremental=`+archives+`/list --no-check-device -cf `+archives+`/tar .`)

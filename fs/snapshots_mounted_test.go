@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-// mounted returns an open volume that is mounted, and a function that runs a shell script there; $2
-// is a directory elsewhere.
-func mounted(t *testing.T) (v *Volume, dir string, run func(what, script string)) {
+// mountNewVolume returns an open volume that is mounted, and a function that runs a shell script
+// there; $2 is a directory elsewhere.
+func mountNewVolume(t *testing.T) (v *Volume, dir string, run func(what, script string)) {
 	t.Helper()
 	return mountedWith(t, newConfig(t))
 }
 
-// mountedWith is like mounted, for a volume that exists.
+// mountedWith is like mountNewVolume, for a volume that exists.
 func mountedWith(t *testing.T, cfg Config) (v *Volume, dir string, run func(what, script string)) {
 	t.Helper()
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skip("nothing can be mounted: ", err)
 	}
-	v, dir = open(t, cfg), t.TempDir()
+	v, dir = openVolume(t, cfg), t.TempDir()
 	elsewhere := t.TempDir()
 	m, err := v.Mount(dir, false, false)
 	must(t, err)
@@ -39,7 +39,7 @@ func mountedWith(t *testing.T, cfg Config) (v *Volume, dir string, run func(what
 
 // TestPastMounted has programs find everything that was in snapshots, and bring it back.
 func TestPastMounted(t *testing.T) {
-	v, _, run := mounted(t)
+	v, _, run := mountNewVolume(t)
 	// all that tar knows of: also modes, owners, times, which names are the same file
 	const sum = `sum() { tar --sort=name --xattrs --acls -C "$1" -cf - . | sha256sum; }; `
 	run("making a tree", `
@@ -51,13 +51,13 @@ if command -v setfacl setfattr; then
 	setfacl -m u:1234:rwx d/small; setfacl -d -m g:99:rx d/sub; setfattr -n user.note -v text d/sub/large
 fi
 cp -a d "$2/"`)
-	snapshot(t, v, "then")
+	takeSnapshot(t, v, "then")
 	run("noting what it is", sum+`sum d >"$2/sum"`)
 	run("changing all of it", `
 if command -v setfacl setfattr; then setfacl -b d/small d/sub; setfattr -x user.note d/sub/large; fi
 echo other >d/small; echo more >>d/sub/large; rm d/holes d/sub/deep/link; mv d/sub d/moved; chmod 700 d/empty
 ln -sf elsewhere d/moved/sym; echo new >d/new; mkdir later`)
-	snapshot(t, v, "newer")
+	takeSnapshot(t, v, "newer")
 	run("comparing", sum+`
 sum d/.snapshots/then | cmp - "$2/sum"
 sum .snapshots/then/d | cmp - "$2/sum"
@@ -85,11 +85,11 @@ ls d/moved/.snapshots/then/deep >/dev/null`)
 
 // TestPastRefuses has programs look for snapshots, and try to change them.
 func TestPastRefuses(t *testing.T) {
-	v, _, run := mounted(t)
+	v, _, run := mountNewVolume(t)
 	run("making a tree", `mkdir -p d/sub; echo small >d/sub/small`)
-	snapshot(t, v, "then")
+	takeSnapshot(t, v, "then")
 	run("changing it", `mkdir later; echo new >d/new`)
-	snapshot(t, v, "newer")
+	takeSnapshot(t, v, "newer")
 	run("looking", `
 test "$(ls -A | tr '\n' ' ')" = "d later "
 test "$(ls .snapshots | tr '\n' ' ')" = "latest newer then "
@@ -117,9 +117,9 @@ flock $f true; exec 3<$f; flock -s 3`)
 
 // TestLatestStays takes a snapshot while a program reads the latest.
 func TestLatestStays(t *testing.T) {
-	v, dir, run := mounted(t)
+	v, dir, run := mountNewVolume(t)
 	run("writing", `echo 1 >f`)
-	snapshot(t, v, "first")
+	takeSnapshot(t, v, "first")
 	cmd := exec.Command("sh", "-c", `cd "$1/.snapshots"
 while read f <latest/f; do echo "$f $(cat latest/f)"; read go || break; done`, "sh", dir)
 	in, err := cmd.StdinPipe()
@@ -136,7 +136,7 @@ while read f <latest/f; do echo "$f $(cat latest/f)"; read go || break; done`, "
 	}
 	says("1 1")
 	run("writing", `echo 2 >f`)
-	snapshot(t, v, "second")
+	takeSnapshot(t, v, "second")
 	_, _ = in.Write([]byte("\n"))
 	says("1 2")
 	must(t, in.Close())
@@ -145,12 +145,12 @@ while read f <latest/f; do echo "$f $(cat latest/f)"; read go || break; done`, "
 
 // TestSnapshotsByTime has programs use .utc beside the names of the same snapshots.
 func TestSnapshotsByTime(t *testing.T) {
-	v, _, run := mounted(t)
+	v, _, run := mountNewVolume(t)
 	run("writing", `test -z "$(ls .snapshots/.utc)"; mkdir d; echo 1 >d/f
 		ln -s d/f down; ln -s "$2" absolute; ln -s d/../.. up`)
-	snapshot(t, v, "first")
+	takeSnapshot(t, v, "first")
 	run("writing", `echo 2 >d/f; mkdir later`)
-	snapshot(t, v, "second")
+	takeSnapshot(t, v, "second")
 	run("reading", `test "$(cat .snapshots/.utc/@GMT-*/d/f d/.snapshots/.utc/*/f | xargs)" = "1 2 1 2"
 		test "$(ls -A .snapshots | xargs)" = "first latest second"
 		test "$(ls later/.snapshots/.utc)" = "$(ls .snapshots/.utc | tail -1)"

@@ -8,7 +8,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func temporary(t *testing.T, v *Volume, tag string) (path, name string) {
+func takeTemporary(t *testing.T, v *Volume, tag string) (path, name string) {
 	t.Helper()
 	path, err := v.TakeTemporarySnapshot(bg, tag)
 	must(t, err)
@@ -21,9 +21,9 @@ func TestTemporaryMounted(t *testing.T) {
 	cfg := newConfig(t)
 	v, _, run := mountedWith(t, cfg)
 	run("writing", `mkdir d; echo history >d/f`)
-	snapshot(t, v, "then")
+	takeSnapshot(t, v, "then")
 	run("writing without a sync", `ls .snapshots >/dev/null; echo moment >d/f`)
-	path, name := temporary(t, v, "a tag")
+	path, name := takeTemporary(t, v, "a tag")
 	if _, err := v.snapshots.Find(bg, name); err != nil || strings.Contains(name, "tag") {
 		t.Errorf("%q: %v", name, err)
 	}
@@ -35,7 +35,7 @@ test "$(ls -A .snapshots | tr '\n' ' ')" = "latest then "
 test "$(readlink .snapshots/latest)" = then
 test "$(cat .snapshots/.backup/latest/d/f)" = history`)
 
-	other := open(t, cfg)
+	other := openVolume(t, cfg)
 	if _, err := other.Snapshot(bg, name); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("another mount looks for it: %v", err)
 	}
@@ -44,7 +44,7 @@ test "$(cat .snapshots/.backup/latest/d/f)" = history`)
 	}
 	must(t, other.Close(bg))
 
-	path, _ = temporary(t, v, "a tag")
+	path, _ = takeTemporary(t, v, "a tag")
 	run("reading the one that replaces it", `test "$(cat `+path+`/d/f)" = later`)
 	if _, err := v.Snapshot(bg, name); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("the replaced one: %v", err)
@@ -65,7 +65,7 @@ func TestTemporaryRefused(t *testing.T) {
 		{cfg, "", lcfs.Invalid}, {cfg, strings.Repeat("x", 129), lcfs.Invalid},
 		{readOnly, "x", lcfs.NotPermitted}, {off, "x", lcfs.Unsupported},
 	} {
-		v := open(t, c.cfg)
+		v := openVolume(t, c.cfg)
 		if _, err := v.TakeTemporarySnapshot(bg, c.tag); lcfs.KindOf(err) != c.want {
 			t.Errorf("tag %q: %v, want %v", c.tag, err, c.want)
 		}
@@ -77,12 +77,12 @@ func TestTemporaryRefused(t *testing.T) {
 // The mount that retires the old key does not see that snapshot.
 func TestTemporaryAcrossRotation(t *testing.T) {
 	cfg := newConfig(t)
-	v := open(t, cfg)
-	store(t, v, "a", "under the old key")
-	theirs := member(t, v, cfg, "driver")
+	v := openVolume(t, cfg)
+	storeFile(t, v, "a", "under the old key")
+	theirs := addMember(t, v, cfg, "driver")
 	must(t, v.SetOwnManager(bg, "", theirs.Keys.Recipient(), theirs.Keys.MemberKey()))
-	driver := open(t, theirs)
-	_, name := temporary(t, driver, "tag")
+	driver := openVolume(t, theirs)
+	_, name := takeTemporary(t, driver, "tag")
 	must(t, v.Rotate(bg))
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if _, oldest := driver.Keyring().Epochs(); oldest > 1 {
@@ -94,7 +94,7 @@ func TestTemporaryAcrossRotation(t *testing.T) {
 	}
 	s, err := driver.Snapshot(bg, name)
 	must(t, err)
-	if got := everything(t, s, lcfs.RootIno, "", map[string]string{}); len(got) != 1 {
+	if got := describeTree(t, s, lcfs.RootIno, "", map[string]string{}); len(got) != 1 {
 		t.Errorf("the snapshot has %v", got)
 	}
 	must(t, driver.DropTemporarySnapshot(bg, "tag"))

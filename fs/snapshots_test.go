@@ -35,8 +35,8 @@ var (
 	_ reads = (*Snapshot)(nil)
 )
 
-// everything describes all that is below a directory, by path.
-func everything(t *testing.T, v reads, dir lcfs.Ino, path string, all map[string]string) map[string]string {
+// describeTree describes all that is below a directory, by path.
+func describeTree(t *testing.T, v reads, dir lcfs.Ino, path string, all map[string]string) map[string]string {
 	t.Helper()
 	list, _, err := v.List(bg, dir)
 	must(t, err)
@@ -59,9 +59,9 @@ func everything(t *testing.T, v reads, dir lcfs.Ino, path string, all map[string
 		}
 		switch {
 		case a.IsDir():
-			everything(t, v, e.Ino, path+"/"+e.Name, all)
+			describeTree(t, v, e.Ino, path+"/"+e.Name, all)
 		case a.IsFile():
-			what += content(t, v, &a)
+			what += describeContent(t, v, &a)
 		case a.Mode&meta.TypeMask == meta.TypeSymlink:
 			target, err := v.Readlink(bg, e.Ino)
 			must(t, err)
@@ -72,8 +72,8 @@ func everything(t *testing.T, v reads, dir lcfs.Ino, path string, all map[string
 	return all
 }
 
-// content describes a file's bytes, and where they are.
-func content(t *testing.T, v reads, a *Attr) (what string) {
+// describeContent describes a file's bytes, and where they are.
+func describeContent(t *testing.T, v reads, a *Attr) (what string) {
 	f, err := v.Open(bg, a.Ino, false)
 	must(t, err)
 	defer v.Release(a.Ino)
@@ -93,8 +93,8 @@ func content(t *testing.T, v reads, a *Attr) (what string) {
 	}
 }
 
-// snapshot has the masters take one of all that a volume has.
-func snapshot(t *testing.T, v *Volume, name string) {
+// takeSnapshot has the masters take one of all that a volume has.
+func takeSnapshot(t *testing.T, v *Volume, name string) {
 	t.Helper()
 	must(t, v.ops.Persist(bg))
 	conn, err := v.cfg.Network.DialMaster(v.cfg.Masters[0], v.cfg.Identity)
@@ -104,7 +104,7 @@ func snapshot(t *testing.T, v *Volume, name string) {
 	must(t, err)
 }
 
-func same(t *testing.T, name string, got, want map[string]string) {
+func checkSameTree(t *testing.T, name string, got, want map[string]string) {
 	t.Helper()
 	for path := range maps.Keys(want) {
 		if got[path] != want[path] {
@@ -121,7 +121,7 @@ func same(t *testing.T, name string, got, want map[string]string) {
 func TestSnapshots(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
-	v := open(t, cfg)
+	v := openVolume(t, cfg)
 	waitFor(t, v, true)
 	w := opstest.New(*seed, 0, []lcfs.Ino{lcfs.RootIno}, v.ops)
 	want := map[string]map[string]string{}
@@ -130,8 +130,8 @@ func TestSnapshots(t *testing.T) {
 			must(t, w.Step())
 		}
 		name := fmt.Sprint("s", i)
-		snapshot(t, v, name)
-		want[name] = everything(t, v.ops, lcfs.RootIno, "", map[string]string{})
+		takeSnapshot(t, v, name)
+		want[name] = describeTree(t, v.ops, lcfs.RootIno, "", map[string]string{})
 	}
 	check := func(v *Volume) {
 		t.Helper()
@@ -142,7 +142,7 @@ func TestSnapshots(t *testing.T) {
 		for name := range want {
 			s, err := v.Snapshot(bg, name)
 			must(t, err)
-			same(t, name, everything(t, s, lcfs.RootIno, "", map[string]string{}), want[name])
+			checkSameTree(t, name, describeTree(t, s, lcfs.RootIno, "", map[string]string{}), want[name])
 		}
 	}
 	if len(want["s3"]) < 5 {
@@ -165,9 +165,9 @@ func TestSnapshots(t *testing.T) {
 			t.Fatal("records that are sealed with the old key are accepted for ever")
 		}
 	}
-	snapshot(t, v, "later") // of which all is under the new key, or it would not open
-	want["later"] = everything(t, v.ops, lcfs.RootIno, "", map[string]string{})
-	other := open(t, cfg)
+	takeSnapshot(t, v, "later") // of which all is under the new key, or it would not open
+	want["later"] = describeTree(t, v.ops, lcfs.RootIno, "", map[string]string{})
+	other := openVolume(t, cfg)
 	check(other)
 	must(t, other.Close(bg))
 	must(t, v.Close(bg))
@@ -175,9 +175,9 @@ func TestSnapshots(t *testing.T) {
 
 // TestVerifySnapshot checks the bytes of a file that only a snapshot has, and says where they are.
 func TestVerifySnapshot(t *testing.T) {
-	v := open(t, newConfig(t))
-	store(t, v, "a", "some content")
-	snapshot(t, v, "then")
+	v := openVolume(t, newConfig(t))
+	storeFile(t, v, "a", "some content")
+	takeSnapshot(t, v, "then")
 	must(t, v.ops.Unlink(bg, lcfs.RootIno, "a"))
 	c, err := v.Contents(bg, ".snapshots/then")
 	must(t, err)
@@ -193,7 +193,7 @@ func TestVerifySnapshot(t *testing.T) {
 	if info, err := v.Info(bg, ".snapshots/then/a"); err != nil || info.Size != 12 || len(info.Chunks) != 1 {
 		t.Errorf("%+v, %v", info, err)
 	}
-	store(t, v, "b", "")
+	storeFile(t, v, "b", "")
 	for path, want := range map[string]lcfs.Kind{
 		".snapshots": lcfs.Invalid, ".snapshots/other": lcfs.NotFound, ".snapshots/then/b": lcfs.NotFound,
 		"a": lcfs.NotFound, "b/.snapshots": lcfs.NotDir} {

@@ -59,7 +59,7 @@ func TestSyncedWritesOnLane(t *testing.T) {
 	cfg := newConfig(t)
 	network, far := &tapped{master: cfg.Masters[0]}, cfg
 	far.Network = client.Network{Dialer: network.dial}
-	v := open(t, far)
+	v := openVolume(t, far)
 	a, err := v.ops.Create(bg, lcfs.RootIno, "f", meta.TypeFile|0o644, 0, ops.Caller{})
 	must(t, err)
 	f, err := v.ops.Open(bg, a.Ino, false)
@@ -83,7 +83,7 @@ func TestSyncedWritesOnLane(t *testing.T) {
 		}
 		must(t, lane.Close())
 	}
-	other := open(t, cfg)
+	other := openVolume(t, cfg)
 	g, err := other.ops.Open(bg, a.Ino, false)
 	must(t, err)
 	got := make([]byte, len(want)+1)
@@ -102,7 +102,7 @@ func TestSyncedWritesOnLane(t *testing.T) {
 func TestLocksUnderLeases(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
-	mounts := []*Volume{open(t, cfg), open(t, cfg)}
+	mounts := []*Volume{openVolume(t, cfg), openVolume(t, cfg)}
 	lock := func(ino lcfs.Ino, owner uint64) locks.Lock {
 		return locks.Lock{Ino: ino, Write: true, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Len: 1}}
 	}

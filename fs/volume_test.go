@@ -86,7 +86,7 @@ func (o *output) end() {
 	o.w = io.Discard
 }
 
-func open(t testing.TB, cfg Config) *Volume {
+func openVolume(t testing.TB, cfg Config) *Volume {
 	t.Helper()
 	v, err := Open(bg, cfg)
 	must(t, err)
@@ -109,7 +109,7 @@ func waitFor(t testing.TB, v *Volume, alone bool) {
 func TestRandom(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
-	first := open(t, cfg)
+	first := openVolume(t, cfg)
 	waitFor(t, first, true)
 	var workers []*opstest.Worker
 	var running sync.WaitGroup
@@ -133,7 +133,7 @@ func TestRandom(t *testing.T) {
 	run(first)
 	running.Wait()
 	run(first)
-	second := open(t, cfg) // recalls the lease
+	second := openVolume(t, cfg) // recalls the lease
 	run(first, second)
 	run(second)
 	running.Wait()
@@ -145,7 +145,7 @@ func TestRandom(t *testing.T) {
 		must(t, w.Check(first.ops))
 	}
 	must(t, first.Close(bg))
-	fresh := open(t, cfg)
+	fresh := openVolume(t, cfg)
 	for _, w := range workers {
 		must(t, w.Check(fresh.ops))
 	}
@@ -168,14 +168,14 @@ func TestWrongCluster(t *testing.T) {
 // using it.
 func TestOpenRemoved(t *testing.T) {
 	cfg := newConfig(t)
-	first := open(t, cfg)
+	first := openVolume(t, cfg)
 	waitFor(t, first, true)
 	a, err := first.ops.Create(bg, lcfs.RootIno, "f", meta.TypeFile|0o644, 0, ops.Caller{})
 	must(t, err)
 	f, err := first.ops.Open(bg, a.Ino, false)
 	must(t, err)
 	must(t, first.ops.Write(bg, f, 0, []byte("still ")))
-	second := open(t, cfg)
+	second := openVolume(t, cfg)
 	must(t, second.ops.Unlink(bg, lcfs.RootIno, "f"))
 	must(t, second.Close(bg))
 	waitFor(t, first, true) // the masters have had time to free what nobody holds

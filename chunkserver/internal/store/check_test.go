@@ -37,9 +37,9 @@ func damageFile(t *testing.T, path string, at int64) {
 func TestCheck(t *testing.T) {
 	h := newStore(t)
 	finalized := func(id lcfs.ChunkID) *Replica {
-		c, r := h.create(id)
+		c, r := h.createReplica(id)
 		check(t, c.append(r, 300_000))
-		check(t, h.Finalize(c.final(len(c.bytes), len(c.bytes))))
+		check(t, h.Finalize(c.finalOrder(len(c.bytes), len(c.bytes))))
 		return r
 	}
 	good := finalized(1)
@@ -99,9 +99,9 @@ func TestCheck(t *testing.T) {
 // disk replaces it.
 func TestFailedDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 300_000))
-	f := c.final(len(c.bytes), len(c.bytes))
+	f := c.finalOrder(len(c.bytes), len(c.bytes))
 	check(t, h.Finalize(f))
 	for _, restart := range []bool{false, true} {
 		if restart {
@@ -132,33 +132,33 @@ func TestFailedDisk(t *testing.T) {
 	if now.Epoch != 6 || now.disk.dir == old.disk.dir || len(h.Damaged()) != 0 {
 		t.Errorf("epoch %d on %s, damaged %v", now.Epoch, now.disk.dir, h.Damaged())
 	}
-	c.holds(t, h.Store, len(c.bytes))
+	c.checkStored(t, h.Store, len(c.bytes))
 }
 
 // TestOutOfFiles: a lack of file descriptors does not count as damage, and the operation works
 // later.
 func TestOutOfFiles(t *testing.T) {
 	h := newStore(t)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 300_000))
-	check(t, h.Finalize(c.final(len(c.bytes), len(c.bytes))))
-	other, r2 := h.create(2)
+	check(t, h.Finalize(c.finalOrder(len(c.bytes), len(c.bytes))))
+	other, r2 := h.createReplica(2)
 	check(t, other.append(r2, 300_000))
-	f := other.final(len(other.bytes), len(other.bytes))
+	f := other.finalOrder(len(other.bytes), len(other.bytes))
 
 	var limit unix.Rlimit
 	check(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))
 	check(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: limit.Max}))
 	checked, finalized := r.Check(nil), h.Finalize(f)
 	check(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &limit))
-	want(t, "check", checked, lcfs.Unavailable)
-	want(t, "finalize", finalized, lcfs.Unavailable)
+	wantKind(t, "check", checked, lcfs.Unavailable)
+	wantKind(t, "finalize", finalized, lcfs.Unavailable)
 	if d := h.Damaged(); len(d) > 0 {
 		t.Errorf("damaged: %s", d[0].Why)
 	}
 	check(t, r.Check(nil))
 	check(t, h.Finalize(f))
-	other.holds(t, h.Store, len(other.bytes))
+	other.checkStored(t, h.Store, len(other.bytes))
 }
 
 // TestPowerCut: a replica that was never read back does not count as such after the power has gone.
@@ -185,9 +185,9 @@ func TestPowerCut(t *testing.T) {
 	check(t, os.Truncate(image, 64<<20))
 	run("mkfs.ext4", "-q", image)
 	h := newStore(t, mount(image))
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 100_000))
-	check(t, h.Finalize(c.final(len(c.bytes), len(c.bytes))))
+	check(t, h.Finalize(c.finalOrder(len(c.bytes), len(c.bytes))))
 	run("cp", "--sparse=always", image, later) // what the disk has at this moment
 	r, err := newStore(t, mount(later)).Get(1)
 	check(t, err)
@@ -200,9 +200,9 @@ func TestPowerCut(t *testing.T) {
 func TestReadBackGivesWay(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 3*scanBuffer-lcfs.ChunkHeaderSize))
-	check(t, h.Finalize(c.final(3*scanBuffer, 3*scanBuffer)))
+	check(t, h.Finalize(c.finalOrder(3*scanBuffer, 3*scanBuffer)))
 	synctest.Test(t, func(t *testing.T) {
 		for _, programs := range []int{0, 1} {
 			if programs > 0 {

@@ -12,7 +12,7 @@ func TestCopyFails(t *testing.T) {
 	t.Parallel()
 	for _, point := range []string{"store.copy", "store.leaves"} {
 		h := newStore(t)
-		c, r := h.create(1)
+		c, r := h.createReplica(1)
 		check(t, c.append(r, 300_000))
 		length := len(c.bytes)
 		_, _, leaves, err := r.Leaves()
@@ -28,13 +28,13 @@ func TestCopyFails(t *testing.T) {
 			if err := copied.Finish(); (err != nil) != fails {
 				t.Errorf("%s: %v", point, err)
 			}
-			c.holds(t, h.Store, length)
+			c.checkStored(t, h.Store, length)
 		}
 		if now, err := h.Get(1); err != nil || now.Epoch != 6 {
 			t.Errorf("%s: %v, %v", point, now, err)
 		}
-		want(t, "finalize the replica that was replaced", h.Finalize(c.final(length, length)), lcfs.NotFound)
+		wantKind(t, "finalize the replica that was replaced", h.Finalize(c.finalOrder(length, length)), lcfs.NotFound)
 		check(t, h.Erase(1, c.Salt, 5))
-		c.holds(t, h.Store, length)
+		c.checkStored(t, h.Store, length)
 	}
 }

@@ -20,7 +20,7 @@ func TestHangingDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
 	h.cfg.Patience = time.Second // less, and the other disk may hang, too
 	h.restart()
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	reached, release := h.faults.Block("store.sync", 1)
 	flushed := make(chan error, 1)
 	go func() { flushed <- r.Flush() }()
@@ -29,12 +29,12 @@ func TestHangingDisk(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	for id := range lcfs.ChunkID(4) {
-		if _, other := h.create(id + 10); other.disk == r.disk {
+		if _, other := h.createReplica(id + 10); other.disk == r.disk {
 			t.Errorf("chunk %s is on the disk that hangs", other.ID)
 		}
 	}
-	want(t, "finalize", h.Finalize(c.final(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)), lcfs.Unavailable)
-	want(t, "erase", h.Erase(c.Chunk, c.Salt, 5), lcfs.Unavailable)
+	wantKind(t, "finalize", h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)), lcfs.Unavailable)
+	wantKind(t, "erase", h.Erase(c.Chunk, c.Salt, 5), lcfs.Unavailable)
 	release()
 	check(t, <-flushed)
 	check(t, h.Hangs(c.Chunk))
@@ -45,8 +45,8 @@ func TestHangingDisk(t *testing.T) {
 func TestReadOnlyDisk(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	c, _ := h.create(1)
-	check(t, h.Finalize(c.final(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
+	c, _ := h.createReplica(1)
+	check(t, h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
 	d := h.disks[0]
 	check(t, d.checkPresent())
 	makeReadOnly(t, d.dir)
@@ -55,13 +55,13 @@ func TestReadOnlyDisk(t *testing.T) {
 	}
 	header := seal.Header{Chunk: 2, Suite: 1, Salt: lcfs.NewSalt()}.Append(nil)
 	_, err := h.Create([lcfs.ChunkHeaderSize]byte(header), 5, merkle.BLAKE3)
-	want(t, "create", err, lcfs.IO)
+	wantKind(t, "create", err, lcfs.IO)
 	if u := h.Usage(); len(u.Sick) != 1 || u.Free != 0 {
 		t.Errorf("%d failed disks, %d bytes free", len(u.Sick), u.Free)
 	}
-	c.holds(t, h.Store, lcfs.ChunkHeaderSize)
+	c.checkStored(t, h.Store, lcfs.ChunkHeaderSize)
 	check(t, h.AcceptLeader(Leader{Incarnation: 1, Term: 2}))
-	want(t, "the leader before", h.AcceptLeader(Leader{Incarnation: 1, Term: 1}), lcfs.Fenced)
+	wantKind(t, "the leader before", h.AcceptLeader(Leader{Incarnation: 1, Term: 1}), lcfs.Fenced)
 }
 
 // makeReadOnly mounts a directory over itself: what is open there stays as it is.

@@ -20,14 +20,14 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// try makes and finalizes a chunk, which may fail.
-func (h *harness) try(id lcfs.ChunkID) error {
+// tryWriteChunk makes and finalizes a chunk, which may fail.
+func (h *harness) tryWriteChunk(id lcfs.ChunkID) error {
 	c := &chunk{Header: seal.Header{Chunk: id, Suite: 1, Salt: lcfs.NewSalt()}}
 	c.bytes = c.Header.Append(nil)
 	if _, err := h.Create([lcfs.ChunkHeaderSize]byte(c.bytes), 5, merkle.BLAKE3); err != nil {
 		return err
 	}
-	return h.Finalize(c.final(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize))
+	return h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize))
 }
 
 // TestVerdicts has making a chunk fail with each error: whether the disk has failed is known at
@@ -46,7 +46,7 @@ func TestVerdicts(t *testing.T) {
 		for _, errno := range k.errnos {
 			h := newStore(t, t.TempDir(), t.TempDir())
 			h.faults.Fail("store.create", 1, &fs.PathError{Op: "mkdir", Path: "there", Err: errno})
-			if h.try(1) == nil {
+			if h.tryWriteChunk(1) == nil {
 				t.Fatal(errno, ": no error")
 			}
 			sick := h.Usage().Sick
@@ -54,7 +54,7 @@ func TestVerdicts(t *testing.T) {
 				t.Errorf("%v: sick are %+v, want a failed disk: %v", errno, sick, k.failed)
 			}
 			for id := range lcfs.ChunkID(3) {
-				if _, r := h.create(id + 10); k.failed && r.disk.dir == sick[0].Dir {
+				if _, r := h.createReplica(id + 10); k.failed && r.disk.dir == sick[0].Dir {
 					t.Errorf("%v: the next chunk is on the disk that has failed", errno)
 				}
 			}
@@ -100,7 +100,7 @@ func TestRest(t *testing.T) {
 						&fs.PathError{Op: "mkdir", Path: "there", Err: unix.EDQUOT})
 					failed++
 				}
-				if err := h.try(id); (err != nil) != (d == bad) {
+				if err := h.tryWriteChunk(id); (err != nil) != (d == bad) {
 					t.Fatal(err)
 				}
 			}
@@ -142,8 +142,8 @@ func TestVanishedFolder(t *testing.T) {
 	for _, folder := range []string{"", "chunks", "tmp"} {
 		for _, replaced := range []bool{false, true} {
 			h := newStore(t)
-			c, _ := h.create(1)
-			check(t, h.Finalize(c.final(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
+			c, _ := h.createReplica(1)
+			check(t, h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
 			path := h.disks[0].path(folder)
 			check(t, os.Rename(path, path+".away"))
 			if replaced {
@@ -151,7 +151,7 @@ func TestVanishedFolder(t *testing.T) {
 			}
 			end := time.Now().Add(time.Minute)
 			for id := lcfs.ChunkID(0x100); len(h.Usage().Sick) == 0 || !h.Usage().Sick[0].Failed; id += 0x101 {
-				_ = h.try(id)
+				_ = h.tryWriteChunk(id)
 				if time.Now().After(end) {
 					t.Fatalf("%q replaced %v: the disk is good", folder, replaced)
 				}
@@ -164,8 +164,8 @@ func TestVanishedFolder(t *testing.T) {
 			check(t, os.Rename(path+".away", path))
 			_ = os.Remove(h.disks[0].path(failedFile)) // as the manual says
 			h.start()
-			c.holds(t, h.Store, lcfs.ChunkHeaderSize)
-			h.create(2)
+			c.checkStored(t, h.Store, lcfs.ChunkHeaderSize)
+			h.createReplica(2)
 		}
 	}
 }
@@ -204,10 +204,11 @@ func TestDamagedFilesystem(t *testing.T) {
 		where  func(image string) []int64 // blocks of 4 KiB
 		repair []string
 	}{
-		"ext4": {func(image string) []int64 { return numbers(t, "debugfs", "-R", "blocks /chunks/01", image) },
+		"ext4": {func(image string) []int64 { return numbersPrintedBy(t, "debugfs", "-R", "blocks /chunks/01", image) },
 			[]string{"e2fsck", "-fy"}},
 		"xfs": {func(image string) (blocks []int64) {
-			agi := numbers(t, "xfs_db", "-r", "-c", "sb 0", "-c", "print agcount agblocks", "-c", "agi 0", "-c",
+			agi := numbersPrintedBy(t, "xfs_db", "-r", "-c", "sb 0", "-c", "print agcount agblocks",
+				"-c", "agi 0", "-c",
 				"print free_root", image)
 			for i := range agi[0] {
 				blocks = append(blocks, i*agi[1]+agi[2])
@@ -219,19 +220,19 @@ func TestDamagedFilesystem(t *testing.T) {
 			image, dir, small := filepath.Join(t.TempDir(), "image"), t.TempDir(), t.TempDir()
 			check(t, os.WriteFile(image, nil, 0o600))
 			check(t, os.Truncate(image, 512<<20))
-			mount := mounter(t, dir)
-			run(t, "mkfs."+kind, "-q", image)
+			mount := newMounter(t, dir)
+			runProgram(t, "mkfs."+kind, "-q", image)
 			mount("-o", "loop", image)
 			// so that chunks go to the image
-			mounter(t, small)("-t", "tmpfs", "-o", "size=100m", "none")
+			newMounter(t, small)("-t", "tmpfs", "-o", "size=100m", "none")
 			h := newStore(t, small, dir)
-			c, r := h.create(1)
+			c, r := h.createReplica(1)
 			if r.disk.dir != dir {
 				t.Fatal("the chunk is not in the image")
 			}
-			check(t, h.Finalize(c.final(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
+			check(t, h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
 			h.Store.Close()
-			run(t, "umount", dir)
+			runProgram(t, "umount", dir)
 			f, err := os.OpenFile(image, os.O_WRONLY, 0)
 			check(t, err)
 			for _, block := range how.where(image) {
@@ -243,32 +244,32 @@ func TestDamagedFilesystem(t *testing.T) {
 
 			h.start()
 			if kind == "xfs" {
-				c.holds(t, h.Store, lcfs.ChunkHeaderSize)
-				want(t, "a chunk on the damaged disk", h.try(2), lcfs.IO)
+				c.checkStored(t, h.Store, lcfs.ChunkHeaderSize)
+				wantKind(t, "a chunk on the damaged disk", h.tryWriteChunk(2), lcfs.IO)
 			}
 			if sick := h.Usage().Sick; len(sick) != 1 || !sick[0].Failed || sick[0].Dir != dir {
 				t.Errorf("sick are %+v", sick)
 			}
-			if _, r := h.create(3); r.disk.dir != small {
+			if _, r := h.createReplica(3); r.disk.dir != small {
 				t.Error("the next chunk is on the damaged disk")
 			}
 			h.Store.Close()
 
-			run(t, "umount", dir)
+			runProgram(t, "umount", dir)
 			// its status says that there was damage
 			_ = exec.Command(how.repair[0], append(how.repair[1:], image)...).Run()
 			mount("-o", "loop", image)
 			_ = os.Remove(filepath.Join(dir, failedFile))
 			h.start()
-			if _, r := h.create(4); r.disk.dir != dir || len(h.Usage().Sick) > 0 {
+			if _, r := h.createReplica(4); r.disk.dir != dir || len(h.Usage().Sick) > 0 {
 				t.Errorf("the next chunk is on %s, sick are %+v", r.disk.dir, h.Usage().Sick)
 			}
 		})
 	}
 }
 
-// mounter returns a function that mounts something at dir, until the test ends.
-func mounter(t *testing.T, dir string) (mount func(args ...string)) {
+// newMounter returns a function that mounts something at dir, until the test ends.
+func newMounter(t *testing.T, dir string) (mount func(args ...string)) {
 	if _, err := os.Stat("/dev/loop-control"); os.Getuid() != 0 || err != nil {
 		if os.Getenv("CI") != "" {
 			t.Fatal("cannot mount an image: ", err)
@@ -277,10 +278,10 @@ func mounter(t *testing.T, dir string) (mount func(args ...string)) {
 	}
 	// the test may have failed between two mounts
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	return func(args ...string) { run(t, "mount", append(args, dir)...) }
+	return func(args ...string) { runProgram(t, "mount", append(args, dir)...) }
 }
 
-func run(t *testing.T, name string, args ...string) string {
+func runProgram(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(name, args...).Output()
 	if err != nil {
@@ -289,10 +290,10 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// numbers returns those that a program prints.
-func numbers(t *testing.T, name string, args ...string) (all []int64) {
+// numbersPrintedBy returns those that a program prints.
+func numbersPrintedBy(t *testing.T, name string, args ...string) (all []int64) {
 	t.Helper()
-	for _, word := range strings.Fields(run(t, name, args...)) {
+	for _, word := range strings.Fields(runProgram(t, name, args...)) {
 		if n, err := strconv.ParseInt(word, 10, 64); err == nil {
 			all = append(all, n)
 		}

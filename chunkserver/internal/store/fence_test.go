@@ -14,17 +14,17 @@ func TestFence(t *testing.T) {
 	boot := h.Boot()
 	check(t, h.AcceptLeader(Leader{Incarnation: 1, Term: 5}))
 	check(t, h.AcceptLeader(Leader{Incarnation: 1, Term: 5}))
-	want(t, "past term", h.AcceptLeader(Leader{Incarnation: 1, Term: 4}), lcfs.Fenced)
+	wantKind(t, "past term", h.AcceptLeader(Leader{Incarnation: 1, Term: 4}), lcfs.Fenced)
 	h.restart()
-	want(t, "past term after a restart", h.AcceptLeader(Leader{Incarnation: 1, Term: 4}), lcfs.Fenced)
+	wantKind(t, "past term after a restart", h.AcceptLeader(Leader{Incarnation: 1, Term: 4}), lcfs.Fenced)
 	check(t, h.AcceptLeader(Leader{Incarnation: 2, Term: 1}))
-	want(t, "past incarnation", h.AcceptLeader(Leader{Incarnation: 1, Term: 9}), lcfs.Fenced)
+	wantKind(t, "past incarnation", h.AcceptLeader(Leader{Incarnation: 1, Term: 9}), lcfs.Fenced)
 	if h.Boot() <= boot {
 		t.Errorf("boot %d after %d", h.Boot(), boot)
 	}
 	tmp := h.disks[0].path("tmp")
 	check(t, os.Rename(tmp, tmp+"-away"))
-	want(t, "leader that cannot be noted", h.AcceptLeader(Leader{Incarnation: 3, Term: 1}), lcfs.NotFound)
+	wantKind(t, "leader that cannot be noted", h.AcceptLeader(Leader{Incarnation: 3, Term: 1}), lcfs.NotFound)
 	if got := h.NewestLeader(); got.Incarnation != 2 {
 		// soon the disk counts as failed, and then a leader is only remembered
 		t.Errorf("obeyed %+v", got)
@@ -38,7 +38,7 @@ func TestFenceOfGroup(t *testing.T) {
 	b := appendFence(nil, Leader{Incarnation: 2, Term: 3}, 4)
 	b[13] = 1
 	_, _, err := parseFence(b)
-	want(t, "another group", err, lcfs.VersionMismatch)
+	wantKind(t, "another group", err, lcfs.VersionMismatch)
 }
 
 func FuzzFence(f *testing.F) {

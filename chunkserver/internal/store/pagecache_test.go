@@ -25,8 +25,8 @@ func TestRecent(t *testing.T) {
 		check(t, err)
 		return int(st.Cache) * pageSize
 	}
-	c, r := h.create(1)
-	small, r2 := h.create(2)
+	c, r := h.createReplica(1)
+	small, r2 := h.createReplica(2)
 	check(t, small.append(r2, 100_000)) // too little to be looked at
 	check(t, r2.Flush())
 	for range 8 {
@@ -39,5 +39,5 @@ func TestRecent(t *testing.T) {
 	if n := cached(r2); n < 100_000 {
 		t.Errorf("only %d bytes of a small chunk are still cached", n)
 	}
-	c.holds(t, h.Store, len(c.bytes))
+	c.checkStored(t, h.Store, len(c.bytes))
 }

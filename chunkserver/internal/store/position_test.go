@@ -25,7 +25,7 @@ func TestPositionBeforeShard(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
 	h.Position.Set([]byte("placed"))
-	sample.put(h, 1, 6)
+	sample.putReplica(h, 1, 6)
 	h.restart()
 	if b := h.Position.Get(); string(b) != "placed" {
 		t.Errorf("after a restart %q", b)

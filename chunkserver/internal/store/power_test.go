@@ -38,8 +38,8 @@ func TestPowerCutInReplacement(t *testing.T) {
 	}{
 		{"code", 0, c.target(3, 6), 1, []string{"version", "place", "place", "replace", "erase"}},
 		{"code-across", 0, c.target(1, 6), 2, []string{"version", "place", "place", "replace", "erase"}},
-		{"grow", 3, c.growth(5), 1, []string{"place", "place", "replace", "erase"}},
-		{"grow-across", 2, c.growth(5), 2, []string{"place", "place", "replace", "erase"}},
+		{"grow", 3, c.growthTarget(5), 1, []string{"place", "place", "replace", "erase"}},
+		{"grow-across", 2, c.growthTarget(5), 2, []string{"place", "place", "replace", "erase"}},
 		{"mend", 2, c.target(2, 6), 1, []string{"place", "place"}},
 		{"mend-across", 2, c.target(2, 6), 2, []string{"version", "place", "place", "replace", "erase"}},
 	} {
@@ -51,13 +51,13 @@ func TestPowerCutInReplacement(t *testing.T) {
 			for seed := range uint64(2) {
 				name := fmt.Sprint(k.name, "-", step, "-", seed)
 				power.Clone(k.name, name, false, seed)
-				t.Run(name, func(t *testing.T) { c.survives(open(t, name), k.old, k.made, step == "done") })
+				t.Run(name, func(t *testing.T) { c.checkSurvival(open(t, name), k.old, k.made, step == "done") })
 			}
 		}
 		h := open(t, k.name)
 		check(t, osdisk.SyncDir(filepath.Join(power.Dir, k.name)))
 		c.putFirst(h, k.old)
-		made, done := c.begin(h, k.made), make(chan error, 1)
+		made, done := c.beginCopy(h, k.made), make(chan error, 1)
 		resume := func() { go func() { done <- made.Finish() }() }
 		for i, step := range k.steps {
 			reached, release := h.faults.Block("store."+step, h.faults.Hits("store."+step)+1)
@@ -76,13 +76,13 @@ func TestPowerCutInReplacement(t *testing.T) {
 	}
 }
 
-func (c *coded) survives(h *harness, old erasure.Shard, made Target, finished bool) {
+func (c *coded) checkSurvival(h *harness, old erasure.Shard, made Target, finished bool) {
 	r, err := h.Get(1)
 	check(h.t, err)
 	if finished || r.Epoch == made.Epoch && r.Part() == made.Part {
-		c.is(h, made.Part.Shard, made.Epoch)
+		c.checkReplica(h, made.Part.Shard, made.Epoch)
 	} else {
-		c.is(h, old, 5)
+		c.checkReplica(h, old, 5)
 	}
 	if version, _ := os.ReadFile(r.disk.path(VersionFile)); r.IsShard() && string(version) != shardVersion {
 		h.t.Errorf("a shard lies on a disk of version %q", version)
@@ -91,5 +91,5 @@ func (c *coded) survives(h *harness, old erasure.Shard, made Target, finished bo
 		func(name string) bool { return !strings.HasSuffix(name, "leaves") }) {
 		h.t.Errorf("garbage in quarantine: %q", kept)
 	}
-	h.has("chunks/01", r.fileExtensions().data, r.fileExtensions().leaves)
+	h.checkFileEndings("chunks/01", r.fileExtensions().data, r.fileExtensions().leaves)
 }

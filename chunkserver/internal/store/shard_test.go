@@ -61,14 +61,14 @@ func (c *coded) target(s erasure.Shard, epoch lcfs.Epoch) Target {
 	return t
 }
 
-func (c *coded) growth(epoch lcfs.Epoch) Target {
+func (c *coded) growthTarget(epoch lcfs.Epoch) Target {
 	t := c.target(erasure.Whole, epoch)
 	t.Grow = true
 	return t
 }
 
-// begin returns a copy with all leaves written.
-func (c *coded) begin(h *harness, t Target) *Copy {
+// beginCopy returns a copy with all leaves written.
+func (c *coded) beginCopy(h *harness, t Target) *Copy {
 	h.t.Helper()
 	made, err := h.BeginCopy(t)
 	check(h.t, err)
@@ -78,14 +78,14 @@ func (c *coded) begin(h *harness, t Target) *Copy {
 	return made
 }
 
-func (c *coded) put(h *harness, s erasure.Shard, epoch lcfs.Epoch) *Replica {
+func (c *coded) putReplica(h *harness, s erasure.Shard, epoch lcfs.Epoch) *Replica {
 	h.t.Helper()
-	check(h.t, c.begin(h, c.target(s, epoch)).Finish())
-	return c.is(h, s, epoch)
+	check(h.t, c.beginCopy(h, c.target(s, epoch)).Finish())
+	return c.checkReplica(h, s, epoch)
 }
 
-// is checks that the store has this replica, intact.
-func (c *coded) is(h *harness, s erasure.Shard, epoch lcfs.Epoch) *Replica {
+// checkReplica checks that the store has this replica, intact.
+func (c *coded) checkReplica(h *harness, s erasure.Shard, epoch lcfs.Epoch) *Replica {
 	h.t.Helper()
 	r, err := h.Get(1)
 	check(h.t, err)
@@ -100,8 +100,8 @@ func (c *coded) is(h *harness, s erasure.Shard, epoch lcfs.Epoch) *Replica {
 	return r
 }
 
-// has checks the endings of the files in a folder of all disks.
-func (h *harness) has(folder string, endings ...string) {
+// checkFileEndings checks the endings of the files in a folder of all disks.
+func (h *harness) checkFileEndings(folder string, endings ...string) {
 	h.t.Helper()
 	var got []string
 	for _, d := range h.disks {
@@ -115,7 +115,7 @@ func (h *harness) has(folder string, endings ...string) {
 	}
 }
 
-func (h *harness) version() string {
+func (h *harness) diskVersion() string {
 	b, err := os.ReadFile(h.disks[0].path(VersionFile))
 	check(h.t, err)
 	return string(b)
@@ -125,11 +125,11 @@ func (h *harness) version() string {
 func TestReadBackReplaced(t *testing.T) {
 	t.Parallel()
 	h, c := newStore(t), sample
-	old := c.put(h, erasure.Whole, 5)
+	old := c.putReplica(h, erasure.Whole, 5)
 	for s := range erasure.Shard(2) {
-		next := c.put(h, s+1, 6+lcfs.Epoch(s))
+		next := c.putReplica(h, s+1, 6+lcfs.Epoch(s))
 		_, _, _, err := old.ReadBack()
-		want(t, "read back what was replaced", err, lcfs.NotFound)
+		wantKind(t, "read back what was replaced", err, lcfs.NotFound)
 		old = next
 	}
 }
@@ -138,42 +138,42 @@ func TestReadBackReplaced(t *testing.T) {
 func TestShardLife(t *testing.T) {
 	t.Parallel()
 	h, c := newStore(t), sample
-	shared, err := c.put(h, erasure.Whole, 5).Share()
+	shared, err := c.putReplica(h, erasure.Whole, 5).Share()
 	check(t, err)
 	defer shared.Close()
-	if h.version() != versionText {
-		t.Errorf("without a shard: %q", h.version())
+	if h.diskVersion() != versionText {
+		t.Errorf("without a shard: %q", h.diskVersion())
 	}
 	for s := range erasure.Shard(4) {
-		r := c.put(h, s+1, 6+lcfs.Epoch(s))
+		r := c.putReplica(h, s+1, 6+lcfs.Epoch(s))
 		if _, length, leaves, err := r.ReadBack(); length != c.whole.Length || !slices.Equal(leaves, c.whole.Leaves) ||
 			!r.Proven(time.Hour) {
 			t.Errorf("shard %d is not proven: %v", s+1, err)
 		}
 		_, err = r.Share()
-		want(t, "share a shard", err, lcfs.Invalid)
+		wantKind(t, "share a shard", err, lcfs.Invalid)
 		_, err = h.Create(c.whole.Header, r.Epoch, merkle.BLAKE3)
-		want(t, "create over a shard", err, lcfs.Exist)
-		want(t, "cut a shard", h.Finalize(Final{Chunk: 1, Salt: c.salt, Epoch: r.Epoch, Length: 64}), lcfs.Corrupt)
+		wantKind(t, "create over a shard", err, lcfs.Exist)
+		wantKind(t, "cut a shard", h.Finalize(Final{Chunk: 1, Salt: c.salt, Epoch: r.Epoch, Length: 64}), lcfs.Corrupt)
 		h.emptyTrashOf(r.disk, 0)
 		h.restart()
-		c.is(h, s+1, r.Epoch)
-		h.has("chunks/01", shardExt, shardLeavesExt)
+		c.checkReplica(h, s+1, r.Epoch)
+		h.checkFileEndings("chunks/01", shardExt, shardLeavesExt)
 	}
-	if left, _ := io.ReadAll(shared); len(left) > 0 || h.version() != shardVersion {
-		t.Errorf("a mount's descriptor keeps %d bytes; version %q", len(left), h.version())
+	if left, _ := io.ReadAll(shared); len(left) > 0 || h.diskVersion() != shardVersion {
+		t.Errorf("a mount's descriptor keeps %d bytes; version %q", len(left), h.diskVersion())
 	}
-	check(t, c.begin(h, c.growth(9)).Finish())
-	c.is(h, erasure.Whole, 9)
-	h.has("chunks/01", chunkExt, leavesExt)
+	check(t, c.beginCopy(h, c.growthTarget(9)).Finish())
+	c.checkReplica(h, erasure.Whole, 9)
+	h.checkFileEndings("chunks/01", chunkExt, leavesExt)
 	h.emptyTrashOf(h.disks[0], time.Hour)
-	h.has("trash", shardExt, shardLeavesExt)
-	c.put(h, 2, 10)
+	h.checkFileEndings("trash", shardExt, shardLeavesExt)
+	c.putReplica(h, 2, 10)
 	h.Quarantine(1, 10)
-	h.has("quarantine", shardExt, shardLeavesExt)
-	c.put(h, 3, 11)
+	h.checkFileEndings("quarantine", shardExt, shardLeavesExt)
+	c.putReplica(h, 3, 11)
 	check(t, h.Erase(1, c.salt, 11))
-	h.has("chunks/01")
+	h.checkFileEndings("chunks/01")
 }
 
 // TestLateCopies: an order that has been overtaken changes nothing.
@@ -183,29 +183,29 @@ func TestLateCopies(t *testing.T) {
 	refused := func(what string, target Target, kind lcfs.Kind) {
 		t.Helper()
 		_, err := h.BeginCopy(target)
-		want(t, what, err, kind)
+		wantKind(t, what, err, kind)
 	}
-	refused("grow nothing", c.growth(6), lcfs.NotFound)
-	late := c.begin(h, c.target(erasure.Whole, 5))
-	c.put(h, 1, 6)
-	want(t, "finish an older copy", late.Finish(), lcfs.Exist)
+	refused("grow nothing", c.growthTarget(6), lcfs.NotFound)
+	late := c.beginCopy(h, c.target(erasure.Whole, 5))
+	c.putReplica(h, 1, 6)
+	wantKind(t, "finish an older copy", late.Finish(), lcfs.Exist)
 	refused("an older copy", c.target(2, 5), lcfs.Exist)
 	refused("another shard of the epoch", c.target(2, 6), lcfs.Exist)
-	refused("grow another epoch", c.growth(7), lcfs.NotFound)
+	refused("grow another epoch", c.growthTarget(7), lcfs.NotFound)
 	refused("a shard that the code lacks", c.target(5, 7), lcfs.Invalid)
-	c.is(h, 1, 6)
+	c.checkReplica(h, 1, 6)
 
-	late = c.begin(h, c.growth(6))
+	late = c.beginCopy(h, c.growthTarget(6))
 	h.Quarantine(1, 6)
-	want(t, "grow after quarantine", late.Finish(), lcfs.NotFound)
-	late = c.begin(h, c.target(2, 7))
+	wantKind(t, "grow after quarantine", late.Finish(), lcfs.NotFound)
+	late = c.beginCopy(h, c.target(2, 7))
 	check(t, h.Erase(1, c.salt, 7))
-	want(t, "finish after the erasure", late.Finish(), lcfs.NotFound)
-	h.has("chunks/01")
-	h.has("tmp")
+	wantKind(t, "finish after the erasure", late.Finish(), lcfs.NotFound)
+	h.checkFileEndings("chunks/01")
+	h.checkFileEndings("tmp")
 
-	c.put(h, 1, 8)
-	late = c.begin(h, c.growth(8))
+	c.putReplica(h, 1, 8)
+	late = c.beginCopy(h, c.growthTarget(8))
 	reached, release := h.faults.Block("store.place", h.faults.Hits("store.place")+1)
 	done := make(chan error)
 	go func() { done <- late.Finish() }()
@@ -218,7 +218,7 @@ func TestLateCopies(t *testing.T) {
 	}
 	release()
 	check(t, errors.Join(<-done, <-done))
-	h.has("chunks/01")
+	h.checkFileEndings("chunks/01")
 }
 
 // TestReplacementFails: an error at any step leaves the earlier replica good. The exception is a
@@ -229,21 +229,21 @@ func TestReplacementFails(t *testing.T) {
 	for _, k := range []struct {
 		old  erasure.Shard
 		made Target
-	}{{0, c.target(1, 6)}, {1, c.growth(5)}, {1, c.target(1, 6)}, {1, c.target(3, 6)}} {
+	}{{0, c.target(1, 6)}, {1, c.growthTarget(5)}, {1, c.target(1, 6)}, {1, c.target(3, 6)}} {
 		h := newStore(t)
-		c.put(h, k.old, 5)
+		c.putReplica(h, k.old, 5)
 		fail := func(point string, hit int) {
 			h.faults.Fail(point, h.faults.Hits(point)+hit, unix.ENOSPC)
-			want(t, point, c.begin(h, k.made).Finish(), lcfs.NoSpace)
-			h.has("tmp")
+			wantKind(t, point, c.beginCopy(h, k.made).Finish(), lcfs.NoSpace)
+			h.checkFileEndings("tmp")
 			h.restart()
 		}
 		for _, point := range []string{"store.copy", "store.leaves", "store.place"} {
 			fail(point, 1)
-			c.is(h, k.old, 5)
+			c.checkReplica(h, k.old, 5)
 		}
 		if fail("store.place", 2); k.made.Part.Shard != 3 {
-			c.is(h, k.old, 5)
+			c.checkReplica(h, k.old, 5)
 			continue
 		}
 		r, _ := h.Get(1)
@@ -253,18 +253,18 @@ func TestReplacementFails(t *testing.T) {
 			t.Error("the file of the other shard is trusted, or not used")
 		}
 		check(t, made.Finish())
-		c.is(h, 3, 6)
+		c.checkReplica(h, 3, 6)
 	}
 }
 
 func TestWrongParity(t *testing.T) {
 	t.Parallel()
 	h, c := newStore(t), sample
-	c.put(h, erasure.Whole, 5)
-	made := c.begin(h, c.target(3, 6))
+	c.putReplica(h, erasure.Whole, 5)
+	made := c.beginCopy(h, c.target(3, 6))
 	check(t, made.Write(1, c.shards[4][:lcfs.LeafSize]))
-	want(t, "finish", made.Finish(), lcfs.Corrupt)
-	c.is(h, erasure.Whole, 5)
+	wantKind(t, "finish", made.Finish(), lcfs.Corrupt)
+	c.checkReplica(h, erasure.Whole, 5)
 }
 
 // TestShardDamage: a scrub finds a flipped bit in each region of both files, and a copy reuses what
@@ -276,7 +276,7 @@ func TestShardDamage(t *testing.T) {
 	try := func(s erasure.Shard, what string, restart bool, lost int, harm func(*Replica)) {
 		t.Helper()
 		epoch += 2
-		r := c.put(h, s, epoch)
+		r := c.putReplica(h, s, epoch)
 		if harm(r); restart {
 			h.restart()
 			r, _ = h.Get(1)
@@ -306,12 +306,12 @@ func TestShardDamage(t *testing.T) {
 		}
 	}
 	try(4, "own leaves", false, 0, func(r *Replica) { damageFile(t, r.leavesFile(), shardHeadSize+32*6) })
-	h.has("quarantine")
+	h.checkFileEndings("quarantine")
 
 	check(t, os.Remove(h.disks[0].filePath(1, shardLeavesExt)))
 	h.restart()
 	check(t, h.Erase(1, c.salt, epoch))
-	h.has("chunks/01")
+	h.checkFileEndings("chunks/01")
 }
 
 // TestBothForms: a start finds the old and the new replica, on one disk or on two.
@@ -333,10 +333,10 @@ func TestBothForms(t *testing.T) {
 		"coded, cut":          {0, c.target(3, 6), cut, 3, whole},
 		"coded, bare":         {0, c.target(3, 6), bare, 0, shard[:1]},
 		"whole again":         {1, c.target(0, 6), nil, 0, nil},
-		"grown":               {1, c.growth(5), nil, 0, nil},
-		"grown, rotten":       {1, c.growth(5), flip, 0, shard},
-		"grown, cut":          {1, c.growth(5), cut, 1, whole},
-		"grown, bare":         {1, c.growth(5), bare, 1, whole[:1]},
+		"grown":               {1, c.growthTarget(5), nil, 0, nil},
+		"grown, rotten":       {1, c.growthTarget(5), flip, 0, shard},
+		"grown, cut":          {1, c.growthTarget(5), cut, 1, whole},
+		"grown, bare":         {1, c.growthTarget(5), bare, 1, whole[:1]},
 		"coded after restore": {0, c.target(1, 1<<48), nil, 1, whole},
 	} {
 		for disks := 1; disks <= 2; disks++ {
@@ -344,17 +344,17 @@ func TestBothForms(t *testing.T) {
 				h := newStore(t, []string{t.TempDir(), t.TempDir()}[:disks]...)
 				c.putFirst(h, k.old)
 				h.faults.Fail("store.replace", 1, nil)
-				check(t, c.begin(h, k.made).Finish())
-				if r := c.is(h, k.made.Part.Shard, k.made.Epoch); k.harm != nil {
+				check(t, c.beginCopy(h, k.made).Finish())
+				if r := c.checkReplica(h, k.made.Part.Shard, k.made.Epoch); k.harm != nil {
 					k.harm(r)
 				}
 				h.restart()
 				if r, err := h.Get(1); err != nil || r.Part().Shard != k.wins {
 					t.Errorf("the winner is %+v, %v", r, err)
 				}
-				h.has("quarantine", k.quarantined...)
+				h.checkFileEndings("quarantine", k.quarantined...)
 				ext := extensionsOf(k.wins != erasure.Whole)
-				h.has("chunks/01", ext.data, ext.leaves)
+				h.checkFileEndings("chunks/01", ext.data, ext.leaves)
 			})
 		}
 	}
@@ -368,7 +368,7 @@ func (c *coded) putFirst(h *harness, s erasure.Shard) {
 		defer h.disks[0].late.Add(1)
 		defer last.late.Add(-1)
 	}
-	c.put(h, s, 5)
+	c.putReplica(h, s, 5)
 }
 
 // TestShardOnFullDisk: a replacement or a growth without room leaves the earlier replica good.
@@ -378,34 +378,34 @@ func TestShardOnFullDisk(t *testing.T) {
 	for _, k := range []struct {
 		old  erasure.Shard
 		made Target
-	}{{0, c.target(1, 6)}, {1, c.growth(6)}} {
+	}{{0, c.target(1, 6)}, {1, c.growthTarget(6)}} {
 		if k.old == erasure.Whole {
-			c.put(h, k.old, 5)
+			c.putReplica(h, k.old, 5)
 		}
-		made := c.begin(h, k.made)
+		made := c.beginCopy(h, k.made)
 		h.emptyTrashOf(h.disks[0], 0)
-		want(t, "fill the disk", lcfs.E("", lcfs.KindOf(os.WriteFile(ballast, make([]byte, 32<<20), 0o600)), nil),
+		wantKind(t, "fill the disk", lcfs.E("", lcfs.KindOf(os.WriteFile(ballast, make([]byte, 32<<20), 0o600)), nil),
 			lcfs.NoSpace)
-		want(t, "finish", made.Finish(), lcfs.NoSpace)
+		wantKind(t, "finish", made.Finish(), lcfs.NoSpace)
 		_, err := h.BeginCopy(k.made)
-		want(t, "begin", err, lcfs.NoSpace)
+		wantKind(t, "begin", err, lcfs.NoSpace)
 		check(t, os.Remove(ballast))
 		h.restart()
-		c.is(h, k.old, 5+lcfs.Epoch(k.old))
-		check(t, c.begin(h, k.made).Finish())
-		c.is(h, k.made.Part.Shard, 6)
+		c.checkReplica(h, k.old, 5+lcfs.Epoch(k.old))
+		check(t, c.beginCopy(h, k.made).Finish())
+		c.checkReplica(h, k.made.Part.Shard, 6)
 	}
-	h.has("quarantine")
+	h.checkFileEndings("quarantine")
 }
 
 // TestLongerShard: masters from a backup know a shorter chunk. The shard outlives the trash.
 func TestLongerShard(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	sample.put(h, 2, 5)
-	newCoded(1000+2*lcfs.LeafSize).put(h, erasure.Whole, 1<<48)
+	sample.putReplica(h, 2, 5)
+	newCoded(1000+2*lcfs.LeafSize).putReplica(h, erasure.Whole, 1<<48)
 	h.emptyTrashOf(h.disks[0], 0)
-	h.has("quarantine", shardExt, shardLeavesExt)
+	h.checkFileEndings("quarantine", shardExt, shardLeavesExt)
 	kept, _ := filepath.Glob(h.disks[0].path("quarantine", "*"+shardExt))
 	if b, err := os.ReadFile(kept[0]); !bytes.Equal(b, sample.shards[2]) {
 		t.Errorf("%d bytes are kept, %v", len(b), err)
@@ -416,17 +416,17 @@ func TestParityRoots(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
 	for i, c := range []*coded{sample, newCoded(2<<20 + 1), newCoded(3 << 20)} {
-		r := c.put(h, erasure.Whole, lcfs.Epoch(5+i))
+		r := c.putReplica(h, erasure.Whole, lcfs.Epoch(5+i))
 		r.resetChecked()
 		roots, err := r.ParityRoots(c.part.Code)
 		if !slices.Equal(roots, c.part.Roots[:]) || !r.Proven(time.Hour) {
 			t.Errorf("%d bytes: roots %v, %v", r.Length(), roots, err)
 		}
 		_, err = r.ParityRoots(erasure.Code{Data: 9, Parity: 1})
-		want(t, "no code", err, lcfs.Invalid)
+		wantKind(t, "no code", err, lcfs.Invalid)
 		damageFile(t, r.dataFile(), int64(r.Length())-1)
 		_, err = r.ParityRoots(c.part.Code)
-		want(t, "damaged", err, lcfs.Corrupt)
+		wantKind(t, "damaged", err, lcfs.Corrupt)
 		if len(h.ToCheck()) != i+1 {
 			t.Error("no check is queued")
 		}
@@ -437,9 +437,9 @@ func TestShardsInIndex(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
 	d := h.disks[0]
-	sample.put(h, 3, 5)
-	put(t, d, 0x101, 5)
-	put(t, d, 0x201, 5)
+	sample.putReplica(h, 3, 5)
+	putReplica(t, d, 0x101, 5)
+	putReplica(t, d, 0x201, 5)
 	x, err := d.openIndex(1, time.Now().Add(time.Hour))
 	check(t, err)
 	check(t, errors.Join(x.indexAllFiles(), x.write(), x.dir.Close()))
@@ -447,10 +447,10 @@ func TestShardsInIndex(t *testing.T) {
 	if n := h.disks[0].read.Load(); n != 0 || len(h.All()) != 3 {
 		t.Errorf("%d files are read for %d replicas", n, len(h.All()))
 	}
-	sample.is(h, 3, 5)
+	sample.checkReplica(h, 3, 5)
 }
 
-func golden(t testing.TB, name string) []byte {
+func readGolden(t testing.TB, name string) []byte {
 	text, err := os.ReadFile(filepath.Join("testdata", name))
 	check(t, err)
 	b, err := hex.DecodeString(strings.Join(strings.Fields(string(text)), ""))
@@ -460,9 +460,9 @@ func golden(t testing.TB, name string) []byte {
 
 func TestShardGolden(t *testing.T) {
 	t.Parallel()
-	b, err := os.ReadFile(sample.put(newStore(t), 4, 5).leavesFile())
+	b, err := os.ReadFile(sample.putReplica(newStore(t), 4, 5).leavesFile())
 	check(t, err)
-	if !bytes.Equal(b, golden(t, "shardleaves.hex")) {
+	if !bytes.Equal(b, readGolden(t, "shardleaves.hex")) {
 		t.Errorf("the format has changed: %x", b)
 	}
 	for i := range 8 * len(b) {
@@ -488,14 +488,14 @@ func TestFirstFormat(t *testing.T) {
 		}
 		check(t, r.Check(nil))
 	}
-	if h.version() != "lcfs chunkserver 1\n" {
-		t.Errorf("the version has become %q", h.version())
+	if h.diskVersion() != "lcfs chunkserver 1\n" {
+		t.Errorf("the version has become %q", h.diskVersion())
 	}
 }
 
 // FuzzShardLeaves repairs the checksum, so that the fuzzer reaches the fields.
 func FuzzShardLeaves(f *testing.F) {
-	f.Add(golden(f, "shardleaves.hex"))
+	f.Add(readGolden(f, "shardleaves.hex"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if b = bytes.Clone(b); len(b) >= shardHeadSize {
 			sum := blake3.Sum256(b[:shardHeadSize-sumSize])

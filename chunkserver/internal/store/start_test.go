@@ -19,8 +19,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// fill puts n finalized replicas on a disk, as quickly as that goes. Their bytes are missing.
-func fill(t testing.TB, dir string, o Owner, n int) {
+// fillDisk puts n finalized replicas on a disk, as quickly as that goes. Their bytes are missing.
+func fillDisk(t testing.TB, dir string, o Owner, n int) {
 	t.Helper()
 	check(t, Format(dir, o))
 	d := &disk{dir: dir}
@@ -28,12 +28,12 @@ func fill(t testing.TB, dir string, o Owner, n int) {
 		check(t, os.MkdirAll(d.folderPath(uint8(n)), 0o700))
 	}
 	for i := range n {
-		put(t, d, lcfs.ChunkID(1<<48|i+1), 5)
+		putReplica(t, d, lcfs.ChunkID(1<<48|i+1), 5)
 	}
 }
 
-// put puts one replica on a disk, in place of another one if there is one.
-func put(t testing.TB, d *disk, id lcfs.ChunkID, epoch lcfs.Epoch) {
+// putReplica puts one replica on a disk, in place of another one if there is one.
+func putReplica(t testing.TB, d *disk, id lcfs.ChunkID, epoch lcfs.Epoch) {
 	t.Helper()
 	h := seal.Header{Chunk: id, Suite: 1, Salt: lcfs.NewSalt()}
 	leaves := make([]lcfs.Hash, 1)
@@ -47,8 +47,8 @@ func put(t testing.TB, d *disk, id lcfs.ChunkID, epoch lcfs.Epoch) {
 	check(t, os.Truncate(d.chunkFile(id), 64))
 }
 
-// note has the index of a disk made as if all on it had rested for long.
-func note(t testing.TB, dir string) {
+// buildIndex has the index of a disk made as if all on it had rested for long.
+func buildIndex(t testing.TB, dir string) {
 	t.Helper()
 	d := &disk{dir: dir}
 	for n := range 256 {
@@ -63,8 +63,8 @@ func TestStartReadsNoLeaves(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{50, 500} {
 		dir, o := t.TempDir(), Owner{CID: lcfs.ClusterID{1}, Server: "cs-1"}
-		fill(t, dir, o, n)
-		note(t, dir)
+		fillDisk(t, dir, o, n)
+		buildIndex(t, dir)
 		s, err := Open(Config{Owner: o, Disks: []string{dir}})
 		check(t, err)
 		if got, read := len(s.All()), s.disks[0].read.Load(); got != n || read > 0 {
@@ -86,7 +86,7 @@ func TestForeignFiles(t *testing.T) {
 		t.Error("the last process was root's")
 	}
 	check(t, os.Mkdir(d.folderPath(1), 0o755))
-	put(t, d, 1, 5)
+	putReplica(t, d, 1, 5)
 	for dir := d.path("chunks"); dir != os.TempDir(); dir = filepath.Dir(dir) {
 		check(t, os.Chmod(dir, 0o755)) // the files themselves are root's alone
 	}
@@ -141,19 +141,19 @@ func TestIndexDecidesNothing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	cfg := Config{Owner: Owner{CID: lcfs.ClusterID{1}, Server: "cs-1"}, Disks: []string{t.TempDir(), t.TempDir()}}
 	for _, dir := range cfg.Disks {
-		fill(t, dir, cfg.Owner, 0)
+		fillDisk(t, dir, cfg.Owner, 0)
 		check(t, os.Mkdir(dir+"/index", 0o700))
 	}
 	const folders, chunks = 3, 12
 	changes := []func(d *disk, id lcfs.ChunkID){
-		func(d *disk, id lcfs.ChunkID) { put(t, d, id, lcfs.Epoch(rnd.IntN(100))) },
-		func(d *disk, id lcfs.ChunkID) { put(t, d, id, lcfs.Epoch(rnd.IntN(100))) },
+		func(d *disk, id lcfs.ChunkID) { putReplica(t, d, id, lcfs.Epoch(rnd.IntN(100))) },
+		func(d *disk, id lcfs.ChunkID) { putReplica(t, d, id, lcfs.Epoch(rnd.IntN(100))) },
 		func(d *disk, id lcfs.ChunkID) { os.Remove(d.chunkFile(id)) },
 		func(d *disk, id lcfs.ChunkID) { os.Remove(d.leavesFile(id)) },
 		func(d *disk, id lcfs.ChunkID) { os.Truncate(d.chunkFile(id), 64+rnd.Int64N(2)) },
 		func(d *disk, id lcfs.ChunkID) { os.Chtimes(d.leavesFile(id), time.Time{}, time.Unix(rnd.Int64N(9), 0)) },
-		func(d *disk, id lcfs.ChunkID) { scratch(d.leavesFile(id), rnd) },
-		func(d *disk, id lcfs.ChunkID) { scratch(d.indexFile(uint8(id)), rnd) },
+		func(d *disk, id lcfs.ChunkID) { corruptByte(d.leavesFile(id), rnd) },
+		func(d *disk, id lcfs.ChunkID) { corruptByte(d.indexFile(uint8(id)), rnd) },
 		func(d *disk, id lcfs.ChunkID) { os.Truncate(d.indexFile(uint8(id)), rnd.Int64N(3*indexEntry)) },
 		func(d *disk, id lcfs.ChunkID) { // of another folder or disk
 			from := disk{dir: cfg.Disks[rnd.IntN(2)]}
@@ -177,15 +177,15 @@ func TestIndexDecidesNothing(t *testing.T) {
 		for _, dir := range cfg.Disks {
 			check(t, errors.Join(os.RemoveAll(dir+"/index"), os.Rename(dir+"/old", dir+"/index")))
 			if rnd.IntN(3) == 0 {
-				note(t, dir)
+				buildIndex(t, dir)
 			}
 			waitForTick(t, dir)
 		}
 	}
 }
 
-// scratch changes a byte of a file, if there is one.
-func scratch(path string, rnd *rand.Rand) {
+// corruptByte changes a byte of a file, if there is one.
+func corruptByte(path string, rnd *rand.Rand) {
 	if b, err := os.ReadFile(path); err == nil && len(b) > 0 {
 		b[rnd.IntN(len(b))]++
 		_ = os.WriteFile(path, b, 0o600)
@@ -211,8 +211,8 @@ func BenchmarkGrowthStart(b *testing.B) {
 	for _, n := range []int{2_000, 20_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			dir, o := b.TempDir(), Owner{CID: lcfs.ClusterID{1}, Server: "cs-1"}
-			fill(b, dir, o, n)
-			note(b, dir)
+			fillDisk(b, dir, o, n)
+			buildIndex(b, dir)
 			for b.Loop() {
 				s, err := Open(Config{Owner: o, Disks: []string{dir}})
 				check(b, err)

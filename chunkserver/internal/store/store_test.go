@@ -26,7 +26,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-func want(t testing.TB, what string, err error, kind lcfs.Kind) {
+func wantKind(t testing.TB, what string, err error, kind lcfs.Kind) {
 	t.Helper()
 	if !errors.Is(err, kind) {
 		t.Errorf("%s: got %v, want kind %v", what, err, kind)
@@ -83,7 +83,7 @@ type chunk struct {
 	bytes []byte
 }
 
-func (h *harness) create(id lcfs.ChunkID) (*chunk, *Replica) {
+func (h *harness) createReplica(id lcfs.ChunkID) (*chunk, *Replica) {
 	h.t.Helper()
 	c := &chunk{Header: seal.Header{Chunk: id, Suite: 1, Salt: lcfs.NewSalt()}}
 	c.bytes = c.Header.Append(nil)
@@ -110,7 +110,7 @@ func (c *chunk) root(n int) lcfs.Hash {
 	return t.Root()
 }
 
-func (c *chunk) final(n, redoFrom int) Final {
+func (c *chunk) finalOrder(n, redoFrom int) Final {
 	f := Final{Chunk: c.Chunk, Salt: c.Salt, Epoch: 5, Length: uint32(n), Root: c.root(n)}
 	if redoFrom < n {
 		f.RedoOff, f.Redo = uint32(redoFrom), c.bytes[redoFrom:n]
@@ -118,7 +118,7 @@ func (c *chunk) final(n, redoFrom int) Final {
 	return f
 }
 
-func (c *chunk) holds(t testing.TB, s *Store, n int) {
+func (c *chunk) checkStored(t testing.TB, s *Store, n int) {
 	t.Helper()
 	r, err := s.Get(c.Chunk)
 	check(t, err)
@@ -132,7 +132,7 @@ func (c *chunk) holds(t testing.TB, s *Store, n int) {
 func TestAppendRules(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 200_000))
 	tail := uint32(len(c.bytes))
 	for _, more := range []int{0, 100_000} { // that Reserve has seen and Append has not
@@ -144,7 +144,7 @@ func TestAppendRules(t *testing.T) {
 		for _, n := range []uint32{tail, tail - 70_000, 2 * lcfs.LeafSize} {
 			check(t, r.Verify(n, c.root(int(n))))
 		}
-		want(t, "behind the end", r.Verify(tail+1, lcfs.Hash{}), lcfs.RangeInvalid)
+		wantKind(t, "behind the end", r.Verify(tail+1, lcfs.Hash{}), lcfs.RangeInvalid)
 	}
 	check(t, r.Flush())
 	if again, err := h.Create([64]byte(c.bytes), 5, merkle.BLAKE3); err == nil {
@@ -154,31 +154,31 @@ func TestAppendRules(t *testing.T) {
 	refused := func(what string, r *Replica, off uint32, kind lcfs.Kind) {
 		t.Helper()
 		_, err := r.Reserve(off, []byte{1})
-		want(t, what, err, kind)
+		wantKind(t, what, err, kind)
 	}
 	refused("after an append that was given up", r, tail, lcfs.Conflict)
 	for i, off := range []uint32{163, 165} {
-		c, r := h.create(lcfs.ChunkID(2 + i))
+		c, r := h.createReplica(lcfs.ChunkID(2 + i))
 		check(t, c.append(r, 100))
 		refused("an overlap or gap", r, off, lcfs.Conflict)
 		refused("after that", r, 164, lcfs.ChunkClosed)
 	}
-	_, r4 := h.create(4)
-	want(t, "another root", r4.Verify(64, lcfs.Hash{}), lcfs.Corrupt)
+	_, r4 := h.createReplica(4)
+	wantKind(t, "another root", r4.Verify(64, lcfs.Hash{}), lcfs.Corrupt)
 	refused("after another root", r4, 64, lcfs.ChunkClosed)
-	c.holds(t, h.Store, len(c.bytes)) // frozen, not gone
+	c.checkStored(t, h.Store, len(c.bytes)) // frozen, not gone
 }
 
 func TestCreateAgain(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	again, err := h.Create([64]byte(c.bytes), 5, merkle.BLAKE3)
 	if err != nil || again != r {
 		t.Errorf("got %v, %v", again, err)
 	}
 	_, err = h.Create([64]byte(c.bytes), 6, merkle.BLAKE3)
-	want(t, "later replica", err, lcfs.Exist)
+	wantKind(t, "later replica", err, lcfs.Exist)
 }
 
 // A replica is finalized from every state in which a restart may leave it, with redo that
@@ -202,7 +202,7 @@ func TestFinalize(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newStore(t)
-			w, r := h.create(1)
+			w, r := h.createReplica(1)
 			check(t, w.append(r, c.written-64))
 			if more := c.length - c.written; more > 0 {
 				w.bytes = append(w.bytes, make([]byte, more)...)
@@ -210,16 +210,16 @@ func TestFinalize(t *testing.T) {
 			if c.restart {
 				h.restart()
 			}
-			f := w.final(c.length, c.redo)
+			f := w.finalOrder(c.length, c.redo)
 			for range 2 { // it may be repeated
 				err := h.Finalize(f)
 				if c.kind != 0 {
-					want(t, "finalize", err, c.kind)
+					wantKind(t, "finalize", err, c.kind)
 					return
 				}
 				check(t, err)
 			}
-			w.holds(t, h.Store, c.length)
+			w.checkStored(t, h.Store, c.length)
 			st, err := os.Stat(h.disks[0].chunkFile(1))
 			if err != nil || st.Size() != int64(c.length) {
 				t.Errorf("%d bytes on disk, %v", st.Size(), err)
@@ -238,7 +238,7 @@ func TestFinalize(t *testing.T) {
 				t.Errorf("leaves do not make the root, %v", err)
 			}
 			f.Length--
-			want(t, "another length", h.Finalize(f), lcfs.Corrupt)
+			wantKind(t, "another length", h.Finalize(f), lcfs.Corrupt)
 		})
 	}
 }
@@ -246,17 +246,17 @@ func TestFinalize(t *testing.T) {
 func TestFinalizeRefuses(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	w, r := h.create(1)
+	w, r := h.createReplica(1)
 	check(t, w.append(r, 1000))
-	f := w.final(1064, 1064)
+	f := w.finalOrder(1064, 1064)
 	f.Root[0]++
-	want(t, "another root", h.Finalize(f), lcfs.Corrupt)
-	f = w.final(1064, 1064)
+	wantKind(t, "another root", h.Finalize(f), lcfs.Corrupt)
+	f = w.finalOrder(1064, 1064)
 	f.Epoch++
-	want(t, "another replica", h.Finalize(f), lcfs.NotFound)
+	wantKind(t, "another replica", h.Finalize(f), lcfs.NotFound)
 	f.Epoch, f.RedoOff, f.Redo = 5, ^uint32(0), []byte{1}
-	want(t, "redo out of range", h.Finalize(f), lcfs.Invalid)
-	check(t, h.Finalize(w.final(1064, 1064)))
+	wantKind(t, "redo out of range", h.Finalize(f), lcfs.Invalid)
+	check(t, h.Finalize(w.finalOrder(1064, 1064)))
 }
 
 // TestShare gives a replica's file away: nobody can write with that, or keep its space once the
@@ -264,7 +264,7 @@ func TestFinalizeRefuses(t *testing.T) {
 func TestShare(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	w, r := h.create(1)
+	w, r := h.createReplica(1)
 	check(t, w.append(r, 1000))
 	f, err := r.Share()
 	check(t, err)
@@ -286,19 +286,19 @@ func TestShare(t *testing.T) {
 func TestErase(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	w, r := h.create(1)
+	w, r := h.createReplica(1)
 	check(t, w.append(r, 1000))
 	check(t, h.Erase(1, w.Salt, 4)) // an earlier replica, long gone
 	check(t, h.Erase(1, lcfs.Salt{}, 5))
-	w.holds(t, h.Store, 1064)
+	w.checkStored(t, h.Store, 1064)
 	check(t, h.Erase(1, w.Salt, 5))
 	_, err := h.Get(1)
-	want(t, "erased", err, lcfs.NotFound)
-	want(t, "append after erase", w.append(r, 1), lcfs.ChunkClosed)
-	want(t, "read after erase", r.ReadAt(make([]byte, 1), 0), lcfs.RangeInvalid)
+	wantKind(t, "erased", err, lcfs.NotFound)
+	wantKind(t, "append after erase", w.append(r, 1), lcfs.ChunkClosed)
+	wantKind(t, "read after erase", r.ReadAt(make([]byte, 1), 0), lcfs.RangeInvalid)
 	check(t, h.Erase(1, w.Salt, 5))
 	_, err = h.Create([64]byte(w.bytes), 5, merkle.BLAKE3)
-	want(t, "the order to make it, which comes late", err, lcfs.NotFound)
+	wantKind(t, "the order to make it, which comes late", err, lcfs.NotFound)
 	if files, _ := os.ReadDir(h.disks[0].path("trash")); len(files) != 2 && !h.disks[0].isNearlyFull() {
 		t.Errorf("%d files in the trash", len(files))
 	}
@@ -316,19 +316,19 @@ func TestFailedSync(t *testing.T) {
 	t.Parallel()
 	h := newStore(t, t.TempDir(), t.TempDir())
 	h.faults.Fail("store.sync", 1, nil)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 100))
-	want(t, "sync", r.Flush(), lcfs.IO)
-	want(t, "sync again", r.Flush(), lcfs.IO)
-	want(t, "append", c.append(r, 1), lcfs.IO)
-	want(t, "finalize", h.Finalize(c.final(164, 164)), lcfs.IO)
-	c.holds(t, h.Store, 164)
+	wantKind(t, "sync", r.Flush(), lcfs.IO)
+	wantKind(t, "sync again", r.Flush(), lcfs.IO)
+	wantKind(t, "append", c.append(r, 1), lcfs.IO)
+	wantKind(t, "finalize", h.Finalize(c.finalOrder(164, 164)), lcfs.IO)
+	c.checkStored(t, h.Store, 164)
 	for range 2 {
 		if u := h.Usage(); len(u.Sick) != 1 {
 			t.Errorf("%d failed disks", len(u.Sick))
 		}
 		for id := range lcfs.ChunkID(4) { // all on the other disk
-			c, r := h.create(id + 10)
+			c, r := h.createReplica(id + 10)
 			check(t, c.append(r, 100))
 			check(t, r.Flush())
 			check(t, h.Erase(c.Chunk, c.Salt, 5))
@@ -342,7 +342,7 @@ func TestFailedSync(t *testing.T) {
 func TestFailedSyncBesideAnother(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
-	c, r := h.create(1)
+	c, r := h.createReplica(1)
 	check(t, c.append(r, 100))
 	reached, release := h.faults.Block("store.sync", 1)
 	h.faults.Fail("store.sync", 1, nil)
@@ -354,10 +354,10 @@ func TestFailedSyncBesideAnother(t *testing.T) {
 	case err := <-second:
 		t.Errorf("ended before it was known how the first does: %v", err)
 	case <-time.After(50 * time.Millisecond):
-		defer func() { want(t, "second sync", <-second, lcfs.IO) }()
+		defer func() { wantKind(t, "second sync", <-second, lcfs.IO) }()
 	}
 	release()
-	want(t, "first sync", <-first, lcfs.IO)
+	wantKind(t, "first sync", <-first, lcfs.IO)
 }
 
 // TestVanishedDisk takes a disk's directory away, while its files are open, and puts another in its
@@ -373,7 +373,7 @@ func TestVanishedDisk(t *testing.T) {
 	}
 	check(t, os.Mkdir(d.dir, 0o755))
 	check(t, os.WriteFile(d.path("lock"), nil, 0o600))
-	want(t, "another directory", d.checkPresent(), lcfs.NotFound)
+	wantKind(t, "another directory", d.checkPresent(), lcfs.NotFound)
 	check(t, os.RemoveAll(d.dir))
 	check(t, os.Rename(d.dir+"-gone", d.dir))
 	check(t, d.checkPresent())
@@ -385,7 +385,7 @@ func TestHalfMadeFiles(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
 	for id := range lcfs.ChunkID(5) {
-		c, r := h.create(id + 1)
+		c, r := h.createReplica(id + 1)
 		check(t, c.append(r, 100))
 	}
 	d := h.disks[0]
@@ -428,14 +428,14 @@ func TestFullDisk(t *testing.T) {
 			check(t, r.Flush())
 		}
 	}
-	want(t, "write", err, lcfs.NoSpace)
+	wantKind(t, "write", err, lcfs.NoSpace)
 	for _, c := range chunks {
-		check(t, h.Finalize(c.final(len(c.bytes), len(c.bytes))))
-		c.holds(t, h.Store, len(c.bytes))
+		check(t, h.Finalize(c.finalOrder(len(c.bytes), len(c.bytes))))
+		c.checkStored(t, h.Store, len(c.bytes))
 	}
 	check(t, h.Erase(chunks[0].Chunk, chunks[0].Salt, 5))
 	check(t, h.Erase(chunks[1].Chunk, chunks[1].Salt, 5))
-	c, r := h.create(1000) // what was erased makes room, however young
+	c, r := h.createReplica(1000) // what was erased makes room, however young
 	check(t, c.append(r, 2<<20))
 }
 
@@ -464,20 +464,20 @@ func TestOwner(t *testing.T) {
 	h := newStore(t)
 	dir := h.cfg.Disks[0]
 	_, err := Open(h.cfg)
-	want(t, "second process", err, lcfs.Busy)
+	wantKind(t, "second process", err, lcfs.Busy)
 	other := h.cfg.Owner
 	other.CID[0]++
 	_, err = Check(dir, other)
-	want(t, "another cluster", err, lcfs.Exist)
+	wantKind(t, "another cluster", err, lcfs.Exist)
 	check(t, os.WriteFile(filepath.Join(dir, VersionFile), []byte("lcfs chunkserver 3\n"), 0o600))
-	want(t, "newer format", Format(dir, h.cfg.Owner), lcfs.VersionMismatch)
+	wantKind(t, "newer format", Format(dir, h.cfg.Owner), lcfs.VersionMismatch)
 	foreign := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(foreign, "letter.txt"), nil, 0o600))
-	want(t, "other files", Format(foreign, h.cfg.Owner), lcfs.Exist)
+	wantKind(t, "other files", Format(foreign, h.cfg.Owner), lcfs.Exist)
 	empty := h.cfg
 	empty.Disks = []string{t.TempDir()}
 	_, err = Open(empty)
-	want(t, "empty directory", err, lcfs.NotFound)
+	wantKind(t, "empty directory", err, lcfs.NotFound)
 }
 
 // The process is killed at each point of creating, syncing and finalizing. All bytes that had a
@@ -491,12 +491,12 @@ func TestKilled(t *testing.T) {
 		check(t, err)
 		h := &harness{Store: s, t: t}
 		for id := lcfs.ChunkID(1); id < 4; id++ {
-			c, r := h.create(id)
+			c, r := h.createReplica(id)
 			check(t, c.append(r, 100_000))
 			check(t, r.Flush())
 			// the receipt
 			check(t, os.WriteFile(filepath.Join(dir, "..", c.Chunk.String()), c.bytes, 0o600))
-			check(t, h.Finalize(c.final(len(c.bytes), len(c.bytes))))
+			check(t, h.Finalize(c.finalOrder(len(c.bytes), len(c.bytes))))
 		}
 		return
 	}
@@ -520,8 +520,8 @@ func TestKilled(t *testing.T) {
 			head, err := seal.ParseHeader(b)
 			check(t, err)
 			c := &chunk{Header: head, bytes: b}
-			check(t, s.Finalize(c.final(len(b), len(b))))
-			c.holds(t, s, len(b))
+			check(t, s.Finalize(c.finalOrder(len(b), len(b))))
+			c.checkStored(t, s, len(b))
 		}
 		s.Close()
 	}
@@ -540,7 +540,7 @@ func TestManyFiles(t *testing.T) {
 			Root: c.root(64), Leaves: leaves})
 		check(t, err)
 		if id == 0 {
-			want(t, "wrong leaf", cp.Write(0, make([]byte, 64)), lcfs.Corrupt)
+			wantKind(t, "wrong leaf", cp.Write(0, make([]byte, 64)), lcfs.Corrupt)
 		}
 		check(t, cp.Write(0, c.bytes))
 		check(t, cp.Finish())
@@ -550,7 +550,7 @@ func TestManyFiles(t *testing.T) {
 		t.Errorf("%d files are open", len(h.open))
 	}
 	for _, c := range chunks {
-		c.holds(t, h.Store, 64)
+		c.checkStored(t, h.Store, 64)
 	}
 }
 

@@ -109,7 +109,7 @@ func (w *world) write(n int64) int64 {
 	return c.Bytes
 }
 
-func (w *world) expect(used, held int64) {
+func (w *world) checkUsage(used, held int64) {
 	w.t.Helper()
 	synctest.Wait()
 	w.mu.Lock()
@@ -133,7 +133,7 @@ func TestWritersStopAtTheQuota(t *testing.T) {
 		}
 		writers.Wait()
 		time.Sleep(idleAfter + time.Second)
-		w.expect(quota, 0)
+		w.checkUsage(quota, 0)
 		if w.requests > quota/size/50 {
 			t.Errorf("%d requests for %d writes", w.requests, quota/size)
 		}
@@ -146,7 +146,7 @@ func TestRecallFlushesAndReturns(t *testing.T) {
 		w.write(10)
 		open, _ := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 5})
 		w.rooms.Recall(project)
-		w.expect(10, 5)
+		w.checkUsage(10, 5)
 		if _, ok := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 1}); ok {
 			t.Error("the mount uses room that it has returned")
 		}
@@ -211,7 +211,7 @@ func TestInheritedDataKeepsItsRoom(t *testing.T) {
 		w.dirty, w.held = 60, 80
 		w.rooms.Inherit()
 		w.rooms.Recall(project)
-		w.expect(60, 0)
+		w.checkUsage(60, 0)
 	})
 }
 
@@ -221,7 +221,7 @@ func TestStalledFlushBlocksNoClaim(t *testing.T) {
 		w.stalled = true
 		w.write(10)
 		w.rooms.Recall(project)
-		w.expect(0, 10)
+		w.checkUsage(0, 10)
 		w.write(10)
 	})
 }

@@ -12,10 +12,10 @@ import (
 
 // TestBarred has the masters say that they do not know a mount any more, and later take it again.
 func TestBarred(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, h *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, h *eventLog, cfg Config) {
 		cfg.Claim = func(sid lcfs.SessionID) (member, proof []byte) { return []byte("key"), sid[:] }
-		s, p := m.open(cfg)
-		p.say(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: []string{"a"},
+		s, p := m.openSession(cfg)
+		p.sendDown(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: []string{"a"},
 			Keyring: []byte("second")}}})
 		h.want(t, "keyring second")
 
@@ -32,7 +32,7 @@ func TestBarred(t *testing.T) {
 						string(hello.Proof) != string(hello.Sid) {
 						t.Errorf("the mount says %v", hello)
 					}
-					p.say(&wire.Down{Id: up.Id, Kind: uint32(lcfs.Unauthenticated), Error: "no slot"})
+					p.sendDown(&wire.Down{Id: up.Id, Kind: uint32(lcfs.Unauthenticated), Error: "no slot"})
 					p.hangUp()
 				case <-ctx.Done():
 				}
@@ -51,7 +51,7 @@ func TestBarred(t *testing.T) {
 		}
 		cancel()
 		<-refusing
-		p, _ = m.greet(false)
+		p, _ = m.welcomeNextStream(false)
 		synctest.Wait()
 		answered := make(chan error, 1)
 		go func() {
@@ -60,7 +60,7 @@ func TestBarred(t *testing.T) {
 		}()
 		for up := p.next(); up != nil; up = p.next() {
 			if up.GetStatFs() != nil {
-				p.say(&wire.Down{Id: up.Id, Body: &wire.Down_StatFs{StatFs: &wire.StatFSReply{}}})
+				p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_StatFs{StatFs: &wire.StatFSReply{}}})
 				break
 			}
 		}

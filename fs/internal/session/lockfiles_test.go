@@ -12,7 +12,7 @@ import (
 // TestLockFiles: a session tells the masters of those whose processes have died, once, and never of
 // the living.
 func TestLockFiles(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		cfg.LockDir = t.TempDir()
 		var last *wire.Hello
 		var p *peer
@@ -25,7 +25,7 @@ func TestLockFiles(t *testing.T) {
 				}
 				got <- s
 			}()
-			p, last = m.greet(false)
+			p, last = m.welcomeNextStream(false)
 			return <-got
 		}
 		first := begin()

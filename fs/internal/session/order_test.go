@@ -11,15 +11,15 @@ import (
 // TestFollowedResultStays checks that the masters must keep the result of a command, although it
 // has arrived, while a command that follows it is open.
 func TestFollowedResultStays(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
-		s, p := m.open(cfg)
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
 		submit := func(after uint64) *wire.Up {
 			s.Submit(func(lcfs.SessionID, uint64) *wire.Command { return &wire.Command{After: after} },
 				func(*wire.Result, error) {})
-			return p.want()
+			return p.nextRequest()
 		}
 		answer := func(up *wire.Up) {
-			p.say(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
+			p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
 			synctest.Wait()
 		}
 		first, second := submit(0), submit(1)

@@ -37,8 +37,8 @@ func (m *masters) Stream(s grpc.BidiStreamingServer[wire.Up, wire.Down]) error {
 	return nil
 }
 
-// greet takes the next stream and welcomes it.
-func (m *masters) greet(lease bool) (*peer, *wire.Hello) {
+// welcomeNextStream takes the next stream and welcomes it.
+func (m *masters) welcomeNextStream(lease bool) (*peer, *wire.Hello) {
 	m.t.Helper()
 	p := <-m.streams
 	up := p.next()
@@ -46,12 +46,12 @@ func (m *masters) greet(lease bool) (*peer, *wire.Hello) {
 	if h == nil {
 		m.t.Fatalf("first came %v", up)
 	}
-	p.say(&wire.Down{Id: up.Id, Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Lease: lease,
+	p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Lease: lease,
 		Now: time.Now().UnixNano()}}})
 	return p, h
 }
 
-func (p *peer) say(d *wire.Down) {
+func (p *peer) sendDown(d *wire.Down) {
 	p.t.Helper()
 	if err := p.Send(d); err != nil {
 		p.t.Error(err)
@@ -67,8 +67,8 @@ func (p *peer) next() *wire.Up {
 	return up
 }
 
-// want returns the next message that is no keep-alive; those are answered.
-func (p *peer) want() *wire.Up {
+// nextRequest returns the next message that is no keep-alive; those are answered.
+func (p *peer) nextRequest() *wire.Up {
 	p.t.Helper()
 	for {
 		up := p.next()
@@ -78,22 +78,22 @@ func (p *peer) want() *wire.Up {
 		if up.GetKeepAlive() == nil {
 			return up
 		}
-		p.alive(up)
+		p.answerKeepAlive(up)
 	}
 }
 
-func (p *peer) alive(up *wire.Up) {
-	p.say(&wire.Down{Id: up.Id, Body: &wire.Down_Alive{Alive: &wire.Alive{Now: time.Now().UnixNano()}}})
+func (p *peer) answerKeepAlive(up *wire.Up) {
+	p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_Alive{Alive: &wire.Alive{Now: time.Now().UnixNano()}}})
 }
 
 // serve answers keep-alives, and ends the session when it is asked to, until the stream ends.
 func (p *peer) serve() {
 	for up := p.next(); up != nil; up = p.next() {
 		if up.GetKeepAlive() != nil {
-			p.alive(up)
+			p.answerKeepAlive(up)
 		}
 		if up.GetCommand().GetEndSession() != nil {
-			p.say(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
+			p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
 		}
 	}
 }

@@ -24,8 +24,8 @@ import (
 
 var bg = context.Background()
 
-// happened is what the session told the mount, in its order.
-type happened struct {
+// eventLog is what the session told the mount, in its order.
+type eventLog struct {
 	mu    sync.Mutex
 	list  []string
 	open  []lcfs.Ino
@@ -33,17 +33,17 @@ type happened struct {
 	sleep time.Duration // of a recall
 }
 
-func (h *happened) Compact(*wire.Compact) {}
+func (h *eventLog) Compact(*wire.Compact) {}
 
-func (h *happened) Rekeyed(keyring []byte) { h.note("keyring %s", keyring) }
+func (h *eventLog) Rekeyed(keyring []byte) { h.note("keyring %s", keyring) }
 
-func (h *happened) note(format string, args ...any) {
+func (h *eventLog) note(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.list = append(h.list, fmt.Sprintf(format, args...))
 }
 
-func (h *happened) want(t *testing.T, want ...string) {
+func (h *eventLog) want(t *testing.T, want ...string) {
 	t.Helper()
 	synctest.Wait()
 	h.mu.Lock()
@@ -54,15 +54,15 @@ func (h *happened) want(t *testing.T, want ...string) {
 	h.list = nil
 }
 
-func (h *happened) Servers(s *wire.Servers) { h.note("%d servers", len(s.Servers)) }
-func (h *happened) Granted(dirs []lcfs.Ino, write bool) {
+func (h *eventLog) Servers(s *wire.Servers) { h.note("%d servers", len(s.Servers)) }
+func (h *eventLog) Granted(dirs []lcfs.Ino, write bool) {
 	h.write = dirs
 	h.note("granted %d, to write: %v", dirs, write)
 }
-func (h *happened) Slept()                       { h.note("slept") }
-func (h *happened) Holdings(tell func(Holdings)) { tell(Holdings{Open: h.open, Write: h.write}) }
-func (h *happened) Locks() []locks.Lock          { return nil }
-func (h *happened) Recalled(dirs []lcfs.Ino, done func(_, _ []lcfs.Ino)) func() {
+func (h *eventLog) Slept()                       { h.note("slept") }
+func (h *eventLog) Holdings(tell func(Holdings)) { tell(Holdings{Open: h.open, Write: h.write}) }
+func (h *eventLog) Locks() []locks.Lock          { return nil }
+func (h *eventLog) Recalled(dirs []lcfs.Ino, done func(_, _ []lcfs.Ino)) func() {
 	h.note("recalled %d", dirs)
 	return func() {
 		time.Sleep(h.sleep)
@@ -70,13 +70,14 @@ func (h *happened) Recalled(dirs []lcfs.Ino, done func(_, _ []lcfs.Ino)) func() 
 		h.note("returned %d", dirs)
 	}
 }
-func (h *happened) Ended(err error, renew func()) {
+func (h *eventLog) Ended(err error, renew func()) {
 	h.note("ended: %v", lcfs.KindOf(err))
 	renew()
 }
 
-// play runs f in virtual time with masters and the configuration of a session with them.
-func play(t *testing.T, f func(t *testing.T, m *masters, h *happened, cfg Config)) {
+// runInVirtualTime runs f in virtual time with masters and the configuration of a session with
+// them.
+func runInVirtualTime(t *testing.T, f func(t *testing.T, m *masters, h *eventLog, cfg Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		l := bufconn.Listen(1 << 16)
 		server := grpc.NewServer()
@@ -84,7 +85,7 @@ func play(t *testing.T, f func(t *testing.T, m *masters, h *happened, cfg Config
 		wire.RegisterSessionServer(server, m)
 		go server.Serve(l) //nolint:errcheck // ends with Stop
 		defer server.Stop()
-		h := &happened{}
+		h := &eventLog{}
 		start := time.Now()
 		f(t, m, h, Config{Masters: []string{"a"}, Events: h, Log: slog.New(slog.DiscardHandler),
 			Clock: func() time.Duration { return time.Since(start) },
@@ -98,8 +99,8 @@ func play(t *testing.T, f func(t *testing.T, m *masters, h *happened, cfg Config
 	})
 }
 
-// open returns a session and the master's end of its first stream.
-func (m *masters) open(cfg Config) (*Session, *peer) {
+// openSession returns a session and the master's end of its first stream.
+func (m *masters) openSession(cfg Config) (*Session, *peer) {
 	m.t.Helper()
 	got := make(chan *Session, 1)
 	go func() {
@@ -109,14 +110,14 @@ func (m *masters) open(cfg Config) (*Session, *peer) {
 		}
 		got <- s
 	}()
-	p, _ := m.greet(false)
+	p, _ := m.welcomeNextStream(false)
 	return <-got, p
 }
 
 // TestFindLeader has masters that do not lead name all others first and themselves last: each
 // of them has another list.
 func TestFindLeader(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		cfg.Masters = []string{"a", "b", "c"}
 		told := map[string][]string{"a": {"b", "c", "a"}, "c": {"a", "b", "c"}}
 		var asked string
@@ -148,7 +149,7 @@ func TestFindLeader(t *testing.T) {
 				if asked != "b" {
 					answer.Kind = uint32(lcfs.Unavailable)
 				}
-				p.say(answer)
+				p.sendDown(answer)
 			}
 		}
 	})
@@ -157,7 +158,7 @@ func TestFindLeader(t *testing.T) {
 // TestDeadMaster has a mount ask a master first whose machine is gone, so that it does not even
 // refuse: all others wait until the mount has found the leader.
 func TestDeadMaster(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		cfg.Masters = []string{"gone", "a"}
 		dial := cfg.Dial
 		cfg.Dial = func(addr string) (Conn, error) {
@@ -171,7 +172,7 @@ func TestDeadMaster(t *testing.T) {
 				}))
 		}
 		began := time.Now()
-		s, p := m.open(cfg)
+		s, p := m.openSession(cfg)
 		if waited := time.Since(began); waited > 2*time.Second {
 			t.Errorf("it takes %v to find the leader", waited)
 		}
@@ -182,7 +183,7 @@ func TestDeadMaster(t *testing.T) {
 
 // TestDeafMaster: whoever opens a session hears that a master does not answer.
 func TestDeafMaster(t *testing.T) {
-	play(t, func(t *testing.T, _ *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, _ *masters, _ *eventLog, cfg Config) {
 		ctx, cancel := context.WithTimeout(bg, 25*time.Second)
 		defer cancel()
 		if _, err := Open(ctx, cfg); lcfs.KindOf(err) != lcfs.Unavailable {
@@ -194,7 +195,7 @@ func TestDeafMaster(t *testing.T) {
 // TestWithoutLeader has masters refuse a mount for a while: it goes on asking over the connection
 // that it has.
 func TestWithoutLeader(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		dials, dial := 0, cfg.Dial
 		cfg.Dial = func(addr string) (Conn, error) {
 			dials++
@@ -210,10 +211,10 @@ func TestWithoutLeader(t *testing.T) {
 		}()
 		for range 20 {
 			p := <-m.streams
-			p.say(&wire.Down{Id: p.next().Id, Kind: uint32(lcfs.Unavailable), Error: "no leader"})
+			p.sendDown(&wire.Down{Id: p.next().Id, Kind: uint32(lcfs.Unavailable), Error: "no leader"})
 			p.hangUp()
 		}
-		p, _ := m.greet(false)
+		p, _ := m.welcomeNextStream(false)
 		s := <-opened
 		if dials != 1 {
 			t.Errorf("%d connections for 21 hellos", dials)
@@ -230,7 +231,7 @@ func closeNow(t *testing.T, s *Session) {
 	}
 }
 
-func command(n uint32) func(lcfs.SessionID, uint64) *wire.Command {
+func newCommandBuilder(n uint32) func(lcfs.SessionID, uint64) *wire.Command {
 	return func(lcfs.SessionID, uint64) *wire.Command {
 		return &wire.Command{Body: &wire.Command_NewRange{NewRange: &wire.NewRange{Inodes: n}}}
 	}
@@ -240,7 +241,7 @@ func command(n uint32) func(lcfs.SessionID, uint64) *wire.Command {
 // effect once and in its order, and is answered once.
 func TestOnce(t *testing.T) {
 	const total = 500
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		var effect []uint32                  // in order
 		results := map[uint64]*wire.Result{} // by seq, until they are acknowledged
 		go func() {
@@ -248,7 +249,7 @@ func TestOnce(t *testing.T) {
 			for {
 				select {
 				case p := <-m.streams:
-					flaky(p, rnd, &effect, results)
+					serveUntilBroken(p, rnd, &effect, results)
 				case <-t.Context().Done():
 					return
 				}
@@ -261,7 +262,7 @@ func TestOnce(t *testing.T) {
 		var answered sync.WaitGroup
 		for i := range uint32(total) {
 			answered.Add(1)
-			s.Submit(command(i), func(r *wire.Result, err error) {
+			s.Submit(newCommandBuilder(i), func(r *wire.Result, err error) {
 				defer answered.Done()
 				if err != nil || r.First != uint64(i) {
 					t.Errorf("command %d: %v, %v", i, r, err)
@@ -279,8 +280,8 @@ func TestOnce(t *testing.T) {
 	})
 }
 
-// flaky serves one stream until it breaks.
-func flaky(p *peer, rnd *rand.Rand, effect *[]uint32, results map[uint64]*wire.Result) {
+// serveUntilBroken serves one stream until it breaks.
+func serveUntilBroken(p *peer, rnd *rand.Rand, effect *[]uint32, results map[uint64]*wire.Result) {
 	defer p.hangUp()
 	hello := p.next()
 	if hello == nil || rnd.IntN(5) == 0 {
@@ -326,17 +327,17 @@ func flaky(p *peer, rnd *rand.Rand, effect *[]uint32, results map[uint64]*wire.R
 
 // TestPendingCommands has keep-alives say how many commands wait for a result, and for how long.
 func TestPendingCommands(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
-		s, p := m.open(cfg)
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
 		for range 2 {
-			s.Submit(command(1), func(*wire.Result, error) {})
+			s.Submit(newCommandBuilder(1), func(*wire.Result, error) {})
 		}
 		for commands := 0; ; {
 			up := p.next()
 			if k := up.GetKeepAlive(); k == nil {
 				commands++
 				continue
-			} else if p.alive(up); commands == 2 {
+			} else if p.answerKeepAlive(up); commands == 2 {
 				if k.Pending != 2 || k.Oldest < 1000 || k.Oldest > 4000 {
 					t.Errorf("two commands without a result for at least a second: the mount says %v", k)
 				}
@@ -351,20 +352,20 @@ func TestPendingCommands(t *testing.T) {
 // TestSilentMaster has a master that reads nothing: Submit returns all the same, and the
 // answers that come are taken.
 func TestSilentMaster(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
-		s, p := m.open(cfg)
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
 		done := make(chan error, 1)
-		s.Submit(command(1), func(_ *wire.Result, err error) { done <- err })
-		first := p.want()
+		s.Submit(newCommandBuilder(1), func(_ *wire.Result, err error) { done <- err })
+		first := p.nextRequest()
 		for range 100 { // far more than any window
 			s.Submit(func(lcfs.SessionID, uint64) *wire.Command {
 				return &wire.Command{Body: &wire.Command_Commit{Commit: make([]byte, lcfs.MaxCommand)}}
 			}, func(*wire.Result, error) {})
 		}
 		synctest.Wait()
-		s.Queue(command(2), func(*wire.Result, error) {})
+		s.Queue(newCommandBuilder(2), func(*wire.Result, error) {})
 		s.Send() // returns: somebody else does
-		p.say(&wire.Down{Id: first.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
+		p.sendDown(&wire.Down{Id: first.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -376,17 +377,17 @@ func TestSilentMaster(t *testing.T) {
 // TestTrust follows the lease on the whole volume: believed for 8 s from the sending of the last
 // keep-alive that was answered, over broken streams too, and given up when the master says so.
 func TestTrust(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, h *happened, cfg Config) {
-		s, p := m.open(cfg)
-		p.alive(p.next())
-		p.say(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: 5}}})
+	runInVirtualTime(t, func(t *testing.T, m *masters, h *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
+		p.answerKeepAlive(p.next())
+		p.sendDown(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: 5}}})
 		h.want(t, "granted [0], to write: true")
 		if got := s.Trust(); got != trustFor {
 			t.Errorf("trust for %v, want %v", got, trustFor)
 		}
 		time.Sleep(time.Second)
 		p.hangUp()
-		_, hello := m.greet(true)
+		_, hello := m.welcomeNextStream(true)
 		if hello.Lease != 5 {
 			t.Errorf("claims lease %d", hello.Lease)
 		}
@@ -398,7 +399,7 @@ func TestTrust(t *testing.T) {
 		if got := s.Trust(); got <= 0 || got > time.Second {
 			t.Errorf("trust for %v after 7 s of silence", got)
 		}
-		p, hello = m.greet(false)
+		p, hello = m.welcomeNextStream(false)
 		if hello.Lease != 5 {
 			t.Errorf("claims lease %d", hello.Lease)
 		}
@@ -410,19 +411,20 @@ func TestTrust(t *testing.T) {
 
 // TestRecall has leases come and go. That on the whole volume goes by its number.
 func TestRecall(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, h *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, h *eventLog, cfg Config) {
 		h.sleep = time.Second
-		s, p := m.open(cfg)
+		s, p := m.openSession(cfg)
 		for _, lease := range []struct {
 			number uint64
 			dirs   []uint64
 			told   string
 		}{{5, nil, "[0]"}, {0, []uint64{3, 4}, "[3 4]"}} {
-			p.say(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: lease.number, Dirs: lease.dirs,
+			p.sendDown(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: lease.number, Dirs: lease.dirs,
 				Write: true}}})
-			p.say(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Number: lease.number, Dirs: lease.dirs}}})
+			p.sendDown(&wire.Down{Body: &wire.Down_Recall{
+				Recall: &wire.Recall{Number: lease.number, Dirs: lease.dirs}}})
 			h.want(t, "granted "+lease.told+", to write: true", "recalled "+lease.told)
-			up := p.want().GetReturned()
+			up := p.nextRequest().GetReturned()
 			if up.GetNumber() != lease.number || !slices.Equal(up.GetDirs(), lease.dirs) ||
 				!slices.Equal(up.GetOpen(), []uint64{7}) {
 				t.Errorf("returned %v", up)
@@ -436,33 +438,33 @@ func TestRecall(t *testing.T) {
 
 // TestEnded has the master end the session: commands fail, reads go on, and another session begins.
 func TestEnded(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, h *happened, cfg Config) {
-		s, p := m.open(cfg)
+	runInVirtualTime(t, func(t *testing.T, m *masters, h *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
 		lost := make(chan error, 1)
-		s.Submit(command(1), func(_ *wire.Result, err error) { lost <- err })
-		p.want()
+		s.Submit(newCommandBuilder(1), func(_ *wire.Result, err error) { lost <- err })
+		p.nextRequest()
 		read := make(chan error, 1)
 		go func() {
 			_, err := s.Get(bg, &wire.Get{})
 			read <- err
 		}()
-		p.want()
+		p.nextRequest()
 		first := s.sid
-		p.say(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "too late"})
+		p.sendDown(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "too late"})
 		if err := <-lost; !errors.Is(err, lcfs.Fenced) {
 			t.Errorf("the command's error: %v", err)
 		}
-		p, hello := m.greet(false)
+		p, hello := m.welcomeNextStream(false)
 		h.want(t, "ended: session ended")
 		if lcfs.SessionID(hello.Sid) == first {
 			t.Error("the same session again")
 		}
-		p.say(&wire.Down{Id: p.want().Id, Body: &wire.Down_Rows{Rows: &wire.Rows{}}})
+		p.sendDown(&wire.Down{Id: p.nextRequest().Id, Body: &wire.Down_Rows{Rows: &wire.Rows{}}})
 		if err := <-read; err != nil {
 			t.Errorf("a read that the end of the session came between: %v", err)
 		}
-		s.Submit(command(2), func(*wire.Result, error) {})
-		if up := p.want(); up.GetCommand().GetSeq() != 1 {
+		s.Submit(newCommandBuilder(2), func(*wire.Result, error) {})
+		if up := p.nextRequest(); up.GetCommand().GetSeq() != 1 {
 			t.Errorf("the new session begins with %v", up)
 		}
 		go p.serve()
@@ -473,22 +475,22 @@ func TestEnded(t *testing.T) {
 // TestRestart has the mount begin another session. The next master hears how far the last one had
 // come only in the same session.
 func TestRestart(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, h *happened, cfg Config) {
-		s, p := m.open(cfg)
+	runInVirtualTime(t, func(t *testing.T, m *masters, h *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
 		known := &wire.LogPosition{Incarnation: 1, Index: 7}
-		s.Submit(command(1), func(*wire.Result, error) {})
-		p.say(&wire.Down{Id: p.want().Id, Position: known, Body: &wire.Down_Result{Result: &wire.Result{}}})
+		s.Submit(newCommandBuilder(1), func(*wire.Result, error) {})
+		p.sendDown(&wire.Down{Id: p.nextRequest().Id, Position: known, Body: &wire.Down_Result{Result: &wire.Result{}}})
 		p.hangUp()
-		p, hello := m.greet(false)
+		p, hello := m.welcomeNextStream(false)
 		if hello.Position.GetIndex() != known.Index {
 			t.Errorf("the next master hears of %v", hello.Position)
 		}
 		s.Restart(errors.New("contradiction"))
-		if up := p.want(); up.GetCommand().GetEndSession() == nil {
+		if up := p.nextRequest(); up.GetCommand().GetEndSession() == nil {
 			t.Fatalf("the mount said %v", up)
 		}
-		p.say(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "as you like"})
-		p, hello = m.greet(false)
+		p.sendDown(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "as you like"})
+		p, hello = m.welcomeNextStream(false)
 		h.want(t, "ended: session ended")
 		if hello.Position != nil {
 			t.Errorf("the new session begins with %v", hello.Position)
@@ -500,10 +502,10 @@ func TestRestart(t *testing.T) {
 
 // TestOpenRefused tells errors that pass from others.
 func TestOpenRefused(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		refuse := func(k lcfs.Kind) {
 			p := <-m.streams
-			p.say(&wire.Down{Id: p.next().Id, Kind: uint32(k), Error: "no"})
+			p.sendDown(&wire.Down{Id: p.next().Id, Kind: uint32(k), Error: "no"})
 			p.hangUp()
 		}
 		go func() {
@@ -524,9 +526,9 @@ func TestOpenRefused(t *testing.T) {
 
 // TestClosed has an answer to what was submitted before, and takes nothing after it.
 func TestClosed(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
-		s, p := m.open(cfg)
-		s.Submit(command(1), func(_ *wire.Result, err error) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
+		s, p := m.openSession(cfg)
+		s.Submit(newCommandBuilder(1), func(_ *wire.Result, err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -537,17 +539,17 @@ func TestClosed(t *testing.T) {
 			closeNow(t, s)
 		}()
 		synctest.Wait()
-		s.Submit(command(2), func(_ *wire.Result, err error) {
+		s.Submit(newCommandBuilder(2), func(_ *wire.Result, err error) {
 			if !errors.Is(err, lcfs.Fenced) {
 				t.Errorf("a command after Close: %v", err)
 			}
 		})
 		for _, want := range []bool{false, true} {
-			up := p.want()
+			up := p.nextRequest()
 			if got := up.GetCommand().GetEndSession() != nil; got != want {
 				t.Errorf("came %v", up)
 			}
-			p.say(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
+			p.sendDown(&wire.Down{Id: up.Id, Body: &wire.Down_Result{Result: &wire.Result{}}})
 		}
 		<-closed
 		if _, err := s.Get(bg, &wire.Get{}); !errors.Is(err, lcfs.Fenced) {

@@ -13,10 +13,10 @@ import (
 // TestTakeover: each leader learns of a takeover at once, even if the text is long and not UTF-8.
 // A later session does not report the takeover again.
 func TestTakeover(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		cfg.Takeover = handover.Reason{At: time.Now(), Count: 3, Crash: true, Crashes: 2,
 			Text: "panic: \xff" + strings.Repeat("é", 1000)}
-		s, p := m.open(cfg)
+		s, p := m.openSession(cfg)
 		for range 2 {
 			start := time.Now()
 			got := p.next().GetKeepAlive().GetTakeover()
@@ -25,10 +25,10 @@ func TestTakeover(t *testing.T) {
 				t.Errorf("after %v the leader got %v", time.Since(start), got)
 			}
 			p.hangUp()
-			p, _ = m.greet(false)
+			p, _ = m.welcomeNextStream(false)
 		}
-		p.say(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "too late"})
-		p, _ = m.greet(false)
+		p.sendDown(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "too late"})
+		p, _ = m.welcomeNextStream(false)
 		if k := p.next().GetKeepAlive(); k == nil || k.Takeover != nil {
 			t.Errorf("the next session begins with %v", k)
 		}

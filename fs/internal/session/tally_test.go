@@ -10,9 +10,9 @@ import (
 // TestTally has keep-alives tell what programs have done: now and then, each time only what is new,
 // and nothing while they rest.
 func TestTally(t *testing.T) {
-	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		cfg.Tally = new(tally.Counter)
-		s, p := m.open(cfg)
+		s, p := m.openSession(cfg)
 		told := func(during time.Duration, read int) (all tally.Sum, times int) {
 			t.Helper()
 			for start := time.Now(); time.Since(start) < during; {
@@ -20,7 +20,7 @@ func TestTally(t *testing.T) {
 				if up == nil {
 					t.Fatal("the stream has ended")
 				}
-				p.alive(up)
+				p.answerKeepAlive(up)
 				if sum := up.GetKeepAlive().GetTally(); sum != nil {
 					all.Add(sum.Sum())
 					times++
@@ -36,7 +36,7 @@ func TestTally(t *testing.T) {
 			t.Errorf("in a minute with a read every 2 s it told of %d in %d messages", n, times)
 		}
 		p.hangUp()
-		p, _ = m.greet(false)
+		p, _ = m.welcomeNextStream(false)
 		late, _ := told(12*time.Second, 0)
 		if n := got.Count() + late.Count(); n != cfg.Tally.Sum().Count() {
 			t.Errorf("two masters were told of %d operations, of %d", n, cfg.Tally.Sum().Count())
