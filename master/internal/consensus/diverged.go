@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -53,19 +54,12 @@ func (s *stateComparer) noteRefusedReplace(from uint64) {
 		s.n.cfg.Log.Error("the leader lacks changes that this master has: they stay, and it takes no others", "from", from)
 	}
 	s.compareSoon()
-	select { // the leader would retry at once, and this follower has nothing else to do
-	case <-s.n.ctx.Done():
-	case <-time.After(s.n.cfg.Heartbeat):
-	}
+	// the leader would retry at once, and this follower has nothing else to do
+	_ = wait.Sleep(s.n.ctx, s.n.cfg.Heartbeat)
 }
 
 // compareSoon makes compareRegularly compare the states soon.
-func (s *stateComparer) compareSoon() {
-	select {
-	case s.doubts <- struct{}{}:
-	default:
-	}
-}
+func (s *stateComparer) compareSoon() { wait.Wake(s.doubts) }
 
 // committedIndex returns the newest entry that this node knows to be committed. Raft knows the
 // entries that are about to be applied; after a restart only the state knows any.
@@ -133,10 +127,9 @@ func (s *stateComparer) compareRegularly() {
 		if s.updateStanding(); s.n.Standing() == Differs { // no master leads until that has changed
 			s.compareSoon()
 		}
-		select { // a leader whose entries do not fit repeats them without a pause
-		case <-s.n.ctx.Done():
+		// a leader whose entries do not fit repeats them without a pause
+		if wait.Sleep(s.n.ctx, s.n.cfg.Heartbeat) != nil {
 			return
-		case <-time.After(s.n.cfg.Heartbeat):
 		}
 	}
 }

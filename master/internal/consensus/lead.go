@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
@@ -87,12 +88,7 @@ func (n *Node) appendBarrier() (logstore.EntryID, error) {
 	return logstore.EntryID{Term: e.Term, Index: e.Index}, err
 }
 
-func (n *Node) signalLeadChange() {
-	select {
-	case n.changes <- struct{}{}:
-	default:
-	}
-}
+func (n *Node) signalLeadChange() { wait.Wake(n.changes) }
 
 // leaderCheck is one round trip to a majority, shared by all calls of Verify that came before it
 // began.

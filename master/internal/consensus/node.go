@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -106,14 +107,7 @@ func (n *Node) openLog() (*logstore.Store, error) {
 
 // pauseForRoom pauses for a moment, in which a full disk may get room. It returns false once the
 // node is being closed.
-func (n *Node) pauseForRoom() bool {
-	select {
-	case <-n.ctx.Done():
-		return false
-	case <-time.After(logstore.RoomPause):
-		return true
-	}
-}
+func (n *Node) pauseForRoom() bool { return wait.Sleep(n.ctx, logstore.RoomPause) == nil }
 
 // reconcileLogAndState makes snapshots, log and state agree. If the log still has the entry that
 // the state has reached, raft goes on from there and reads nothing before it; otherwise the state

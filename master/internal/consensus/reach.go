@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -91,10 +92,8 @@ func (n *Node) pollUntil(ctx context.Context, limit time.Duration, done func() b
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !done() {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, n.cfg.Heartbeat/20) != nil {
 			return false
-		case <-time.After(n.cfg.Heartbeat / 20):
 		}
 	}
 	return true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
@@ -142,12 +143,7 @@ func (a *rejoin) admitLeaders() {
 	}
 }
 
-func (a *rejoin) signalChange() {
-	select {
-	case a.news <- struct{}{}:
-	default:
-	}
-}
+func (a *rejoin) signalChange() { wait.Wake(a.news) }
 
 func (a *rejoin) isOver() bool {
 	select {
@@ -205,15 +201,15 @@ func (a *rejoin) run() {
 				n.ended.Go(func() { a.queryPeer(peer) })
 			}
 		}
-		wait, majority := a.heartbeatsToWait(others)
+		patience, majority := a.heartbeatsToWait(others)
 		if majority && since.IsZero() {
 			since = time.Now()
 		}
-		if majority && time.Since(since) >= wait*n.cfg.Heartbeat {
+		if majority && time.Since(since) >= patience*n.cfg.Heartbeat {
 			if a.hasDivergedPeer() {
 				n.comparer.updateStanding()
 			}
-			if err := a.finish(wait > 0); err != nil {
+			if err := a.finish(patience > 0); err != nil {
 				n.cfg.Fatal(err)
 			}
 			return
@@ -247,9 +243,7 @@ func (a *rejoin) queryPeer(peer string) {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			a.markAbsent(peer)
 		}
-		select {
-		case <-time.After(n.cfg.Heartbeat):
-		case <-n.ctx.Done():
+		if wait.Sleep(n.ctx, n.cfg.Heartbeat) != nil {
 			return
 		}
 	}

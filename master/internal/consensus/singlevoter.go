@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -154,12 +155,7 @@ func (l *singleVoter) storeBatch(batch []*queuedCommand) (stored int, err error)
 	return stored, err
 }
 
-func (l *singleVoter) wakeLoop() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *singleVoter) wakeLoop() { wait.Wake(l.wake) }
 
 // run turns the fast path on whenever possible, and has raft catch up, until the node closes.
 func (l *singleVoter) run() {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/disk"
@@ -312,10 +313,7 @@ func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 func (m *Machine) flushSoon() {
 	if g := m.gens[len(m.gens)-1]; len(g.nodes) >= flushRows || g.size >= flushSize {
 		m.freezeGeneration()
-		select {
-		case m.wake <- struct{}{}:
-		default:
-		}
+		wait.Wake(m.wake)
 	}
 }
 
