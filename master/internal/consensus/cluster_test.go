@@ -28,7 +28,7 @@ func startMasters(t *testing.T) *masters {
 	if err := c.nodes["m1"].Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 leading", leads(c.nodes["m1"]))
+	eventually(t, "m1 leading", isLeading(c.nodes["m1"]))
 	for _, id := range []lcfs.ServerID{"m2", "m3"} {
 		c.add(t, id)
 	}
@@ -40,14 +40,14 @@ func (c *masters) start(t *testing.T, id lcfs.ServerID, m *tally) {
 	c.machines[id] = m
 	cfg := testConfig(t, &c.lan, id, filepath.Join(c.dir, string(id)))
 	cfg.Log = c.log
-	c.nodes[id] = open(t, cfg, m)
+	c.nodes[id] = openNode(t, cfg, m)
 }
 
 // add repeats until it has worked: on a busy machine the leader may change under it.
 func (c *masters) add(t *testing.T, id lcfs.ServerID) {
 	t.Helper()
 	eventually(t, fmt.Sprint(id, " a voter"), func() bool {
-		err := c.leader(t).Add(t.Context(), c.nodes[id].Peer(), func() bool { return true })
+		err := c.awaitLeader(t).Add(t.Context(), c.nodes[id].Peer(), func() bool { return true })
 		if err != nil && !errors.Is(err, lcfs.Unavailable) && !errors.Is(err, lcfs.Unknown) {
 			t.Fatal(err)
 		}
@@ -55,12 +55,12 @@ func (c *masters) add(t *testing.T, id lcfs.ServerID) {
 	})
 }
 
-// leader waits for one among the nodes that are not cut off.
-func (c *masters) leader(t *testing.T) (n *Node) {
+// awaitLeader waits for one among the nodes that are not cut off.
+func (c *masters) awaitLeader(t *testing.T) (n *Node) {
 	t.Helper()
 	eventually(t, "any leader", func() bool {
 		for id, candidate := range c.nodes {
-			if id != c.lan.off && leads(candidate)() {
+			if id != c.lan.off && isLeading(candidate)() {
 				n = candidate
 				return true
 			}
@@ -75,13 +75,13 @@ func (c *masters) leader(t *testing.T) (n *Node) {
 func (c *masters) propose(t *testing.T, cmd []byte) {
 	t.Helper()
 	eventually(t, "a command taken", func() bool {
-		_, err := c.leader(t).Propose(t.Context(), cmd)
+		_, err := c.awaitLeader(t).Propose(t.Context(), cmd)
 		return err == nil
 	})
 }
 
-// agree waits until all nodes have the same state.
-func (c *masters) agree(t *testing.T) {
+// awaitSameState waits until all nodes have the same state.
+func (c *masters) awaitSameState(t *testing.T) {
 	t.Helper()
 	eventually(t, "one state everywhere", func() bool {
 		a, b := c.machines["m1"].state(), c.machines["m2"].state()
@@ -94,18 +94,18 @@ func TestLeaderDies(t *testing.T) {
 	for i := range 50 {
 		c.propose(t, fmt.Append(nil, i))
 	}
-	old := c.leader(t)
+	old := c.awaitLeader(t)
 	if err := old.Verify(t.Context()); err != nil && !errors.Is(err, lcfs.Unavailable) {
 		t.Fatal(err)
 	}
 	_, _, term := old.Leader()
 	id := old.cfg.ID
-	c.lan.cut(id)
-	next := c.leader(t)
+	c.lan.disconnect(id)
+	next := c.awaitLeader(t)
 	if _, _, now := next.Leader(); next == old || now <= term {
 		t.Fatalf("%s leads in term %d after %s in %d", next.cfg.ID, now, id, term)
 	}
-	eventually(t, "the old leader noticing", func() bool { return !leads(old)() })
+	eventually(t, "the old leader noticing", func() bool { return !isLeading(old)() })
 	_, err := old.Propose(t.Context(), []byte("lost"))
 	if !errors.Is(err, lcfs.Unavailable) {
 		t.Fatalf("a deposed leader answered %v", err)
@@ -116,9 +116,9 @@ func TestLeaderDies(t *testing.T) {
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c.lan.cut("")
+	c.lan.disconnect("")
 	c.start(t, id, c.machines[id])
-	c.agree(t)
+	c.awaitSameState(t)
 	if n := c.machines["m1"].state()[1]; n < 100 {
 		t.Errorf("%d commands", n)
 	}
@@ -128,7 +128,7 @@ func TestLeaderDies(t *testing.T) {
 // follows once the disk answers.
 func TestLeadersDiskHangs(t *testing.T) {
 	c := startMasters(t)
-	old := c.leader(t)
+	old := c.awaitLeader(t)
 	faults := old.cfg.Fault
 	reached, release := faults.Block("consensus.log.write", faults.Hits("consensus.log.write")+1)
 	release = sync.OnceFunc(release)
@@ -139,25 +139,25 @@ func TestLeadersDiskHangs(t *testing.T) {
 		lost <- err
 	}()
 	<-reached
-	eventually(t, "the old leader giving up", func() bool { return !leads(old)() })
+	eventually(t, "the old leader giving up", func() bool { return !isLeading(old)() })
 	c.propose(t, []byte("goes on"))
 	release()
 	if err := <-lost; !errors.Is(err, lcfs.Unknown) {
 		t.Errorf("a command that the others never got was answered %v", err)
 	}
-	c.agree(t)
+	c.awaitSameState(t)
 }
 
 // TestLeaderCannotBeReached has nobody connect to the leader, who can connect to all.
 func TestLeaderCannotBeReached(t *testing.T) {
 	c := startMasters(t)
-	old := c.leader(t)
+	old := c.awaitLeader(t)
 	c.lan.mu.Lock()
 	c.lan.deaf = old.cfg.ID
 	c.lan.mu.Unlock()
-	eventually(t, "another leader", func() bool { return !leads(old)() && c.leader(t) != old })
+	eventually(t, "another leader", func() bool { return !isLeading(old)() && c.awaitLeader(t) != old })
 	c.propose(t, []byte("goes on"))
-	if leads(old)() {
+	if isLeading(old)() {
 		t.Error("the old leader leads again")
 	}
 }
@@ -172,9 +172,9 @@ func TestSnapshotReplacesLongerLog(t *testing.T) {
 	var tail uint64
 	for tail < 100 {
 		// again if the machine was so busy that the leader gave up before it had written them
-		c.lan.cut("")
-		old = c.leader(t)
-		c.lan.cut(old.cfg.ID)
+		c.lan.disconnect("")
+		old = c.awaitLeader(t)
+		c.lan.disconnect(old.cfg.ID)
 		var wg sync.WaitGroup
 		for range 400 {
 			wg.Go(func() {
@@ -186,15 +186,15 @@ func TestSnapshotReplacesLongerLog(t *testing.T) {
 		wg.Wait()
 		_, tail = old.log.Bounds()
 	}
-	next := c.leader(t)
-	c.fill(t)
+	next := c.awaitLeader(t)
+	c.growLogPastSnapshots(t)
 	if first, last := next.log.Bounds(); first < 10 || last >= tail {
 		t.Fatalf("the log goes from %d to %d, the old leader's to %d", first, last, tail)
 	}
-	c.lan.cut("")
-	c.agree(t)
+	c.lan.disconnect("")
+	c.awaitSameState(t)
 	c.propose(t, big)
-	c.agree(t)
+	c.awaitSameState(t)
 }
 
 // A snapshot arrives, but not the word that it did.
@@ -202,7 +202,7 @@ func TestAnswerToSnapshotIsLost(t *testing.T) {
 	c := startMasters(t)
 	var id lcfs.ServerID
 	for id = range c.nodes {
-		if c.nodes[id] != c.leader(t) {
+		if c.nodes[id] != c.awaitLeader(t) {
 			break
 		}
 	}
@@ -210,20 +210,20 @@ func TestAnswerToSnapshotIsLost(t *testing.T) {
 	restoring, goOn := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	m.restored = func() { once.Do(func() { close(restoring); <-goOn }) }
-	c.lan.cut(id)
-	c.fill(t)
-	c.lan.cut("")
+	c.lan.disconnect(id)
+	c.growLogPastSnapshots(t)
+	c.lan.disconnect("")
 	<-restoring
-	c.lan.cut(id)
+	c.lan.disconnect(id)
 	close(goOn)
 	eventually(t, "the snapshot in place", func() bool { return c.nodes[id].applier.applied.Load() > 20 })
-	c.lan.cut("")
+	c.lan.disconnect("")
 	c.propose(t, []byte("more"))
-	c.agree(t)
+	c.awaitSameState(t)
 }
 
-// fill makes everybody but those who are cut off forget the first entries.
-func (c *masters) fill(t *testing.T) {
+// growLogPastSnapshots makes everybody but those who are cut off forget the first entries.
+func (c *masters) growLogPastSnapshots(t *testing.T) {
 	t.Helper()
 	for range 2 {
 		for range 20 { // 5 MiB, more than two segments
@@ -244,7 +244,7 @@ func TestMemberWithNewDirectory(t *testing.T) {
 	big := make([]byte, lcfs.MaxCommand)
 	var gone *Node
 	for id, n := range c.nodes {
-		if n != c.leader(t) {
+		if n != c.awaitLeader(t) {
 			gone = n
 			if err := n.Close(); err != nil {
 				t.Fatal(err)
@@ -254,7 +254,7 @@ func TestMemberWithNewDirectory(t *testing.T) {
 				for range 20 {
 					c.propose(t, big)
 				}
-				if err := c.leader(t).Snapshot(); err != nil {
+				if err := c.awaitLeader(t).Snapshot(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -266,18 +266,18 @@ func TestMemberWithNewDirectory(t *testing.T) {
 	if c.nodes[id].Peer() == gone.Peer() {
 		t.Fatal("an emptied directory is the same voter")
 	}
-	if _, _, err := c.leader(t).streams.askIndexes(t.Context(), gone.Peer()); !errors.Is(err, lcfs.Stale) {
+	if _, _, err := c.awaitLeader(t).streams.askIndexes(t.Context(), gone.Peer()); !errors.Is(err, lcfs.Stale) {
 		t.Fatalf("it was taken for the old one: %v", err)
 	}
 	c.add(t, id)
-	c.agree(t)
-	if members := c.leader(t).Members(); len(members) != 3 {
+	c.awaitSameState(t)
+	if members := c.awaitLeader(t).Members(); len(members) != 3 {
 		t.Errorf("members %v", members)
 	}
-	if err := c.leader(t).Remove(t.Context(), id); err != nil {
+	if err := c.awaitLeader(t).Remove(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	if members := c.leader(t).Members(); len(members) != 2 {
+	if members := c.awaitLeader(t).Members(); len(members) != 2 {
 		t.Errorf("members %v", members)
 	}
 }

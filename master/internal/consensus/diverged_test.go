@@ -20,11 +20,11 @@ func (c *masters) stop(t *testing.T, id lcfs.ServerID) *tally {
 		t.Fatal(err)
 	}
 	delete(c.nodes, id)
-	return c.machines[id].kept()
+	return c.machines[id].savedCopy()
 }
 
-// stands waits until a comparison has shown that.
-func (c *masters) stands(t *testing.T, id lcfs.ServerID, want Standing) {
+// awaitStanding waits until a comparison has shown that.
+func (c *masters) awaitStanding(t *testing.T, id lcfs.ServerID, want Standing) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("standing %d of %s", want, id), func() bool { return c.nodes[id].Standing() == want })
 }
@@ -33,14 +33,14 @@ func (c *masters) stands(t *testing.T, id lcfs.ServerID, want Standing) {
 // copy of its directory, and goes on with m3, without m1. Whose log is the newer one is left to
 // chance.
 func TestMastersPart(t *testing.T) {
-	t.Run("for a moment", func(t *testing.T) { part(t, func(*masters) {}) })
+	t.Run("for a moment", func(t *testing.T) { testDivergence(t, func(*masters) {}) })
 	// the others have no log any more that would show what m1 had
-	t.Run("for long", func(t *testing.T) { part(t, func(c *masters) { c.fill(t) }) })
+	t.Run("for long", func(t *testing.T) { testDivergence(t, func(c *masters) { c.growLogPastSnapshots(t) }) })
 }
 
-// part has m1 accept changes that m2 has forgotten and m3 has never had, in a term after the given
-// one, and stops it. The others accept another change.
-func (c *masters) part(t *testing.T, term uint64) (first *tally) {
+// makeLogsDiverge has m1 accept changes that m2 has forgotten and m3 has never had, in a term after
+// the given one, and stops it. The others accept another change.
+func (c *masters) makeLogsDiverge(t *testing.T, term uint64) (first *tally) {
 	t.Helper()
 	some := func() {
 		for i := range 10 {
@@ -48,7 +48,7 @@ func (c *masters) part(t *testing.T, term uint64) (first *tally) {
 		}
 	}
 	some()
-	c.agree(t)
+	c.awaitSameState(t)
 	dir := filepath.Join(c.dir, "m2")
 	old, copied := c.stop(t, "m2"), filepath.Join(c.dir, "copy")
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
@@ -56,9 +56,9 @@ func (c *masters) part(t *testing.T, term uint64) (first *tally) {
 	}
 	third := c.stop(t, "m3")
 	first = c.stop(t, "m1")
-	c.passTerm(t, "m1", term)
+	c.raiseTermWhileDown(t, "m1", term)
 	c.start(t, "m1", first)
-	c.start(t, "m2", old.kept())
+	c.start(t, "m2", old.savedCopy())
 	some()
 	c.stop(t, "m2")
 	first = c.stop(t, "m1")
@@ -72,8 +72,8 @@ func (c *masters) part(t *testing.T, term uint64) (first *tally) {
 	return first
 }
 
-// passTerm has a master that is down know a later term than the others.
-func (c *masters) passTerm(t *testing.T, id lcfs.ServerID, term uint64) {
+// raiseTermWhileDown has a master that is down know a later term than the others.
+func (c *masters) raiseTermWhileDown(t *testing.T, id lcfs.ServerID, term uint64) {
 	t.Helper()
 	v, err := openVote(disk.OS{}, filepath.Join(c.dir, string(id)), false, func(err error) { t.Fatal(err) })
 	if err == nil {
@@ -89,19 +89,19 @@ func (c *masters) passTerm(t *testing.T, id lcfs.ServerID, term uint64) {
 // They must not wait for what only m1 has: m1 does not lead, so nobody would.
 func TestPartedMastersStart(t *testing.T) {
 	c := startMasters(t)
-	first := c.part(t, 1<<40)
+	first := c.makeLogsDiverge(t, 1<<40)
 	second, third := c.stop(t, "m2"), c.stop(t, "m3")
 	c.start(t, "m1", first)
 	c.start(t, "m2", second)
 	c.start(t, "m3", third)
-	c.stands(t, "m1", Parted)
+	c.awaitStanding(t, "m1", Parted)
 	c.propose(t, []byte("goes on"))
 	if c.nodes["m1"].Standing() != Parted {
 		t.Error("the others have given up what they had")
 	}
 
 	// m1 votes for the last one and answers its heartbeats, but takes no entries
-	c.stop(t, c.leader(t).cfg.ID)
+	c.stop(t, c.awaitLeader(t).cfg.ID)
 	for _, id := range []lcfs.ServerID{"m2", "m3"} {
 		if n := c.nodes[id]; n != nil {
 			eventually(t, "the last one leading raft", func() bool { return n.raft.State() == raft.Leader })
@@ -110,14 +110,14 @@ func TestPartedMastersStart(t *testing.T) {
 	}
 }
 
-func part(t *testing.T, meanwhile func(*masters)) {
+func testDivergence(t *testing.T, meanwhile func(*masters)) {
 	c := startMasters(t)
-	first := c.part(t, 0)
+	first := c.makeLogsDiverge(t, 0)
 	had := first.state()
 	meanwhile(c)
 
 	c.start(t, "m1", first)
-	c.stands(t, "m1", Parted)
+	c.awaitStanding(t, "m1", Parted)
 	if first.state() != had {
 		t.Error("m1 has given up changes")
 	}
@@ -129,9 +129,9 @@ func part(t *testing.T, meanwhile func(*masters)) {
 		t.Fatal(err)
 	}
 	c.start(t, "m1", new(tally))
-	c.agree(t)
-	c.stands(t, "m1", Agrees)
-	if n := len(c.leader(t).Members()); n != 3 {
+	c.awaitSameState(t)
+	c.awaitStanding(t, "m1", Agrees)
+	if n := len(c.awaitLeader(t).Members()); n != 3 {
 		t.Errorf("%d members", n)
 	}
 }
@@ -141,8 +141,8 @@ func part(t *testing.T, meanwhile func(*masters)) {
 func TestLeaderHasAnotherState(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("before"))
-	c.agree(t)
-	wrong := c.leader(t).cfg.ID
+	c.awaitSameState(t)
+	wrong := c.awaitLeader(t).cfg.ID
 	away := lcfs.ServerID("m1")
 	if away == wrong {
 		away = "m2"
@@ -153,13 +153,13 @@ func TestLeaderHasAnotherState(t *testing.T) {
 	m.hash++
 	m.mu.Unlock()
 	c.propose(t, []byte("behind the damage"))
-	c.stands(t, wrong, Differs)
-	if leads(c.nodes[wrong])() {
+	c.awaitStanding(t, wrong, Differs)
+	if isLeading(c.nodes[wrong])() {
 		t.Error("it leads with a state that may be wrong")
 	}
 	c.start(t, away, kept)
-	c.stands(t, wrong, Parted)
-	if c.leader(t).cfg.ID == wrong {
+	c.awaitStanding(t, wrong, Parted)
+	if c.awaitLeader(t).cfg.ID == wrong {
 		t.Error("it leads with a state that is wrong")
 	}
 	c.propose(t, []byte("goes on"))

@@ -20,13 +20,13 @@ type follower struct {
 func startFollower(t *testing.T) follower {
 	var l lan
 	f := follower{state: new(tally)}
-	f.Node = open(t, testConfig(t, &l, "m1", t.TempDir()), f.state)
-	f.by = open(t, testConfig(t, &l, "m2", t.TempDir()), new(tally))
+	f.Node = openNode(t, testConfig(t, &l, "m1", t.TempDir()), f.state)
+	f.by = openNode(t, testConfig(t, &l, "m2", t.TempDir()), new(tally))
 	return f
 }
 
-// command is entry i as the leader of that term wrote it.
-func command(i, term uint64) *raft.Log {
+// commandEntry is entry i as the leader of that term wrote it.
+func commandEntry(i, term uint64) *raft.Log {
 	return &raft.Log{Index: i, Term: term, Data: fmt.Append(nil, i, "of term", term)}
 }
 
@@ -37,7 +37,7 @@ func (f follower) send(t *testing.T, term, first, last, before, committed uint64
 	req := &raft.AppendEntriesRequest{RPCHeader: f.header(), Term: term, PrevLogEntry: first - 1, PrevLogTerm: before,
 		LeaderCommitIndex: committed}
 	for i := first; i <= last; i++ {
-		req.Entries = append(req.Entries, command(i, term))
+		req.Entries = append(req.Entries, commandEntry(i, term))
 	}
 	var resp raft.AppendEntriesResponse
 	if err := f.by.transport.AppendEntries(raft.ServerID(f.peer), raft.ServerAddress(f.peer), req, &resp); err != nil {
@@ -54,15 +54,15 @@ func (f follower) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(f.by.peer), Addr: []byte(f.by.peer)}
 }
 
-// install sends a snapshot of what the leaders had up to index.
-func (f follower) install(t *testing.T, term, index, before uint64, s *tally) {
+// mustInstallSnapshot sends a snapshot of what the leaders had up to index.
+func (f follower) mustInstallSnapshot(t *testing.T, term, index, before uint64, s *tally) {
 	t.Helper()
-	if !f.installs(t, term, index, before, s) {
+	if !f.tryInstallSnapshot(t, term, index, before, s) {
 		t.Fatal("the snapshot is refused")
 	}
 }
 
-func (f follower) installs(t *testing.T, term, index, before uint64, s *tally) bool {
+func (f follower) tryInstallSnapshot(t *testing.T, term, index, before uint64, s *tally) bool {
 	t.Helper()
 	var state bytes.Buffer
 	if err := binary.Write(&state, binary.BigEndian, s.state()); err != nil {
@@ -81,19 +81,19 @@ func (f follower) installs(t *testing.T, term, index, before uint64, s *tally) b
 	return err == nil && resp.Success
 }
 
-// history returns the state behind entries of these terms.
-func history(terms ...uint64) *tally {
+// stateAfterTerms returns the state behind entries of these terms.
+func stateAfterTerms(terms ...uint64) *tally {
 	m := new(tally)
 	for i, term := range terms {
-		e := command(uint64(i+1), term)
+		e := commandEntry(uint64(i+1), term)
 		m.Apply([]Entry{{e.Index, e.Data}})
 	}
 	return m
 }
 
-func (f follower) has(t *testing.T, terms ...uint64) {
+func (f follower) awaitState(t *testing.T, terms ...uint64) {
 	t.Helper()
-	want := history(terms...).state()
+	want := stateAfterTerms(terms...).state()
 	eventually(t, fmt.Sprint("the state behind entries of terms ", terms),
 		func() bool { return f.state.state() == want })
 }
@@ -104,25 +104,25 @@ func (f follower) has(t *testing.T, terms ...uint64) {
 func TestCommitsOfTheOwnTail(t *testing.T) {
 	f := startFollower(t)
 	f.send(t, 1, 1, 9, 0, 2)
-	f.has(t, 1, 1)
+	f.awaitState(t, 1, 1)
 	if !f.send(t, 2, 4, 3, 1, 6) {
 		t.Error("it does not know entry 3")
 	}
 	if !f.send(t, 2, 4, 6, 1, 6) {
 		t.Error("it has not taken entries 4 to 6")
 	}
-	f.has(t, 1, 1, 1, 2, 2, 2)
+	f.awaitState(t, 1, 1, 1, 2, 2, 2)
 
 	f = startFollower(t)
 	f.send(t, 1, 1, 9, 0, 2)
-	f.install(t, 2, 5, 2, history(1, 1, 1, 2, 2))
+	f.mustInstallSnapshot(t, 2, 5, 2, stateAfterTerms(1, 1, 1, 2, 2))
 	if !f.send(t, 2, 6, 5, 2, 7) {
 		t.Error("it does not know the snapshot's entry")
 	}
 	if !f.send(t, 2, 6, 7, 2, 7) {
 		t.Error("it has not taken entries 6 and 7")
 	}
-	f.has(t, 1, 1, 1, 2, 2, 2, 2)
+	f.awaitState(t, 1, 1, 1, 2, 2, 2, 2)
 }
 
 // TestNoRoomWhileReplacing has no room for a moment, when a leader's entries are to replace others:
@@ -133,7 +133,7 @@ func TestNoRoomWhileReplacing(t *testing.T) {
 		f.send(t, 1, 1, 9, 0, 2)
 		before := uint64(1)
 		if installed {
-			f.install(t, 2, 5, 2, history(1, 1, 1, 2, 2))
+			f.mustInstallSnapshot(t, 2, 5, 2, stateAfterTerms(1, 1, 1, 2, 2))
 			before = 2
 		}
 		full := f.cfg.Fault
@@ -148,9 +148,9 @@ func TestNoRoomWhileReplacing(t *testing.T) {
 			t.Fatal("it does not follow again")
 		}
 		if installed {
-			f.has(t, 1, 1, 1, 2, 2, 4, 4)
+			f.awaitState(t, 1, 1, 1, 2, 2, 4, 4)
 		} else {
-			f.has(t, 1, 1, 1, 1, 1, 4, 4)
+			f.awaitState(t, 1, 1, 1, 1, 1, 4, 4)
 		}
 	}
 }
@@ -160,17 +160,17 @@ func TestNoRoomWhileReplacing(t *testing.T) {
 func TestLeaderLacksCommittedEntries(t *testing.T) {
 	f := startFollower(t)
 	f.send(t, 1, 1, 9, 0, 6)
-	f.has(t, 1, 1, 1, 1, 1, 1)
+	f.awaitState(t, 1, 1, 1, 1, 1, 1)
 	for range 2 {
 		if f.send(t, 2, 4, 8, 1, 8) {
 			t.Fatal("it has taken other entries in the place of committed ones")
 		}
 	}
-	if f.installs(t, 2, 5, 2, history(1, 1, 1, 2, 2)) {
+	if f.tryInstallSnapshot(t, 2, 5, 2, stateAfterTerms(1, 1, 1, 2, 2)) {
 		t.Error("it has gone back to a snapshot without its entries")
 	}
 	if !f.send(t, 3, 7, 8, 1, 8) {
 		t.Error("it does not follow a leader that has them")
 	}
-	f.has(t, 1, 1, 1, 1, 1, 1, 3, 3)
+	f.awaitState(t, 1, 1, 1, 1, 1, 1, 3, 3)
 }

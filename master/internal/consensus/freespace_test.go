@@ -13,16 +13,16 @@ import (
 // room.
 func TestFullCopyingDisk(t *testing.T) {
 	dir := disktest.Image(t, "btrfs", 256<<20)
-	n := open(t, testConfig(t, new(lan), "m1", dir+"/master"), new(tally))
+	n := openNode(t, testConfig(t, new(lan), "m1", dir+"/master"), new(tally))
 	t.Cleanup(func() { _ = n.Close() }) // before the disk goes
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
-	propose(t, n, "with room")
+	eventually(t, "leading", isLeading(n))
+	mustPropose(t, n, "with room")
 	free := disktest.Fill(t, dir)
 	for range 10 {
-		propose(t, n, "in place")
+		mustPropose(t, n, "in place")
 	}
 	free()
 	if n.MayWaitForRoom() {
@@ -48,5 +48,5 @@ func TestFullCopyingDisk(t *testing.T) {
 		t.Errorf("the command that had to wait: %v, in term %d after %d", err, n.raft.CurrentTerm(), term)
 	}
 	eventually(t, "room", func() bool { return !n.log.LacksRoom() })
-	propose(t, n, "with room again")
+	mustPropose(t, n, "with room again")
 }

@@ -43,7 +43,7 @@ func (m *tally) Apply(entries []Entry) []any {
 		_ = binary.Write(h, binary.BigEndian, m.hash)
 		h.Write(e.Data)
 		m.index, m.n, m.hash = e.Index, m.n+1, h.Sum64()
-		m.note()
+		m.recordSum()
 		answers[i] = m.n
 	}
 	return answers
@@ -55,16 +55,16 @@ func (m *tally) AppliedIndex() uint64 {
 	return m.index
 }
 
-// kept is what another process finds.
-func (m *tally) kept() *tally {
+// savedCopy is what another process finds.
+func (m *tally) savedCopy() *tally {
 	s := m.state()
 	next := &tally{index: s[0], n: s[1], hash: s[2]}
-	next.note()
+	next.recordSum()
 	return next
 }
 
-// note keeps the sum for Sum. mu is held.
-func (m *tally) note() {
+// recordSum keeps the sum for Sum. mu is held.
+func (m *tally) recordSum() {
 	if m.sums == nil {
 		m.sums = map[uint64]uint64{}
 	}
@@ -106,7 +106,7 @@ func (m *tally) Restore(r io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.index, m.n, m.hash, m.sums = s[0], s[1], s[2], nil
-	m.note()
+	m.recordSum()
 	if m.restored != nil {
 		m.restored()
 	}
@@ -159,14 +159,14 @@ func (p port) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, error) {
 	return c, err
 }
 
-func (l *lan) set(f func()) {
+func (l *lan) withLock(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f()
 }
 
-// cut takes one node off the net, "" puts it back.
-func (l *lan) cut(id lcfs.ServerID) {
+// disconnect takes one node off the net, "" puts it back.
+func (l *lan) disconnect(id lcfs.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.off = id
@@ -198,7 +198,7 @@ func testConfig(t testing.TB, l *lan, id lcfs.ServerID, dir string) Config {
 	}
 }
 
-func open(t testing.TB, cfg Config, m Machine) *Node {
+func openNode(t testing.TB, cfg Config, m Machine) *Node {
 	t.Helper()
 	n, err := Open(cfg, m)
 	if err != nil {
@@ -208,9 +208,9 @@ func open(t testing.TB, cfg Config, m Machine) *Node {
 	return n
 }
 
-func leads(n *Node) func() bool { return func() bool { _, self, _ := n.Leader(); return self } }
+func isLeading(n *Node) func() bool { return func() bool { _, self, _ := n.Leader(); return self } }
 
-func propose(t testing.TB, n *Node, cmd string) uint64 {
+func mustPropose(t testing.TB, n *Node, cmd string) uint64 {
 	t.Helper()
 	answer, err := n.Propose(t.Context(), []byte(cmd))
 	if err != nil {
@@ -222,17 +222,17 @@ func propose(t testing.TB, n *Node, cmd string) uint64 {
 func TestSingleNodeRestarts(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
-	n := open(t, testConfig(t, &l, "m1", dir), m)
+	n := openNode(t, testConfig(t, &l, "m1", dir), m)
 	if _, err := n.Propose(t.Context(), nil); !errors.Is(err, lcfs.Unavailable) {
 		t.Fatalf("a node without a past answered %v", err)
 	}
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
+	eventually(t, "leading", isLeading(n))
 	<-n.Changes()
 	for i := range uint64(100) {
-		if got := propose(t, n, fmt.Sprint(i)); got != i+1 {
+		if got := mustPropose(t, n, fmt.Sprint(i)); got != i+1 {
 			t.Fatalf("command %d was answered %d", i, got)
 		}
 	}
@@ -242,20 +242,20 @@ func TestSingleNodeRestarts(t *testing.T) {
 	if err := n.Bootstrap(); !errors.Is(err, lcfs.Exist) {
 		t.Fatalf("bootstrapped twice: %v", err)
 	}
-	restarts(t, &l, dir, n, m)
+	checkRestarts(t, &l, dir, n, m)
 }
 
-// restarts ends the only master and starts it again, once with the state that it kept and once
+// checkRestarts ends the only master and starts it again, once with the state that it kept and once
 // without.
-func restarts(t *testing.T, l *lan, dir string, n *Node, m *tally) {
+func checkRestarts(t *testing.T, l *lan, dir string, n *Node, m *tally) {
 	t.Helper()
 	want := m.state()
 	for _, kept := range []*tally{m, {}} { // a state that was kept, and one that was lost
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
-		n = open(t, testConfig(t, l, "m1", dir), kept)
-		eventually(t, "leading again", leads(n))
+		n = openNode(t, testConfig(t, l, "m1", dir), kept)
+		eventually(t, "leading again", isLeading(n))
 		if got := kept.state(); got != want {
 			t.Fatalf("state %v, want %v", got, want)
 		}
@@ -268,7 +268,7 @@ func TestBootstrapIsRepeated(t *testing.T) {
 	cfg := testConfig(t, new(lan), "a", t.TempDir())
 	cfg.Fault, cfg.Fatal = new(fault.Set), func(error) {}
 	cfg.Fault.Fail("consensus.log.write", 1, nil)
-	n := open(t, cfg, new(tally))
+	n := openNode(t, cfg, new(tally))
 	if err := n.Bootstrap(); err == nil {
 		t.Fatal("bootstrapped without a log")
 	}
@@ -276,11 +276,11 @@ func TestBootstrapIsRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg = testConfig(t, new(lan), "a", cfg.Dir)
-	n = open(t, cfg, new(tally))
+	n = openNode(t, cfg, new(tally))
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a leader", leads(n))
+	eventually(t, "a leader", isLeading(n))
 	if err := n.Bootstrap(); lcfs.KindOf(err) != lcfs.Exist {
 		t.Errorf("bootstrapped twice: %v", err)
 	}
@@ -292,11 +292,11 @@ func TestDiskFails(t *testing.T) {
 	fatal := make(chan error, 1)
 	cfg.Fatal = func(err error) { fatal <- err }
 	cfg.Fault = new(fault.Set)
-	n := open(t, cfg, new(tally))
+	n := openNode(t, cfg, new(tally))
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
+	eventually(t, "leading", isLeading(n))
 	first, second := n.Submit([]byte("a"), false), n.Submit([]byte("b"), true)
 	for i, wait := range []func() (any, error){first, second} {
 		if answer, err := wait(); err != nil || answer != uint64(i+1) {
@@ -321,20 +321,20 @@ func TestLogStaysShort(t *testing.T) {
 	dir, m := t.TempDir(), new(tally)
 	cfg := testConfig(t, &l, "m1", dir)
 	cfg.SnapshotBytes = 4 << 20
-	n := open(t, cfg, m)
+	n := openNode(t, cfg, m)
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
+	eventually(t, "leading", isLeading(n))
 	big := make([]byte, lcfs.MaxCommand)
 	eventually(t, "the first entries gone", func() bool {
 		if snapshot, _, _ := n.snapshots.nthNewest(0); n.log.SizeAfter(snapshot) < cfg.SnapshotBytes {
-			propose(t, n, string(big))
+			mustPropose(t, n, string(big))
 		}
 		first, _ := n.log.Bounds()
 		return first > 1
 	})
-	restarts(t, &l, dir, n, m)
+	checkRestarts(t, &l, dir, n, m)
 }
 
 // The state may have saved any number of entries, from all to none: the snapshots and the log
@@ -343,13 +343,13 @@ func TestRestartWithAnyState(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
 	states := []*tally{{}}
-	n := open(t, testConfig(t, &l, "m1", dir), m)
+	n := openNode(t, testConfig(t, &l, "m1", dir), m)
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
+	eventually(t, "leading", isLeading(n))
 	for i := range 40 {
-		propose(t, n, fmt.Sprint(i))
+		mustPropose(t, n, fmt.Sprint(i))
 		if i%10 == 5 {
 			kept := m.state()
 			states = append(states, &tally{index: kept[0], n: kept[1], hash: kept[2]})
@@ -366,8 +366,8 @@ func TestRestartWithAnyState(t *testing.T) {
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
-		n = open(t, testConfig(t, &l, "m1", dir), m)
-		eventually(t, "leading again", leads(n))
+		n = openNode(t, testConfig(t, &l, "m1", dir), m)
+		eventually(t, "leading again", isLeading(n))
 		if got := m.state(); got != want {
 			t.Fatalf("state %v, want %v", got, want)
 		}
@@ -411,14 +411,14 @@ func TestRestartWithAnyState(t *testing.T) {
 func TestLeadBehindSnapshots(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
-	n := open(t, testConfig(t, &l, "m1", dir), m)
+	n := openNode(t, testConfig(t, &l, "m1", dir), m)
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", leads(n))
+	eventually(t, "leading", isLeading(n))
 	states := map[uint64]*tally{}
 	for i := range 65 {
-		propose(t, n, string(make([]byte, 64<<10)))
+		mustPropose(t, n, string(make([]byte, 64<<10)))
 		s := m.state()
 		states[s[0]] = &tally{index: s[0], n: s[1], hash: s[2]}
 		if i == 50 || i == 55 {
@@ -436,8 +436,8 @@ func TestLeadBehindSnapshots(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n = open(t, testConfig(t, &l, "m1", dir), kept)
-	eventually(t, "leading again", leads(n))
+	n = openNode(t, testConfig(t, &l, "m1", dir), kept)
+	eventually(t, "leading again", isLeading(n))
 	if got := kept.state(); got != want {
 		t.Errorf("state %v, want %v", got, want)
 	}
@@ -446,7 +446,7 @@ func TestLeadBehindSnapshots(t *testing.T) {
 // TestOldSnapshotWhileCapturing has one from a leader arrive twice, the second time while this
 // node takes one of its own.
 func TestOldSnapshotWhileCapturing(t *testing.T) {
-	n := open(t, testConfig(t, new(lan), "m1", t.TempDir()), new(tally))
+	n := openNode(t, testConfig(t, new(lan), "m1", t.TempDir()), new(tally))
 	n.applier.applied.Store(7)
 	n.applier.seen = 7
 	own, err := n.applier.Snapshot()
@@ -478,11 +478,11 @@ func BenchmarkPropose(b *testing.B) {
 			var l lan
 			cfg := testConfig(b, &l, "m1", b.TempDir())
 			cfg.SegmentSize = 64 << 20
-			n := open(b, cfg, new(tally))
+			n := openNode(b, cfg, new(tally))
 			if err := n.Bootstrap(); err != nil {
 				b.Fatal(err)
 			}
-			eventually(b, "leading", leads(n))
+			eventually(b, "leading", isLeading(n))
 			cmd := make([]byte, 200)
 			took := make([]time.Duration, b.N)
 			var wg sync.WaitGroup

@@ -25,7 +25,7 @@ func (c *masters) follower(but ...*Node) *Node {
 func TestVoteAfterConnectionsEnded(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t)
-	leader := c.leader(t)
+	leader := c.awaitLeader(t)
 	candidate := c.follower(leader)
 	voter := c.follower(leader, candidate)
 	eventually(t, "the candidate taking part", candidate.rejoin.isOver)
@@ -39,7 +39,7 @@ func TestVoteAfterConnectionsEnded(t *testing.T) {
 		if err != nil || answer.ProtocolVersion == 0 {
 			t.Fatalf("the voter answers %+v, %v", answer, err)
 		}
-		c.lan.set(func() {
+		c.lan.withLock(func() {
 			for conn, ends := range c.lan.conns {
 				if ends[0] == candidate.cfg.ID {
 					conn.Close()
@@ -54,16 +54,16 @@ func TestVoteAfterConnectionsEnded(t *testing.T) {
 func TestHandOverIsRepeated(t *testing.T) {
 	t.Parallel()
 	c := startMasters(t)
-	old := c.leader(t)
+	old := c.awaitLeader(t)
 	first := old.leadingTerm()
-	c.lan.set(func() {
+	c.lan.withLock(func() {
 		c.lan.refuses = func(from, to lcfs.ServerID) bool {
 			stands := from != old.cfg.ID && c.nodes[from].raft.State() == raft.Candidate
 			last, _ := old.log.LastID() // an error is fatal
 			return to == old.cfg.ID || stands && last.Term == first
 		}
 	})
-	eventually(t, "another leader", func() bool { return c.leader(t) != old })
+	eventually(t, "another leader", func() bool { return c.awaitLeader(t) != old })
 }
 
 func TestHears(t *testing.T) {
@@ -71,11 +71,11 @@ func TestHears(t *testing.T) {
 	c := startMasters(t)
 	var leader, follower *Node
 	eventually(t, "both hearing the other", func() bool {
-		leader = c.leader(t)
+		leader = c.awaitLeader(t)
 		follower = c.follower(leader)
 		return leader.Hears(t.Context(), follower.cfg.ID) && follower.Hears(t.Context(), leader.cfg.ID)
 	})
-	c.lan.cut(follower.cfg.ID)
+	c.lan.disconnect(follower.cfg.ID)
 	eventually(t, "neither hearing the other", func() bool {
 		return !leader.Hears(t.Context(), follower.cfg.ID) && !follower.Hears(t.Context(), leader.cfg.ID)
 	})

@@ -19,11 +19,11 @@ import (
 // kill ends a node without a hand-over of the lead, as if its process had been killed.
 func (c *masters) kill(t *testing.T, id lcfs.ServerID) {
 	t.Helper()
-	c.lan.cut(id)
+	c.lan.disconnect(id)
 	if err := c.nodes[id].Close(); err != nil {
 		t.Fatal(err)
 	}
-	c.lan.cut("")
+	c.lan.disconnect("")
 }
 
 // TestElectionBehindUnknownTerm has a master that lacks committed entries know a later term than
@@ -31,10 +31,10 @@ func (c *masters) kill(t *testing.T, id lcfs.ServerID) {
 func TestElectionBehindUnknownTerm(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("everywhere"))
-	c.agree(t)
+	c.awaitSameState(t)
 	c.kill(t, "m3")
 	c.propose(t, []byte("not on m3"))
-	_, _, term := c.leader(t).Leader()
+	_, _, term := c.awaitLeader(t).Leader()
 	c.kill(t, "m2")
 	c.kill(t, "m1")
 	v, err := openVote(disk.OS{}, filepath.Join(c.dir, "m3"), false, func(err error) { t.Fatal(err) })
@@ -49,7 +49,7 @@ func TestElectionBehindUnknownTerm(t *testing.T) {
 		c.start(t, id, c.machines[id])
 	}
 	c.propose(t, []byte("goes on"))
-	c.agree(t)
+	c.awaitSameState(t)
 }
 
 // counter counts the lines of a log that have some text.
@@ -76,14 +76,14 @@ func (c counter) Handle(_ context.Context, r slog.Record) error {
 func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("everywhere"))
-	c.agree(t)
+	c.awaitSameState(t)
 	dir, copied := filepath.Join(c.dir, "m2"), filepath.Join(c.dir, "copy")
 	old := c.stop(t, "m2")
 	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	c.start(t, "m2", old.kept())
-	c.agree(t)
+	c.start(t, "m2", old.savedCopy())
+	c.awaitSameState(t)
 	third := c.stop(t, "m3")
 	for i := range 10 {
 		c.propose(t, fmt.Append(nil, i))
@@ -99,7 +99,7 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	had := first.state()
 	first.restored = func() { t.Error("m1 has got another state") }
 
-	c.lan.set(func() { c.lan.mute = "m1" })
+	c.lan.withLock(func() { c.lan.mute = "m1" })
 	var tries atomic.Int32
 	c.log = slog.New(counter{slog.DiscardHandler, "restarting election", &tries})
 	c.start(t, "m2", old)
@@ -107,7 +107,7 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	c.start(t, "m3", third)
 	eventually(t, "m2 and m3 trying to lead", func() bool {
 		for _, id := range []lcfs.ServerID{"m2", "m3"} {
-			if leads(c.nodes[id])() {
+			if isLeading(c.nodes[id])() {
 				t.Fatalf("%s leads without what m1 and m2 have acknowledged", id)
 			}
 			if a := c.nodes[id].rejoin; !a.isOver() ||
@@ -120,9 +120,9 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	if holder, yes := c.nodes["m2"].LacksEntries(); !yes || holder != "m1" {
 		t.Errorf("m2 lacks what %q has: %v", holder, yes)
 	}
-	c.lan.set(func() { c.lan.mute = "" })
+	c.lan.withLock(func() { c.lan.mute = "" })
 	c.propose(t, []byte("goes on"))
-	c.agree(t)
+	c.awaitSameState(t)
 	if at, sum := c.machines["m2"].Sum(had[0]); at != had[0] || sum != had[2] {
 		t.Error("changes that were acknowledged are gone")
 	}

@@ -102,7 +102,7 @@ func TestLoneMaster(t *testing.T) {
 	if answered, applied := stop(), m.state()[1]; answered != applied || n.raft.CurrentTerm() != term {
 		t.Errorf("%d commands are answered, %d applied; term %d after %d", answered, applied, n.raft.CurrentTerm(), term)
 	}
-	restarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, m)
+	checkRestarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, m)
 }
 
 // TestLoneMasterAnswersWhatIsSynced holds that a command is neither applied nor answered while its
@@ -140,10 +140,10 @@ func TestLoneMasterWithoutRoom(t *testing.T) {
 		t.Errorf("the refused command: %v; the next one: %v", refused, late)
 	}
 	eventually(t, "m1 alone in another term", func() bool { return n.leadingTerm() > term && n.singleVoter.isActive() })
-	if got := propose(t, n, "with room"); got != 1 {
+	if got := mustPropose(t, n, "with room"); got != 1 {
 		t.Errorf("%d commands took effect, want 1", got)
 	}
-	restarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, c.machines["m1"])
+	checkRestarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, c.machines["m1"])
 }
 
 // TestLoneMasterHearsOfLaterTerm has a master that is no member speak in a later term, first as a
@@ -152,7 +152,7 @@ func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
 	c, n := startAlone(t)
 	other := c.nodes["m2"]
 	for i := range 100 {
-		propose(t, n, fmt.Sprint(i))
+		mustPropose(t, n, fmt.Sprint(i))
 	}
 	beat := func(from, to *Node, term uint64) error {
 		args := &raft.AppendEntriesRequest{Term: term, RPCHeader: raft.RPCHeader{
@@ -165,7 +165,7 @@ func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "m1 alone in a later term", func() bool { return n.leadingTerm() > later && n.singleVoter.isActive() })
-	if got := propose(t, n, "goes on"); got != 101 {
+	if got := mustPropose(t, n, "goes on"); got != 101 {
 		t.Errorf("%d commands took effect, want 101", got)
 	}
 	if err := beat(n, other, later+20); err != nil {
@@ -174,5 +174,5 @@ func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
 	if err := beat(n, other, n.leadingTerm()); !errors.Is(err, lcfs.Stale) {
 		t.Errorf("raft gets the later term of a master that is no member: %v", err)
 	}
-	restarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, c.machines["m1"])
+	checkRestarts(t, &c.lan, filepath.Join(c.dir, "m1"), n, c.machines["m1"])
 }

@@ -52,7 +52,7 @@ func TestVoteIsNeverForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, off := range offsets {
-			flip(t, f, off)
+			flipBit(t, f, off)
 		}
 		return openTestVote(t, c, false)
 	}
@@ -115,7 +115,7 @@ func FuzzVote(f *testing.F) {
 	})
 }
 
-func flip(t *testing.T, f disk.File, off int64) {
+func flipBit(t *testing.T, f disk.File, off int64) {
 	t.Helper()
 	var p [1]byte
 	_, err := f.ReadAt(p[:], off)

@@ -9,27 +9,27 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// shelf is a volume in which each file has one extent of 100 bytes.
-type shelf struct {
+// backupWorld is a volume in which each file has one extent of 100 bytes.
+type backupWorld struct {
 	*workload
 	versions map[lcfs.Ino]uint64
 }
 
-func newShelf(t *testing.T) *shelf {
-	s := &shelf{newWorkload(t, 1), map[lcfs.Ino]uint64{}}
+func newBackupWorld(t *testing.T) *backupWorld {
+	s := &backupWorld{newWorkload(t, 1), map[lcfs.Ino]uint64{}}
 	t.Cleanup(func() {
 		checkState(t, s.m)
 		s.m.Close()
 	})
-	for s.ok(&Sweep{}).More {
+	for s.mustApply(&Sweep{}).More {
 	}
 	s.versions[lcfs.RootIno] = s.nodes[lcfs.RootIno].v
 	s.send(&meta.Commit{}, lcfs.RootIno)
-	s.store(false, s.newFile()) // this file stays
+	s.storeInNewChunk(false, s.newFile()) // this file stays
 	return s
 }
 
-func (s *shelf) send(c *meta.Commit, inos ...lcfs.Ino) {
+func (s *backupWorld) send(c *meta.Commit, inos ...lcfs.Ino) {
 	s.t.Helper()
 	for _, ino := range inos {
 		s.versions[ino]++
@@ -40,27 +40,27 @@ func (s *shelf) send(c *meta.Commit, inos ...lcfs.Ino) {
 		}
 		c.Inodes = append(c.Inodes, row)
 	}
-	s.ok(s.mount(&Commit{Rows: c.Append(nil)}))
+	s.mustApply(s.sessionCommand(&Commit{Rows: c.Append(nil)}))
 }
 
 func nameOf(ino lcfs.Ino) []meta.Dentry {
 	return []meta.Dentry{dentryOf(lcfs.RootIno, string(rune(ino)), ino, meta.TypeFile)}
 }
 
-func (s *shelf) newFile() lcfs.Ino {
+func (s *backupWorld) newFile() lcfs.Ino {
 	s.next++
 	s.send(&meta.Commit{Dentries: nameOf(s.next)}, lcfs.RootIno, s.next)
 	return s.next
 }
 
-func (s *shelf) deleteFile(ino lcfs.Ino) {
+func (s *backupWorld) deleteFile(ino lcfs.Ino) {
 	s.send(&meta.Commit{Removed: nameOf(ino)}, lcfs.RootIno, ino)
-	s.ok(&FreeOrphan{ino})
+	s.mustApply(&FreeOrphan{ino})
 }
 
-// store puts the bytes of files into a new chunk, which it closes.
-func (s *shelf) store(moves bool, inos ...lcfs.Ino) lcfs.ChunkID {
-	id := s.ok(s.mount(&OpenChunk{Servers: fourServers[:2], ForMoves: moves})).Chunk
+// storeInNewChunk puts the bytes of files into a new chunk, which it closes.
+func (s *backupWorld) storeInNewChunk(moves bool, inos ...lcfs.Ino) lcfs.ChunkID {
+	id := s.mustApply(s.sessionCommand(&OpenChunk{Servers: fourServers[:2], ForMoves: moves})).Chunk
 	c := &meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}}
 	for _, ino := range inos {
 		if s.versions[ino] > 1 {
@@ -70,18 +70,18 @@ func (s *shelf) store(moves bool, inos ...lcfs.Ino) lcfs.ChunkID {
 			Sealed: 200}})
 	}
 	s.send(c, inos...)
-	s.ok(&CloseChunk{id})
+	s.mustApply(&CloseChunk{id})
 	return id
 }
 
-func (s *shelf) backUp(master lcfs.ServerID, automatic bool) uint64 {
-	number := s.ok(&BeginBackup{master, automatic}).Index
-	s.ok(&EndBackup{number, true})
+func (s *backupWorld) backUp(master lcfs.ServerID, automatic bool) uint64 {
+	number := s.mustApply(&BeginBackup{master, automatic}).Index
+	s.mustApply(&EndBackup{number, true})
 	return number
 }
 
 // wantHeld asks for the release of all held chunks, and compares those that stay.
-func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
+func (s *backupWorld) wantHeld(why string, want ...lcfs.ChunkID) {
 	s.t.Helper()
 	list := func() (ids []lcfs.ChunkID) {
 		s.m.View(func(v *View) {
@@ -91,7 +91,7 @@ func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
 		})
 		return ids
 	}
-	s.ok(&ReleaseChunks{list()})
+	s.mustApply(&ReleaseChunks{list()})
 	if got := list(); !slices.Equal(got, want) {
 		s.t.Errorf("%s: the chunks %v are held, want %v", why, got, want)
 	}
@@ -99,29 +99,30 @@ func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
 
 // TestHeldChunks: a chunk stays if bytes have moved out of it since a backup that has it.
 func TestHeldChunks(t *testing.T) {
-	s := newShelf(t)
+	s := newBackupWorld(t)
 	var f [7]lcfs.Ino
 	for i := range f {
 		f[i] = s.newFile()
 	}
-	early, mixed, kept := s.store(false, f[0], f[1]), s.store(false, f[2], f[3]), s.store(false, f[4])
-	s.store(false, f[5])
-	s.store(true, f[0])
+	early, mixed, kept := s.storeInNewChunk(false, f[0], f[1]), s.storeInNewChunk(false, f[2], f[3]),
+		s.storeInNewChunk(false, f[4])
+	s.storeInNewChunk(false, f[5])
+	s.storeInNewChunk(true, f[0])
 	s.backUp("m1", false)
 	s.deleteFile(f[1])
 	s.wantHeld("moved before the backup, and deleted after it")
-	s.store(false, f[5])
+	s.storeInNewChunk(false, f[5])
 	s.wantHeld("overwritten")
-	s.store(false, f[6])
-	s.store(true, f[6])
+	s.storeInNewChunk(false, f[6])
+	s.storeInNewChunk(true, f[6])
 	s.wantHeld("newer than the backup")
-	s.store(true, f[2])
+	s.storeInNewChunk(true, f[2])
 	s.deleteFile(f[3])
 	s.wantHeld("moved, and emptied by a deletion", mixed)
-	s.ok(&TakeSnapshot{Name: "s"})
-	s.store(true, f[4])
-	s.ok(&DropSnapshot{s.m.totals.Latest})
-	s.ok(&FreeSnapshot{s.m.totals.Snapshots})
+	s.mustApply(&TakeSnapshot{Name: "s"})
+	s.storeInNewChunk(true, f[4])
+	s.mustApply(&DropSnapshot{s.m.totals.Latest})
+	s.mustApply(&FreeSnapshot{s.m.totals.Snapshots})
 	s.wantHeld("moved, and emptied by the end of a snapshot", mixed, kept)
 	s.m.View(func(v *View) {
 		if c, _ := v.Chunk(early); c.State != ChunkDoomed {
@@ -131,7 +132,7 @@ func TestHeldChunks(t *testing.T) {
 
 	for _, r := range fourServers[:2] {
 		c := s.chunkRow(kept)
-		s.ok(&MarkStale{kept, r, c.Replica(r).Epoch})
+		s.mustApply(&MarkStale{kept, r, c.Replica(r).Epoch})
 	}
 	s.wantHeld("damaged", mixed, kept)
 	for _, ino := range []lcfs.Ino{f[0] - 1, f[0], f[2], f[4], f[5], f[6]} {
@@ -140,7 +141,7 @@ func TestHeldChunks(t *testing.T) {
 	s.wantHeld("all files are deleted")
 }
 
-func (s *shelf) chunkRow(id lcfs.ChunkID) (c Chunk) {
+func (s *backupWorld) chunkRow(id lcfs.ChunkID) (c Chunk) {
 	s.m.View(func(v *View) { c, _ = v.Chunk(id) })
 	return c
 }
@@ -148,36 +149,36 @@ func (s *shelf) chunkRow(id lcfs.ChunkID) (c Chunk) {
 // TestHoldsEnd: only a saved backup of the same kind and, if automatic, of the same master replaces
 // a backup.
 func TestHoldsEnd(t *testing.T) {
-	s := newShelf(t)
+	s := newBackupWorld(t)
 	ino := s.newFile()
-	first := s.store(false, ino)
+	first := s.storeInNewChunk(false, ino)
 	s.backUp("m1", false)
 	s.backUp("m1", true)
-	second := s.store(true, ino)
-	s.ok(&EndBackup{Number: s.ok(&BeginBackup{Master: "m1"}).Index})
+	second := s.storeInNewChunk(true, ino)
+	s.mustApply(&EndBackup{Number: s.mustApply(&BeginBackup{Master: "m1"}).Index})
 	s.backUp("m1", true)
 	s.wantHeld("a manual backup has failed", first)
 	s.backUp("m2", false)
 	s.wantHeld("both kinds have newer backups")
-	s.store(true, ino)
+	s.storeInNewChunk(true, ino)
 	s.backUp("m1", false)
 	s.backUp("m2", true)
 	s.wantHeld("another master has a newer automatic backup", second)
-	s.ok(&PutSecrets{})
+	s.mustApply(&PutSecrets{})
 	s.wantHeld("the authority is replaced")
 
-	writing := s.ok(&BeginBackup{Master: "m1"}).Index
-	late := s.store(true, ino) // the backup may have this chunk
-	s.ok(&EndBackup{writing, true})
-	s.store(true, ino)
+	writing := s.mustApply(&BeginBackup{Master: "m1"}).Index
+	late := s.storeInNewChunk(true, ino) // the backup may have this chunk
+	s.mustApply(&EndBackup{writing, true})
+	s.storeInNewChunk(true, ino)
 	s.wantHeld("chunks from the time of the writing", late-1, late)
-	s.ok(&EndBackup{Number: writing})
+	s.mustApply(&EndBackup{Number: writing})
 	s.wantHeld("the leader has ended the hold")
 
 	s.backUp("m2", true)
-	s.store(true, ino)
-	s.ok(&BeginBackup{Master: "m1"})
-	s.ok(&BeginIncarnation{Incarnation: inc + 1})
+	s.storeInNewChunk(true, ino)
+	s.mustApply(&BeginBackup{Master: "m1"})
+	s.mustApply(&BeginIncarnation{Incarnation: inc + 1})
 	s.wantHeld("the masters are restored")
 	s.m.View(func(v *View) {
 		if own := v.Backups()[1]; !own.Saved || own.Lapsed || own.Automatic {
@@ -186,7 +187,7 @@ func TestHoldsEnd(t *testing.T) {
 	})
 
 	for range 2 * maxBackups {
-		s.ok(&BeginBackup{Master: "m1"})
+		s.mustApply(&BeginBackup{Master: "m1"})
 	}
 	s.m.View(func(v *View) {
 		if rows := v.Backups(); len(rows) != maxBackups || !rows[0].Saved {
@@ -197,18 +198,18 @@ func TestHoldsEnd(t *testing.T) {
 
 // TestFindKeepers finds the snapshots that have a file's old bytes, and no others.
 func TestFindKeepers(t *testing.T) {
-	s := newShelf(t)
+	s := newBackupWorld(t)
 	take := func() uint64 {
-		s.ok(&TakeSnapshot{Name: string(rune('a' + s.m.totals.Snapshots%26))})
+		s.mustApply(&TakeSnapshot{Name: string(rune('a' + s.m.totals.Snapshots%26))})
 		return s.m.totals.Latest
 	}
 	take()
 	ino := s.newFile()
-	s.store(false, ino)
+	s.storeInNewChunk(false, ino)
 	take()
-	lost := s.store(false, ino)
+	lost := s.storeInNewChunk(false, ino)
 	want := map[uint64]bool{take(): true, take(): true}
-	s.store(false, ino)
+	s.storeInNewChunk(false, ino)
 	take()
 	s.deleteFile(ino)
 	found := map[uint64]bool{}

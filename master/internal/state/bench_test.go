@@ -15,7 +15,7 @@ import (
 func BenchmarkCreate(b *testing.B) {
 	for _, batch := range []int{1, 500} {
 		b.Run(fmt.Sprint(batch), func(b *testing.B) {
-			m, index := formatted(b)
+			m, index := newFormattedMachine(b)
 			defer m.Close()
 			entries := createEntries(b, index, b.N, batch)
 			b.ResetTimer()
@@ -35,7 +35,7 @@ func BenchmarkCreate(b *testing.B) {
 // BenchmarkAppend commits small pieces that are appended to a file and synced one by one, as a
 // mount does it that works alone.
 func BenchmarkAppend(b *testing.B) {
-	m, index := formatted(b)
+	m, index := newFormattedMachine(b)
 	defer m.Close()
 	seq := uint64(2)
 	encode := func(cmd Command) consensus.Entry {
@@ -86,8 +86,8 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// formatted has a session A with all the inode numbers that it may want, and a root.
-func formatted(t testing.TB) (m *Machine, index uint64) {
+// newFormattedMachine has a session A with all the inode numbers that it may want, and a root.
+func newFormattedMachine(t testing.TB) (m *Machine, index uint64) {
 	m = openTest(t, t.TempDir())
 	for _, k := range []Command{
 		&Init{Cluster{Incarnation: inc, Settings: Settings{Replicas: 1, MinReplicas: 1}}},

@@ -11,7 +11,7 @@ import (
 
 // TestChangedWindows asks which windows of a file were changed after one of its versions.
 func TestChangedWindows(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	for _, e := range createEntries(t, index, 1, 1) {
 		m.Apply([]consensus.Entry{e})

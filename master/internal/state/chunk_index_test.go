@@ -41,8 +41,8 @@ func (x *indexRows) add(key, val []byte) {
 	}
 }
 
-// live returns the fewest live servers whose loss makes a chunk unreadable.
-func (x *indexRows) live(c *Chunk, alive map[lcfs.ServerID]bool) int {
+// lossesUntilUnreadable returns the fewest live servers whose loss makes a chunk unreadable.
+func (x *indexRows) lossesUntilUnreadable(c *Chunk, alive map[lcfs.ServerID]bool) int {
 	var held []erasure.Shard
 	for _, r := range c.Replicas {
 		is := alive[r.Server]
@@ -89,7 +89,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 			continue
 		}
 		if c.State != ChunkDoomed {
-			flag(classKey(LevelClass(c.Rule(), x.live(c, alive)), c.ID))
+			flag(classKey(LevelClass(c.Rule(), x.lossesUntilUnreadable(c, alive)), c.ID))
 		}
 		if c.hasCopyingOrStaleReplica() {
 			flag(classKey(ClassUneven, c.ID))

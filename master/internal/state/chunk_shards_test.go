@@ -58,9 +58,9 @@ func (w *workload) addServers(n int) []lcfs.ServerID {
 	all := slices.Clone(fourServers)
 	for len(all) < n {
 		id := lcfs.ServerID(fmt.Sprint("s", len(all)))
-		w.ok(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}})
-		w.ok(&Enrol{Token: [32]byte{1}, Server: Server{ID: id, Role: lcfs.RoleChunkserver}})
-		w.ok(&PutServer{Server{ID: id, Role: lcfs.RoleChunkserver, State: ServerAlive, Boot: 1}})
+		w.mustApply(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}})
+		w.mustApply(&Enrol{Token: [32]byte{1}, Server: Server{ID: id, Role: lcfs.RoleChunkserver}})
+		w.mustApply(&PutServer{Server{ID: id, Role: lcfs.RoleChunkserver, State: ServerAlive, Boot: 1}})
 		all = append(all, id)
 	}
 	return all
@@ -74,7 +74,7 @@ func (w *workload) chunk(id lcfs.ChunkID) (c Chunk) {
 // addLargeFile makes a file in a closed chunk that fits every code, with replicas on a and b.
 func (w *workload) addLargeFile() lcfs.ChunkID {
 	const length = 30 * lcfs.LeafSize
-	c := w.chunk(w.ok(w.mount(&OpenChunk{Servers: fourServers[:2]})).Chunk)
+	c := w.chunk(w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:2]})).Chunk)
 	grow := meta.ChunkCommit{Chunk: c.ID, Length: length, Root: rootOf(1), Synced: length, SyncedRoot: rootOf(1)}
 	for _, r := range c.Replicas {
 		receipt := pki.Receipt{Server: r.Server, Epoch: r.Epoch}
@@ -89,9 +89,9 @@ func (w *workload) addLargeFile() lcfs.ChunkID {
 		Extents: []meta.FileExtent{{Ino: ino, Extent: e}}}, lcfs.RootIno, ino) {
 	}
 	w.names[key] = ino
-	w.ok(w.mount(&CloseChunk{c.ID}))
+	w.mustApply(w.sessionCommand(&CloseChunk{c.ID}))
 	for _, r := range c.Replicas {
-		w.ok(&ReportReplica{c.ID, r.Server, r.Epoch, length, rootOf(1)})
+		w.mustApply(&ReportReplica{c.ID, r.Server, r.Epoch, length, rootOf(1)})
 	}
 	return c.ID
 }
@@ -119,9 +119,9 @@ func (w *workload) changeReplica(id lcfs.ChunkID, server lcfs.ServerID) (gaveUp 
 	shard := erasure.Shard(w.rnd.IntN(int(code.Shards()) + 2))
 	switch n := w.rnd.IntN(20); {
 	case r.State == ReplicaErasing:
-		w.ok(&ConfirmErase{id, server, r.Epoch})
+		w.mustApply(&ConfirmErase{id, server, r.Epoch})
 	case r.State == ReplicaCopying && n < 17:
-		w.ok(&ReportReplica{id, server, r.Epoch, c.Length, c.Root})
+		w.mustApply(&ReportReplica{id, server, r.Epoch, c.Length, c.Root})
 	case n < 8:
 		gaveUp = w.apply(&PlaceReplica{id, server, shard, code, proven}).Kind == 0
 	case n < 16:
@@ -160,19 +160,19 @@ func TestRandomShards(t *testing.T) {
 				switch n := w.rnd.IntN(100); {
 				case i == 1500:
 					s.State = ServerLeft
-					w.ok(&PutServer{s})
+					w.mustApply(&PutServer{s})
 				case i == 1700:
-					w.ok(&BeginIncarnation{Incarnation: inc + 1})
+					w.mustApply(&BeginIncarnation{Incarnation: inc + 1})
 				case i%400 == 399 && i < 1700:
 					w.remove()
-					w.free()
+					w.freeOrphans()
 				case n < 6:
 					if n == 0 {
 						s.State = ServerDead
 					}
 					w.apply(&PutServer{s})
 				case n < 10 && i > 300*int(seed):
-					w.ok(&Sweep{})
+					w.mustApply(&Sweep{})
 				case w.changeReplica(chunks[w.rnd.IntN(len(chunks))], s.ID):
 					gaveUp++
 				}
@@ -184,7 +184,7 @@ func TestRandomShards(t *testing.T) {
 			}
 			again := openTest(t, t.TempDir())
 			defer again.Close()
-			if again.Apply(w.log); digest(again) != digest(w.m) || gaveUp < 20 {
+			if again.Apply(w.log); digestRows(again) != digestRows(w.m) || gaveUp < 20 {
 				t.Errorf("a replay comes to another state, or only %d replicas were given up", gaveUp)
 			}
 		})
@@ -195,23 +195,23 @@ func TestRandomShards(t *testing.T) {
 func TestCodedFormat(t *testing.T) {
 	w := newWorkload(t, 1)
 	id, code := w.addLargeFile(), Code{Code: erasure.Code{Data: 2, Parity: 1}}
-	w.ok(&RaiseClusterVersion{Release3})
-	for w.ok(&Sweep{}).More {
+	w.mustApply(&RaiseClusterVersion{Release3})
+	for w.mustApply(&Sweep{}).More {
 	}
-	w.ok(&PlaceReplica{Chunk: id, Server: "c"})
-	w.want(lcfs.Invalid, &PlaceReplica{Chunk: id, Server: "d", Shard: 4, Code: code})
+	w.mustApply(&PlaceReplica{Chunk: id, Server: "c"})
+	w.applyExpecting(lcfs.Invalid, &PlaceReplica{Chunk: id, Server: "d", Shard: 4, Code: code})
 	if got := w.m.totals.encode()[0]; got != indexedFormat {
 		t.Errorf("without a shard, row S has version %d", got)
 	}
-	w.ok(&PlaceReplica{Chunk: id, Server: "d", Shard: 3, Code: code})
-	before := digest(w.m)
+	w.mustApply(&PlaceReplica{Chunk: id, Server: "d", Shard: 3, Code: code})
+	before := digestRows(w.m)
 	if err := w.m.Close(); err != nil {
 		t.Fatal(err)
 	}
 	m := openTest(t, w.m.cfg.Dir)
 	defer m.Close()
 	row := m.totals.encode()
-	if row[0] != codedFormat || digest(m) != before {
+	if row[0] != codedFormat || digestRows(m) != before {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
 }
@@ -221,18 +221,18 @@ func TestCodedFormat(t *testing.T) {
 func TestWideRow(t *testing.T) {
 	w := newWorkload(t, 1)
 	defer w.m.Close()
-	for w.ok(&Sweep{}).More {
+	for w.mustApply(&Sweep{}).More {
 	}
 	servers, id := w.addServers(MaxCodedReplicas+1), w.addLargeFile()
 	code, extra := Code{Code: erasure.Code{Data: 6, Parity: 2}}, servers[MaxCodedReplicas]
 	for i, s := range servers[2:MaxCodedReplicas] {
-		w.ok(&PlaceReplica{Chunk: id, Server: s, Shard: erasure.Shard(1 + i%8), Code: code})
+		w.mustApply(&PlaceReplica{Chunk: id, Server: s, Shard: erasure.Shard(1 + i%8), Code: code})
 	}
-	w.want(lcfs.Limit, &PlaceReplica{Chunk: id, Server: extra, Shard: 1, Code: code})
+	w.applyExpecting(lcfs.Limit, &PlaceReplica{Chunk: id, Server: extra, Shard: 1, Code: code})
 	var proven []Proof
 	for _, r := range w.chunk(id).Replicas[2:] {
-		w.ok(&ReportReplica{id, r.Server, r.Epoch, 30 * lcfs.LeafSize, rootOf(1)})
-		w.ok(&AdoptReplica{Chunk: id, Server: r.Server, Epoch: r.Epoch})
+		w.mustApply(&ReportReplica{id, r.Server, r.Epoch, 30 * lcfs.LeafSize, rootOf(1)})
+		w.mustApply(&AdoptReplica{Chunk: id, Server: r.Server, Epoch: r.Epoch})
 		proven = append(proven, Proof{r.Server, r.Epoch})
 	}
 	c := w.chunk(id)
@@ -240,9 +240,9 @@ func TestWideRow(t *testing.T) {
 		t.Fatal(describeChunk(c))
 	}
 	checkState(t, w.m)
-	w.want(lcfs.Limit, &AddReplica{id, extra})
-	w.ok(&EraseReplica{id, "a", c.Replicas[0].Epoch, servers})
-	w.ok(&TrimReplica{id, "b", c.Replicas[1].Epoch, proven})
+	w.applyExpecting(lcfs.Limit, &AddReplica{id, extra})
+	w.mustApply(&EraseReplica{id, "a", c.Replicas[0].Epoch, servers})
+	w.mustApply(&TrimReplica{id, "b", c.Replicas[1].Epoch, proven})
 	checkState(t, w.m)
 }
 

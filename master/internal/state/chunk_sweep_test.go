@@ -11,9 +11,9 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// chunksOn makes a state with n closed chunks of 64 MiB, each with a replica on three of ten
-// servers.
-func chunksOn(t testing.TB, n int) (m *Machine, servers []lcfs.ServerID) {
+// newMachineWithChunks makes a state with n closed chunks of 64 MiB, each with a replica on three
+// of ten servers.
+func newMachineWithChunks(t testing.TB, n int) (m *Machine, servers []lcfs.ServerID) {
 	m = openTest(t, t.TempDir())
 	t.Cleanup(func() {
 		if err := m.Close(); err != nil {
@@ -81,7 +81,7 @@ func TestServerGoesInSteps(t *testing.T) {
 	t.Parallel()
 	var least int
 	for _, n := range []int{100, 1000} {
-		m, servers := chunksOn(t, n)
+		m, servers := newMachineWithChunks(t, n)
 		m.tx.page = 20
 		on := n * 3 / len(servers)
 		for _, to := range []ServerState{ServerDead, ServerAlive, ServerLeft} {
@@ -125,7 +125,7 @@ func TestServerGoesInSteps(t *testing.T) {
 // TestServerReturnsWhileItGoes has a server come back, and leave, while its death is being told.
 func TestServerReturnsWhileItGoes(t *testing.T) {
 	t.Parallel()
-	m, servers := chunksOn(t, 100)
+	m, servers := newMachineWithChunks(t, 100)
 	put := func(to ServerState) {
 		t.Helper()
 		row := Server{ID: servers[0], Role: lcfs.RoleChunkserver, State: to, Boot: 1}
@@ -161,7 +161,7 @@ func TestServerReturnsWhileItGoes(t *testing.T) {
 // still being told to older ones: the masters keep what it lacks until it has that.
 func TestNewChunkOnServerThatIsBack(t *testing.T) {
 	t.Parallel()
-	m, servers := chunksOn(t, 10)
+	m, servers := newMachineWithChunks(t, 10)
 	put := func(to ServerState) {
 		row := Server{ID: servers[0], Role: lcfs.RoleChunkserver, State: to, Boot: 1}
 		if r := applyNext(t, m, &PutServer{row}); r.Kind != 0 {
@@ -196,7 +196,7 @@ func TestNewChunkOnServerThatIsBack(t *testing.T) {
 // chunks have all their replicas at every step; the older ones get them as the sweep goes on.
 func TestNewChunksCountAtOnce(t *testing.T) {
 	t.Parallel()
-	m, servers := chunksOn(t, 10) // each server has three, and the first two share none
+	m, servers := newMachineWithChunks(t, 10) // each server has three, and the first two share none
 	m.tx.page = 2
 	ok := func(cmd Command) *Result {
 		t.Helper()
@@ -243,7 +243,7 @@ func TestNewChunksCountAtOnce(t *testing.T) {
 // TestClassesOfDeadBytes checks that chunks are found by their share of garbage.
 func TestClassesOfDeadBytes(t *testing.T) {
 	t.Parallel()
-	m, _ := chunksOn(t, 3)
+	m, _ := newMachineWithChunks(t, 3)
 	for i, live := range []int64{64 << 20, 50 << 20, 10 << 20} {
 		m.mu.Lock()
 		c := m.tx.loadChunk(lcfs.ChunkID(m.tx.withIncarnation(uint64(i + 1))))
@@ -266,7 +266,7 @@ func TestClassesOfDeadBytes(t *testing.T) {
 func BenchmarkGrowthServerDies(b *testing.B) {
 	for _, n := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(n*3/10), func(b *testing.B) {
-			m, servers := chunksOn(b, n)
+			m, servers := newMachineWithChunks(b, n)
 			m.tx.page = sweepStep
 			turn := func(to ServerState) {
 				applyNext(b, m, &PutServer{Server{ID: servers[0], Role: lcfs.RoleChunkserver, State: to, Boot: 1}})

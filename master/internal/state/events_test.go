@@ -10,7 +10,7 @@ import (
 
 // TestEvents: the newest stay, in order, under numbers of their own.
 func TestEvents(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	const batch = 7
 	for n := 0; n < MaxEvents+batch; n += batch {
@@ -40,7 +40,7 @@ func TestEvents(t *testing.T) {
 
 // TestSamples: there is one for each minute of the last day.
 func TestSamples(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	at := time.Date(2026, 12, 24, 13, 30, 0, 0, time.UTC)
 	for i := range MaxSamples + 3 {
@@ -64,7 +64,7 @@ func TestSamples(t *testing.T) {
 
 // TestLastReports checks that the state keeps a LastReport until an empty one deletes it.
 func TestLastReports(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	for _, step := range []struct{ tell, want []LastReport }{
 		{[]LastReport{{"a", "1"}, {"b", "1"}}, []LastReport{{"a", "1"}, {"b", "1"}}},
@@ -88,7 +88,7 @@ func TestLastReports(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	for _, value := range []string{"a", "b", ""} {
 		index++

@@ -85,23 +85,24 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-func pair(n int64) lcfs.Amount { return lcfs.Amount{Bytes: n, Files: n + 1} }
+func amountPair(n int64) lcfs.Amount { return lcfs.Amount{Bytes: n, Files: n + 1} }
 
 // projectRecords returns one of each row and command of projects.
 func projectRecords() []record {
-	reservation := Reservation{Project: 2, Session: lcfs.SessionID{3}, Held: pair(4), Renewed: 6}
+	reservation := Reservation{Project: 2, Session: lcfs.SessionID{3}, Held: amountPair(4), Renewed: 6}
 	ofSession := func(body Command) *entry { return &entry{Time: 1, Cmd: &SessionCommand{Body: body}} }
 	return []record{
 		&totals{Applied: 1, format: projectFormat, Projects: 2},
 		&Project{ID: 1, Outer: 2, Top: 3, Label: "a", Created: 4, Creator: [32]byte{5}, Domain: 6, Deleted: true,
-			Quota: pair(7), Own: Rules{Replicas: 9, NoSnapshots: true}, Used: pair(10), Reserved: pair(12)},
+			Quota: amountPair(7), Own: Rules{Replicas: 9, NoSnapshots: true},
+			Used: amountPair(10), Reserved: amountPair(12)},
 		&reservation,
 		ofSession(&CreateProject{ID: 2, Creator: [32]byte{3}}),
-		ofSession(&SetProject{ID: 2, Parts: PartBytes | PartReplicas | PartLabel, Quota: pair(3),
+		ofSession(&SetProject{ID: 2, Parts: PartBytes | PartReplicas | PartLabel, Quota: amountPair(3),
 			Rules: Rules{Replicas: 5, NoSnapshots: true}, Label: "a"}),
 		ofSession(&SetProject{ID: 2, Parts: PartFiles | PartSnapshots}),
 		ofSession(&DeleteProject{ID: 2}),
-		ofSession(&ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}),
+		ofSession(&ReserveRoom{Project: 2, Keep: amountPair(3), Need: amountPair(5), Want: amountPair(7)}),
 		&entry{Time: 1, Cmd: &ExpireReservation{reservation}},
 		&omission{Top: 1, Outer: 2, Since: 3},
 		&Chunk{ID: 1, Live: 9, Replicas: []Replica{{"cs1", 2, ReplicaGood, 0}}, Asked: 3, Ruled: RuledBytes{4, 0, 5}},
@@ -111,7 +112,8 @@ func projectRecords() []record {
 		&ruleChange{Project: 1, Chunk: 2},
 		&Levels{1, 2},
 		ofSession(&Commit{Rows: []byte{2}, After: 3}),
-		ofSession(&OverdrawRoom{ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}}),
+		ofSession(&OverdrawRoom{ReserveRoom{Project: 2, Keep: amountPair(3), Need: amountPair(5),
+			Want: amountPair(7)}}),
 	}
 }
 

@@ -48,16 +48,16 @@ func allRows(m *Machine, f func(key, val []byte)) {
 	})
 }
 
-// digest is over all rows.
-func digest(m *Machine) string {
+// digestRows is over all rows.
+func digestRows(m *Machine) string {
 	sum := blake3.New(32, nil)
 	allRows(m, func(key, val []byte) { fmt.Fprintf(sum, "%q=%q\n", key, val) })
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// dump describes each row in words; indexes (tOpen, tUnfin, tHeld) are checked against the chunks
-// instead.
-func dump(m *Machine) map[string]string {
+// describeRows describes each row in words; indexes (tOpen, tUnfin, tHeld) are checked against the
+// chunks instead.
+func describeRows(m *Machine) map[string]string {
 	rows := map[string]string{}
 	allRows(m, func(key, val []byte) {
 		if text := describeRow(key, val); text != "" {
@@ -122,7 +122,7 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprint("version ", val[1])
 	case tResult:
 		r := mustParse(key, val, parseRecord[recordedResult])
-		return fmt.Sprintf("answer %c %d: %s", key[1], be.Uint64(key[17:]), describe(&r.Result))
+		return fmt.Sprintf("answer %c %d: %s", key[1], be.Uint64(key[17:]), describeResult(&r.Result))
 	case tRange:
 		return fmt.Sprintf("range %d of %c", be.Uint64(key[1:]), val[1])
 	case tToken:

@@ -31,7 +31,7 @@ func TestVerify(t *testing.T) {
 			t.Fatalf("after %d steps: %v", steps, err)
 		}
 	}
-	scribble(t, filepath.Join(w.m.cfg.Dir, fileName), func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
+	modifyFileInPlace(t, filepath.Join(w.m.cfg.Dir, fileName), func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
 	var err error
 	for more := true; more; {
 		more, err = s.Verify(100)
@@ -41,8 +41,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// scribble changes a file that others may have open.
-func scribble(t *testing.T, path string, f func(b []byte)) {
+// modifyFileInPlace changes a file that others may have open.
+func modifyFileInPlace(t *testing.T, path string, f func(b []byte)) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestDamageBehind(t *testing.T) {
 	for range 1000 {
 		w.step()
 	}
-	want, path := digest(w.m), filepath.Join(w.m.cfg.Dir, fileName)
+	want, path := digestRows(w.m), filepath.Join(w.m.cfg.Dir, fileName)
 	if err := w.m.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestDamageBehind(t *testing.T) {
 		if i == 1000 {
 			t.Fatalf("only %d of %d changes were found behind", behind, i)
 		}
-		b, dir := flipped(whole, 2*os.Getpagesize()+rnd.IntN(len(whole)-2*os.Getpagesize())), t.TempDir()
+		b, dir := withBitFlipped(whole, 2*os.Getpagesize()+rnd.IntN(len(whole)-2*os.Getpagesize())), t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, fileName), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func TestDamageBehind(t *testing.T) {
 			continue
 		}
 		m := openTest(t, dir)
-		if digest(m) != want && m.AppliedIndex() > 0 { // 0: how many pages a leaf has is read only now
+		if digestRows(m) != want && m.AppliedIndex() > 0 { // 0: how many pages a leaf has is read only now
 			t.Error("damage was not found")
 		}
 		if err := m.Close(); err != nil {
@@ -142,7 +142,7 @@ func TestAnew(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	scribble(t, path, func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
+	modifyFileInPlace(t, path, func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
 	if err := writeIntactMark(path, false); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestDeadProcess(t *testing.T) {
 	whole("died after it had looked at all", true)
 	m = openTest(t, m.cfg.Dir)
 	die()
-	scribble(t, path+intactSuffix, func(b []byte) { b[len(b)-2] ^= 1 })
+	modifyFileInPlace(t, path+intactSuffix, func(b []byte) { b[len(b)-2] ^= 1 })
 	whole("the machine was started again", false)
 	m = openTest(t, m.cfg.Dir)
 	m.cfg.Fatal = func(error) { runtime.Goexit() }

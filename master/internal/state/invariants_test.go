@@ -63,7 +63,7 @@ func checkState(t testing.TB, m *Machine) {
 		delete(live, c.ID)
 		delete(redo, c.ID)
 		if c.State != ChunkDoomed {
-			want.Chunks[indexes.live(&c, servers)]++
+			want.Chunks[indexes.lossesUntilUnreadable(&c, servers)]++
 		}
 		checkIndex(t, &c, indexed)
 	}
@@ -73,7 +73,7 @@ func checkState(t testing.TB, m *Machine) {
 	past.check(t, m)
 	takeCensus(m).check(t)
 	indexes.check(t, chunks, servers)
-	checkStakes(t, m, chunks, func(c *Chunk) int { return indexes.live(c, servers) })
+	checkStakes(t, m, chunks, func(c *Chunk) int { return indexes.lossesUntilUnreadable(c, servers) })
 	checkTotals(t, m, want)
 }
 

@@ -37,7 +37,7 @@ func TestSnapshot(t *testing.T) {
 	for range 100 {
 		w.step()
 	}
-	want, applied, content := digest(w.m), w.m.AppliedIndex(), w.content()
+	want, applied, content := digestRows(w.m), w.m.AppliedIndex(), w.content()
 	s, err := w.m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -54,35 +54,36 @@ func TestSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other, _ := formatted(t)
+	other, _ := newFormattedMachine(t)
 	defer func() { other.Close() }()
-	old := digest(other)
-	for _, bad := range [][]byte{nil, b.Bytes()[:b.Len()/2], b.Bytes()[:b.Len()-5], flipped(b.Bytes(), b.Len()/2),
-		flipped(b.Bytes(), 8)} {
-		if err := other.Restore(bytes.NewReader(bad)); err == nil || digest(other) != old {
+	old := digestRows(other)
+	for _, bad := range [][]byte{nil, b.Bytes()[:b.Len()/2], b.Bytes()[:b.Len()-5],
+		withBitFlipped(b.Bytes(), b.Len()/2),
+		withBitFlipped(b.Bytes(), 8)} {
+		if err := other.Restore(bytes.NewReader(bad)); err == nil || digestRows(other) != old {
 			t.Fatalf("a damaged snapshot of %d bytes changed the state: %v", len(bad), err)
 		}
 	}
 	if err := other.Restore(bytes.NewReader(b.Bytes())); err != nil {
 		t.Fatal(err)
 	}
-	if other.AppliedIndex() != applied || digest(other) != want {
+	if other.AppliedIndex() != applied || digestRows(other) != want {
 		t.Fatal("the restored state differs")
 	}
 	checkNames(t, other, content)
 	other.Apply(w.log) // from there on
-	if digest(other) != digest(w.m) {
+	if digestRows(other) != digestRows(w.m) {
 		t.Fatal("the restored state goes on otherwise")
 	}
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if other = openTest(t, other.cfg.Dir); digest(other) != digest(w.m) {
+	if other = openTest(t, other.cfg.Dir); digestRows(other) != digestRows(w.m) {
 		t.Fatal("the restored state is not what is on disk")
 	}
 }
 
-func flipped(b []byte, at int) []byte {
+func withBitFlipped(b []byte, at int) []byte {
 	b = bytes.Clone(b)
 	b[at] ^= 1
 	return b
@@ -90,7 +91,7 @@ func flipped(b []byte, at int) []byte {
 
 // TestConcurrentReaders has views and snapshots beside commands: each sees a whole number of them.
 func TestConcurrentReaders(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	entries := createEntries(t, index, 1500, 10)
 	done := make(chan struct{})
@@ -118,7 +119,7 @@ func TestConcurrentReaders(t *testing.T) {
 			if err := m.flush(); err != nil {
 				t.Error(err)
 			}
-			digest(m)
+			digestRows(m)
 		}
 	})
 	for len(entries) > 0 {
@@ -168,7 +169,7 @@ func TestFlushMeanwhile(t *testing.T) {
 			for range 30 {
 				w.step()
 			}
-			digest(w.m)
+			digestRows(w.m)
 		}
 	}})
 	if err := w.m.flush(); err != nil {
@@ -216,13 +217,13 @@ func TestFullDisk(t *testing.T) {
 	w.m.mu.Unlock()
 	w.step()
 	w.m.setStore(real)
-	want := digest(w.m)
+	want := digestRows(w.m)
 	if err := w.m.flush(); err != nil {
 		t.Fatal(err)
 	}
 	m := openTest(t, copyState(t, w.m))
 	defer m.Close()
-	if digest(m) != want {
+	if digestRows(m) != want {
 		t.Error("the file has another state")
 	}
 }
@@ -270,7 +271,7 @@ func TestUnknownCommand(t *testing.T) {
 // state: it would leave notes of silent sessions in it that do not hold any more, and later
 // masters would believe them.
 func TestOlderMaster(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	older := func() error { // how the first version reads the row
 		var row []byte
 		allRows(m, func(key, val []byte) {
@@ -288,11 +289,11 @@ func TestOlderMaster(t *testing.T) {
 		if err := older(); !errors.Is(err, lcfs.VersionMismatch) {
 			t.Errorf("an older master takes the state: %v", err)
 		}
-		before := digest(m)
+		before := digestRows(m)
 		if err := m.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if m = openTest(t, m.cfg.Dir); digest(m) != before {
+		if m = openTest(t, m.cfg.Dir); digestRows(m) != before {
 			t.Error("the state is another one after a restart")
 		}
 	}
@@ -304,9 +305,9 @@ func TestOlderMaster(t *testing.T) {
 // TestSums compares masters as of entries that both have. The sum of an older leader stops
 // none.
 func TestSums(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
-	same, _ := formatted(t)
+	same, _ := newFormattedMachine(t)
 	defer same.Close()
 	entries := createEntries(t, index, 100, 1)
 	last := entries[len(entries)-1].Index
@@ -410,7 +411,7 @@ func TestRedoLimits(t *testing.T) {
 		from := max(c.Length, lcfs.ChunkHeaderSize)
 		k := meta.ChunkCommit{Chunk: c.ID, Old: c.Length, Length: from + by, Root: rootOf(1), RedoOff: from,
 			Redo: bytes.Repeat([]byte{byte(from)}, int(by))}
-		r := w.apply(w.mount(&Commit{Rows: (&meta.Commit{Chunks: []meta.ChunkCommit{k}}).Append(nil)}))
+		r := w.apply(w.sessionCommand(&Commit{Rows: (&meta.Commit{Chunks: []meta.ChunkCommit{k}}).Append(nil)}))
 		if r.Kind == 0 {
 			c.Length = k.Length
 		}
@@ -418,7 +419,7 @@ func TestRedoLimits(t *testing.T) {
 	}
 	full := 0
 	for ; full < lcfs.MaxRedoCluster/lcfs.MaxRedoChunk; full++ {
-		c := &Chunk{ID: w.ok(w.mount(&OpenChunk{Servers: fourServers[:1]})).Chunk}
+		c := &Chunk{ID: w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:1]})).Chunk}
 		for range lcfs.MaxRedoChunk / lcfs.MaxRedoCommand {
 			if r := grow(c, lcfs.MaxRedoCommand); r.Kind != 0 {
 				t.Fatal(r.Err())
@@ -434,11 +435,11 @@ func TestRedoLimits(t *testing.T) {
 			}
 		})
 	}
-	c := &Chunk{ID: w.ok(w.mount(&OpenChunk{Servers: fourServers[:1]})).Chunk}
+	c := &Chunk{ID: w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:1]})).Chunk}
 	if r := grow(c, 1); r.Kind != lcfs.Limit {
 		t.Fatalf("more than a cluster may have: %v", r.Err())
 	}
-	w.ok(w.mount(&CloseChunk{c.ID - 1}))
+	w.mustApply(w.sessionCommand(&CloseChunk{c.ID - 1}))
 	if r := grow(c, 1); r.Kind != 0 {
 		t.Fatalf("after redo was dropped: %v", r.Err())
 	}
@@ -457,7 +458,7 @@ func testFreeInSteps(t *testing.T, free func(lcfs.Ino) Command) {
 	defer w.m.Close()
 	ino := w.next
 	n := inodeOf(ino, meta.TypeFile)
-	chunk := w.ok(w.mount(&OpenChunk{Servers: fourServers[:1]})).Chunk
+	chunk := w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:1]})).Chunk
 	grow := meta.ChunkCommit{Chunk: chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}
 	const rows = 2000
 	for i := range 5 {
@@ -467,10 +468,10 @@ func testFreeInSteps(t *testing.T, free func(lcfs.Ino) Command) {
 			c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Off: int64(i*rows+j) * 100,
 				Len: 50, Chunk: chunk, Block: 64, Sealed: 50}})
 		}
-		w.ok(w.mount(&Commit{Rows: c.Append(nil)}))
+		w.mustApply(w.sessionCommand(&Commit{Rows: c.Append(nil)}))
 	}
 	steps := 1
-	for ; w.ok(free(ino)).More; steps++ {
+	for ; w.mustApply(free(ino)).More; steps++ {
 		checkState(t, w.m)
 	}
 	if checkState(t, w.m); steps != 3 {
@@ -508,7 +509,7 @@ func FuzzEntry(f *testing.F) {
 }
 
 func FuzzSnapshot(f *testing.F) {
-	m, _ := formatted(f)
+	m, _ := newFormattedMachine(f)
 	defer m.Close()
 	s, err := m.Snapshot()
 	if err != nil {

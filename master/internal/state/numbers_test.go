@@ -8,7 +8,7 @@ import (
 
 // TestNumbersEnd: numbers that would belong to another group of masters are never given.
 func TestNumbersEnd(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	m.mu.Lock()
 	m.totals.NextChunk, m.totals.NextRange = 1<<lcfs.GroupBits, 1<<lcfs.GroupBits/RangeUnit-1

@@ -52,7 +52,7 @@ func (v *coldView) Get(key []byte) []byte {
 // however many they read, and whether there is a snapshot or not.
 func TestFetch(t *testing.T) {
 	for i, files := range []int{100, 1000, 1000} {
-		m, index := formatted(t)
+		m, index := newFormattedMachine(t)
 		if i == 2 {
 			applyNext(t, m, &TakeSnapshot{Name: "s"})
 			index++
@@ -88,7 +88,7 @@ func TestFetch(t *testing.T) {
 
 // TestFetchListed does the same for inodes that come with a listing.
 func TestFetchListed(t *testing.T) {
-	m, _ := formatted(t)
+	m, _ := newFormattedMachine(t)
 	defer m.Close()
 	real := m.store
 	s := &coldStore{store: real, locked: map[string]bool{}}
@@ -103,7 +103,7 @@ func TestFetchListed(t *testing.T) {
 
 // TestFetchReplaced reads ahead while a snapshot from another master takes the store's place.
 func TestFetchReplaced(t *testing.T) {
-	m, _ := formatted(t)
+	m, _ := newFormattedMachine(t)
 	s := &coldStore{store: m.store, locked: map[string]bool{}}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestFetchReplaced(t *testing.T) {
 // TestFetchWritten changes rows that are on the disk alone: what a transaction reads is fetched
 // before it begins.
 func TestFetchWritten(t *testing.T) {
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	entries := createEntries(t, index, 100, 50)
 	m.Apply(entries)
 	real := m.store

@@ -35,7 +35,7 @@ func (c *census) checkMetadata(t testing.TB) {
 	t.Helper()
 	sums := map[lcfs.ProjectID]int64{}
 	for ino, cost := range c.metadata {
-		for _, p := range c.around(c.number(ino)) {
+		for _, p := range c.projectChain(c.projectOf(ino)) {
 			sums[p.ID] += cost
 		}
 	}
@@ -46,13 +46,13 @@ func (c *census) checkMetadata(t testing.TB) {
 	}
 }
 
-// annotate sets, replaces and removes attributes and windows, also twice in one commit.
-func (w *tenants) annotate(s *tenant) {
-	c, ino := &meta.Commit{}, w.file()
+// changeAttributes sets, replaces and removes attributes and windows, also twice in one commit.
+func (w *tenants) changeAttributes(s *tenant) {
+	c, ino := &meta.Commit{}, w.pickFile()
 	if ino == 0 {
 		return
 	}
-	w.record(c, ino)
+	w.recordInCommit(c, ino)
 	for range 1 + w.rnd.IntN(4) {
 		x := meta.Xattr{Ino: ino, Name: bytes.Repeat([]byte{'n'}, w.rnd.IntN(3))}
 		switch w.rnd.IntN(5) {
@@ -71,11 +71,11 @@ func (w *tenants) annotate(s *tenant) {
 // upgrade reaches Release7 at a step of a run, and then counts a few rows in each step.
 func (w *tenants) upgrade(step, at int) {
 	if step == at {
-		w.do(&RaiseClusterVersion{Release7})
+		w.applyLeaderCommand(&RaiseClusterVersion{Release7})
 	}
 	counting := false
 	if w.m.View(func(v *View) { counting = step >= at && v.NeedsMetadataCount() }); counting {
-		w.do(&CountMetadata{})
+		w.applyLeaderCommand(&CountMetadata{})
 	}
 }
 
@@ -84,29 +84,29 @@ func (w *tenants) upgrade(step, at int) {
 func TestMetadataBeyondAllowance(t *testing.T) {
 	w := newTenants(t, 1, map[string]int{})
 	defer w.m.Close()
-	w.do(&RaiseClusterVersion{Release7})
+	w.applyLeaderCommand(&RaiseClusterVersion{Release7})
 	c, s := &meta.Commit{}, w.sessions[0]
 	w.send("number", s, 0, &CreateProject{ID: 1})
 	w.send("set", s, 0, &SetProject{ID: 1, Parts: PartBytes, Quota: lcfs.Amount{Bytes: 1}})
-	top := w.add(c, s, lcfs.RootIno, meta.TypeDir, 1)
-	w.name(c, lcfs.RootIno, top)
-	file := w.add(c, s, top, meta.TypeFile, 1)
-	w.name(c, top, file)
+	top := w.addInode(c, s, lcfs.RootIno, meta.TypeDir, 1)
+	w.addName(c, lcfs.RootIno, top)
+	file := w.addInode(c, s, top, meta.TypeFile, 1)
+	w.addName(c, top, file)
 	w.send("claim", s, 0, &Commit{Rows: c.Append(nil)})
 	for name := range byte(65) {
 		c = &meta.Commit{Xattrs: []meta.Xattr{{Ino: file, Name: []byte{name}, Value: make([]byte, lcfs.MaxXattr)}}}
-		w.record(c, file)
+		w.recordInCommit(c, file)
 		w.send("annotate", s, 0, &Commit{Rows: c.Append(nil)})
 	}
 	move := func(to lcfs.Ino, verdict lcfs.Kind, exhausted bool) {
 		c := &meta.Commit{}
 		for _, d := range w.now.names {
 			if d.Ino == file {
-				w.unname(c, d)
+				w.removeName(c, d)
 			}
 		}
-		w.name(c, to, file)
-		w.cross(c, file)
+		w.addName(c, to, file)
+		w.markCrossing(c, file)
 		w.send("cross", s, verdict, &Commit{Rows: c.Append(nil)})
 		w.m.View(func(v *View) {
 			if left := v.MetadataLeft(1); exhausted != (left < 0) {

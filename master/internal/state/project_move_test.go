@@ -9,46 +9,48 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// cross marks an inode in a commit as a mount does that renames it across a border.
-func (w *tenants) cross(c *meta.Commit, ino lcfs.Ino) { w.record(c, ino).Quota = meta.Crossing }
+// markCrossing marks an inode in a commit as a mount does that renames it across a border.
+func (w *tenants) markCrossing(c *meta.Commit, ino lcfs.Ino) {
+	w.recordInCommit(c, ino).Quota = meta.Crossing
+}
 
-// weight returns the use and the reserved room that go with an inode, and the number that they
-// leave.
-func (c *census) weight(ino lcfs.Ino) (used, reserved lcfs.Amount, from lcfs.ProjectID) {
-	if p := c.projects[c.number(ino)]; p.Top == ino {
+// usageOfInode returns the use and the reserved room that go with an inode, and the number that
+// they leave.
+func (c *census) usageOfInode(ino lcfs.Ino) (used, reserved lcfs.Amount, from lcfs.ProjectID) {
+	if p := c.projects[c.projectOf(ino)]; p.Top == ino {
 		return p.Used, p.Reserved, p.Outer
 	}
 	used.Files = 1
 	for _, e := range c.extents[ino] {
 		used.Bytes += int64(e.Len)
 	}
-	return used, reserved, c.number(ino)
+	return used, reserved, c.projectOf(ino)
 }
 
 // moveVerdict predicts the verdict for a marked rename of an inode into a directory.
 func (c *census) moveVerdict(ino, dir lcfs.Ino) (verdict lcfs.Kind) {
-	n, own, to := c.inodes[ino], c.projects[c.number(ino)], c.number(dir)
+	n, own, to := c.inodes[ino], c.projects[c.projectOf(ino)], c.projectOf(dir)
 	switch {
-	case !c.crosses(dir, ino):
+	case !c.crossesBorder(dir, ino):
 		return 0
 	case n.IsDir() && (own.Top != ino || own.Deleted) || !n.IsDir() && n.Nlink > 1:
 		return lcfs.CrossDomain
 	}
 	for id := range c.projects {
-		at := slices.IndexFunc(c.around(id), func(p Project) bool { return p.Top == ino })
-		if at >= 0 && at+1+len(c.around(c.border(to))) > lcfs.MaxProjectDepth {
+		at := slices.IndexFunc(c.projectChain(id), func(p Project) bool { return p.Top == ino })
+		if at >= 0 && at+1+len(c.projectChain(c.rulingProject(to))) > lcfs.MaxProjectDepth {
 			return lcfs.TooManyLinks
 		}
 	}
-	used, reserved, from := c.weight(ino)
+	used, reserved, from := c.usageOfInode(ino)
 	both := used.Add(reserved)
-	for _, p := range c.around(to) {
+	for _, p := range c.projectChain(to) {
 		over := func(total lcfs.Amount) bool {
 			return p.Quota.Bytes > 0 && both.Bytes > 0 && total.Bytes > p.Quota.Bytes ||
 				p.Quota.Files > 0 && total.Files > p.Quota.Files
 		}
 		switch {
-		case slices.Contains(c.around(from), p):
+		case slices.Contains(c.projectChain(from), p):
 		case over(p.Used.Add(used)):
 			return lcfs.Quota
 		case over(p.Used.Add(p.Reserved).Add(both)):
@@ -65,15 +67,15 @@ func (w *tenants) exchange(s *tenant) {
 		return
 	}
 	for _, pair := range [][2]meta.Dentry{{a, b}, {b, a}} {
-		w.unname(c, pair[0])
-		w.name(c, pair[1].Parent, pair[0].Ino)
-		w.cross(c, pair[0].Ino)
+		w.removeName(c, pair[0])
+		w.addName(c, pair[1].Parent, pair[0].Ino)
+		w.markCrossing(c, pair[0].Ino)
 	}
 	w.send("exchange", s, anyKind, &Commit{Rows: c.Append(nil)})
 }
 
-// marked returns the inodes that a command marks with meta.Crossing.
-func marked(cmd any) map[lcfs.Ino]bool {
+// crossingInodes returns the inodes that a command marks with meta.Crossing.
+func crossingInodes(cmd any) map[lcfs.Ino]bool {
 	if k, ok := cmd.(*Commit); ok {
 		if c, err := meta.ParseCommit(k.Rows); err == nil {
 			return c.Crossers()
@@ -85,11 +87,11 @@ func marked(cmd any) map[lcfs.Ino]bool {
 // rename sends a marked rename of an inode to the top of a project, and returns the verdict.
 func (w *ruleWorld) rename(ino lcfs.Ino, to lcfs.ProjectID) lcfs.Kind {
 	was := maps.Clone(w.inodes)
-	c, n := &meta.Commit{Removed: w.name(ino)}, w.inodes[ino]
+	c, n := &meta.Commit{Removed: w.dentriesOf(ino)}, w.inodes[ino]
 	from := n.Parent
 	n.Parent, n.ParentFID = w.tops[to], fidOf(w.tops[to])
 	w.inodes[ino] = n
-	c.Dentries = w.name(ino)
+	c.Dentries = w.dentriesOf(ino)
 	for _, of := range slices.Compact(slices.Sorted(slices.Values([]lcfs.Ino{from, n.Parent, ino}))) {
 		rec := w.inodes[of]
 		rec.V++
@@ -98,14 +100,14 @@ func (w *ruleWorld) rename(ino lcfs.Ino, to lcfs.ProjectID) lcfs.Kind {
 		}
 		c.Inodes = append(c.Inodes, rec)
 	}
-	kind := w.apply(w.mount(&Commit{Rows: c.Append(nil)})).Kind
+	kind := w.apply(w.sessionCommand(&Commit{Rows: c.Append(nil)})).Kind
 	if kind != 0 {
 		w.inodes = was
 	}
 	return kind
 }
 
-func (w *ruleWorld) renames(ino lcfs.Ino, to lcfs.ProjectID, want lcfs.Kind) {
+func (w *ruleWorld) expectRename(ino lcfs.Ino, to lcfs.ProjectID, want lcfs.Kind) {
 	w.t.Helper()
 	if got := w.rename(ino, to); got != want {
 		w.t.Fatalf("the rename of inode %d into project %d has the verdict %d, want %d", ino, to, got, want)
@@ -121,7 +123,7 @@ func (w *ruleWorld) grow(ino lcfs.Ino, number lcfs.Ino, chunk lcfs.ChunkID, exte
 		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Len: length, Chunk: chunk,
 			Off: int64(len(w.files[ino])+i) * lcfs.WindowSize, Block: lcfs.ChunkHeaderSize, Sealed: length}})
 	}
-	kind := w.apply(w.mount(&Commit{Rows: c.Append(nil)})).Kind
+	kind := w.apply(w.sessionCommand(&Commit{Rows: c.Append(nil)})).Kind
 	if n.Quota = 0; kind == 0 {
 		w.inodes[ino], w.files[ino] = n, append(w.files[ino], slices.Repeat([]lcfs.ChunkID{chunk}, extents)...)
 	}
@@ -133,52 +135,52 @@ func (w *ruleWorld) grow(ino lcfs.Ino, number lcfs.Ino, chunk lcfs.ChunkID, exte
 func TestMoveChangesReplicas(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.ok(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
-	w.project(1, 0, 1)
-	w.project(3, 0, 3)
-	w.project(4, 3, 0)
-	id := w.chunk(2, 0)
-	file := w.file(0, id)
-	w.renames(file, 3, lcfs.CrossDomain) // an older master may run
-	w.ok(&RaiseClusterVersion{Release5})
-	w.renames(file, 3, 0)
-	w.wants(id, 3, "the file has moved in")
-	w.ok(&TakeSnapshot{Name: "s"})
-	w.renames(file, 1, 0)
-	w.wants(id, 3, "a snapshot has the file in its old project")
+	w.mustApply(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
+	w.createProject(1, 0, 1)
+	w.createProject(3, 0, 3)
+	w.createProject(4, 3, 0)
+	id := w.openChunk(2, 0)
+	file := w.createFile(0, id)
+	w.expectRename(file, 3, lcfs.CrossDomain) // an older master may run
+	w.mustApply(&RaiseClusterVersion{Release5})
+	w.expectRename(file, 3, 0)
+	w.expectReplicas(id, 3, "the file has moved in")
+	w.mustApply(&TakeSnapshot{Name: "s"})
+	w.expectRename(file, 1, 0)
+	w.expectReplicas(id, 3, "a snapshot has the file in its old project")
 	w.dropSnapshot(w.m.totals.Latest)
-	w.wants(id, 1, "the snapshot is gone")
+	w.expectReplicas(id, 1, "the snapshot is gone")
 
-	w.renames(file, 4, 0)
-	w.wants(id, 3, "the file is in an inner project")
-	w.renames(w.tops[4], 1, 0)
-	w.settle()
-	w.wants(id, 1, "the inner project has another outer one")
-	w.renames(w.tops[3], 4, 0)
-	w.renames(file, 3, 0)
-	w.settle()
-	w.wants(id, 3, "a moved project keeps its own number")
+	w.expectRename(file, 4, 0)
+	w.expectReplicas(id, 3, "the file is in an inner project")
+	w.expectRename(w.tops[4], 1, 0)
+	w.sweepUntilDone()
+	w.expectReplicas(id, 1, "the inner project has another outer one")
+	w.expectRename(w.tops[3], 4, 0)
+	w.expectRename(file, 3, 0)
+	w.sweepUntilDone()
+	w.expectReplicas(id, 3, "a moved project keeps its own number")
 }
 
 func TestMoveLimits(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.ok(&RaiseClusterVersion{Release5})
+	w.mustApply(&RaiseClusterVersion{Release5})
 	for id := range lcfs.ProjectID(lcfs.MaxProjectDepth - 1) {
-		w.project(id+1, id, 0)
+		w.createProject(id+1, id, 0)
 	}
-	w.project(20, 0, 0)
-	w.project(21, 20, 0)
-	w.renames(w.tops[20], lcfs.MaxProjectDepth-1, lcfs.TooManyLinks)
-	w.renames(w.tops[20], lcfs.MaxProjectDepth-2, 0)
+	w.createProject(20, 0, 0)
+	w.createProject(21, 20, 0)
+	w.expectRename(w.tops[20], lcfs.MaxProjectDepth-1, lcfs.TooManyLinks)
+	w.expectRename(w.tops[20], lcfs.MaxProjectDepth-2, 0)
 
-	id, file := w.chunk(2, 0), w.file(1)
+	id, file := w.openChunk(2, 0), w.createFile(1)
 	for range 8 {
 		w.grow(file, 0, id, maxMovedExtents/8, 1)
 	}
-	w.renames(file, 2, 0)
+	w.expectRename(file, 2, 0)
 	w.grow(file, 0, id, 1, 1)
-	w.renames(file, 1, lcfs.CrossDomain)
+	w.expectRename(file, 1, lcfs.CrossDomain)
 	checkState(t, w.m)
 }
 
@@ -187,19 +189,19 @@ func TestMoveLimits(t *testing.T) {
 func TestStrayBytes(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.ok(&RaiseClusterVersion{Release5})
-	w.project(1, 0, 0)
-	id, file, room := w.chunk(2, 0), w.file(1), lcfs.Amount{Bytes: 100}
-	w.ok(w.mount(&SetProject{ID: 1, Parts: PartBytes, Quota: room}))
-	w.ok(w.mount(&ReserveRoom{Project: 1, Need: room, Want: room}))
+	w.mustApply(&RaiseClusterVersion{Release5})
+	w.createProject(1, 0, 0)
+	id, file, room := w.openChunk(2, 0), w.createFile(1), lcfs.Amount{Bytes: 100}
+	w.mustApply(w.sessionCommand(&SetProject{ID: 1, Parts: PartBytes, Quota: room}))
+	w.mustApply(w.sessionCommand(&ReserveRoom{Project: 1, Need: room, Want: room}))
 	if got := w.grow(file, 0, id, 2, 100); got != lcfs.Quota {
 		t.Errorf("bytes without the mark have the verdict %d", got)
 	}
 	if got := w.grow(file, meta.Crossing, id, 2, 100); got != 0 || takeCensus(w.m).projects[1].Reserved != room {
 		t.Errorf("marked bytes have the verdict %d, and leave %s", got, describeProject(takeCensus(w.m).projects[1]))
 	}
-	w.ok(w.mount(&ReserveRoom{Project: 1}))
-	large := w.ok(w.mount(&OpenChunk{Servers: fourServers[:2]})).Chunk
+	w.mustApply(w.sessionCommand(&ReserveRoom{Project: 1}))
+	large := w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:2]})).Chunk
 	w.send(&meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: large, Length: lcfs.ChunkHeaderSize + 1<<15, Root: rootOf(1),
 		RedoOff: lcfs.ChunkHeaderSize, Redo: make([]byte, 1<<15)}}}, lcfs.RootIno)
 	for i, want := range []lcfs.Kind{0, lcfs.Quota} { // the second half has 100 bytes too many

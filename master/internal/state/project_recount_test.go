@@ -44,17 +44,17 @@ func takeCensus(m *Machine) *census {
 	return c
 }
 
-// around returns the project of a number and the projects around it. It ends also in a cycle.
-func (c *census) around(id lcfs.ProjectID) (list []Project) {
+// projectChain returns the project of a number and the projects around it. It ends also in a cycle.
+func (c *census) projectChain(id lcfs.ProjectID) (list []Project) {
 	for p, ok := c.projects[id]; ok && len(list) <= lcfs.MaxProjectDepth; p, ok = c.projects[p.Outer] {
 		list = append(list, p)
 	}
 	return list
 }
 
-// border returns the innermost project around a number that is not deleted, or 0.
-func (c *census) border(id lcfs.ProjectID) lcfs.ProjectID {
-	for _, p := range c.around(id) {
+// rulingProject returns the innermost project around a number that is not deleted, or 0.
+func (c *census) rulingProject(id lcfs.ProjectID) lcfs.ProjectID {
+	for _, p := range c.projectChain(id) {
 		if !p.Deleted {
 			return p.ID
 		}
@@ -62,18 +62,18 @@ func (c *census) border(id lcfs.ProjectID) lcfs.ProjectID {
 	return 0
 }
 
-func (c *census) number(ino lcfs.Ino) lcfs.ProjectID { return lcfs.ProjectID(c.inodes[ino].Quota) }
+func (c *census) projectOf(ino lcfs.Ino) lcfs.ProjectID { return lcfs.ProjectID(c.inodes[ino].Quota) }
 
-// crosses reports whether a name of an inode in a directory would cross a border.
-func (c *census) crosses(dir, ino lcfs.Ino) bool {
-	id := c.number(ino)
+// crossesBorder reports whether a name of an inode in a directory would cross a border.
+func (c *census) crossesBorder(dir, ino lcfs.Ino) bool {
+	id := c.projectOf(ino)
 	if p := c.projects[id]; p.Top == ino {
 		id = p.Outer
 	}
-	return c.border(id) != c.border(c.number(dir))
+	return c.rulingProject(id) != c.rulingProject(c.projectOf(dir))
 }
 
-func (c *census) held(id lcfs.ProjectID, sid lcfs.SessionID) lcfs.Amount {
+func (c *census) reservedBy(id lcfs.ProjectID, sid lcfs.SessionID) lcfs.Amount {
 	for _, r := range c.reservations {
 		if r.Project == id && r.Session == sid {
 			return r.Held
@@ -94,7 +94,7 @@ func (c *census) check(t testing.TB) {
 		for _, e := range c.extents[ino] {
 			own.Bytes += int64(e.Len)
 		}
-		for _, p := range c.around(c.number(ino)) {
+		for _, p := range c.projectChain(c.projectOf(ino)) {
 			used[p.ID] = used[p.ID].Add(own)
 		}
 	}
@@ -107,7 +107,7 @@ func (c *census) check(t testing.TB) {
 		if waits := p.Top == 0; waits != (p.Used.Files == 0) || waits && claimants[id] != 1 {
 			t.Errorf("%s, and %d sessions may claim it", describeProject(p), claimants[id])
 		}
-		if chain := c.around(id); len(chain) > lcfs.MaxProjectDepth || chain[len(chain)-1].Outer != 0 {
+		if chain := c.projectChain(id); len(chain) > lcfs.MaxProjectDepth || chain[len(chain)-1].Outer != 0 {
 			t.Errorf("%s lies too deep, in itself or in a project without a row", describeProject(p))
 		}
 		if top, ok := c.inodes[p.Top]; ok && (!top.IsDir() || top.Project() != id) {
@@ -115,7 +115,7 @@ func (c *census) check(t testing.TB) {
 		}
 	}
 	for _, d := range c.names {
-		if c.crosses(d.Parent, d.Ino) {
+		if c.crossesBorder(d.Parent, d.Ino) {
 			t.Errorf("the name %d/%s of inode %d crosses a border", d.Parent, d.Name, d.Ino)
 		}
 	}
@@ -133,12 +133,12 @@ func (c *census) countReservations(t testing.TB) (sums map[lcfs.ProjectID]lcfs.A
 		switch {
 		case !c.sessions[r.Session]:
 			t.Errorf("%s, but the session has ended", describeReservation(r))
-		case c.border(r.Project) == 0:
+		case c.rulingProject(r.Project) == 0:
 			t.Errorf("%s, which the session cannot return", describeReservation(r))
 		case !r.Held.Covers(lcfs.Amount{}) || isEmpty != (c.projects[r.Project].Top == 0):
 			t.Errorf("%s, in %s", describeReservation(r), describeProject(c.projects[r.Project]))
 		}
-		for _, p := range c.around(r.Project) {
+		for _, p := range c.projectChain(r.Project) {
 			sums[p.ID] = sums[p.ID].Add(r.Held)
 		}
 	}

@@ -51,8 +51,8 @@ func projectCommand(f []string, opt map[string]string) Command {
 	return k
 }
 
-// expire reads "expire SESSION PROJECT [late=1]".
-func (s *scripter) expire(f []string, late uint64) Command {
+// parseExpire reads "expire SESSION PROJECT [late=1]".
+func (s *scripter) parseExpire(f []string, late uint64) Command {
 	k := &ExpireReservation{}
 	s.m.View(func(v *View) { k.Reservation, _ = v.r.reservation(lcfs.ProjectID(atoi(f[2])), sidOf(f[1])) })
 	k.Renewed -= int64(late)

@@ -123,12 +123,12 @@ func newRuleWorld(t *testing.T, seed uint64) *ruleWorld {
 		w.inodes[lcfs.RootIno] = inodeOf(lcfs.RootIno, meta.TypeDir)
 		w.send(&meta.Commit{}, lcfs.RootIno)
 	}
-	w.settle()
+	w.sweepUntilDone()
 	return w
 }
 
-func (w *ruleWorld) settle() {
-	for w.ok(&Sweep{}).More {
+func (w *ruleWorld) sweepUntilDone() {
+	for w.mustApply(&Sweep{}).More {
 	}
 }
 
@@ -139,10 +139,10 @@ func (w *ruleWorld) send(c *meta.Commit, inos ...lcfs.Ino) {
 		n.V++
 		w.inodes[ino], c.Inodes = n, append(c.Inodes, n)
 	}
-	w.ok(w.mount(&Commit{Rows: c.Append(nil)}))
+	w.mustApply(w.sessionCommand(&Commit{Rows: c.Append(nil)}))
 }
 
-func (w *ruleWorld) name(ino lcfs.Ino) []meta.Dentry {
+func (w *ruleWorld) dentriesOf(ino lcfs.Ino) []meta.Dentry {
 	n := w.inodes[ino]
 	return []meta.Dentry{dentryOf(n.Parent, fmt.Sprint(ino), ino, n.Mode&meta.TypeMask)}
 }
@@ -155,42 +155,42 @@ func (w *ruleWorld) newInode(in lcfs.ProjectID, kind uint32, project lcfs.Projec
 	return n.Ino
 }
 
-func (w *ruleWorld) project(id, outer lcfs.ProjectID, replicas uint8) {
-	w.ok(w.mount(&CreateProject{ID: id}))
-	w.ask(id, replicas)
+func (w *ruleWorld) createProject(id, outer lcfs.ProjectID, replicas uint8) {
+	w.mustApply(w.sessionCommand(&CreateProject{ID: id}))
+	w.setReplicas(id, replicas)
 	w.tops[id] = w.newInode(outer, meta.TypeDir, id)
-	w.send(&meta.Commit{Dentries: w.name(w.tops[id])}, w.tops[outer], w.tops[id])
+	w.send(&meta.Commit{Dentries: w.dentriesOf(w.tops[id])}, w.tops[outer], w.tops[id])
 }
 
-func (w *ruleWorld) ask(id lcfs.ProjectID, replicas uint8) {
-	w.ok(w.mount(&SetProject{ID: id, Parts: PartReplicas, Rules: Rules{Replicas: replicas}}))
+func (w *ruleWorld) setReplicas(id lcfs.ProjectID, replicas uint8) {
+	w.mustApply(w.sessionCommand(&SetProject{ID: id, Parts: PartReplicas, Rules: Rules{Replicas: replicas}}))
 }
 
-// chunk opens a chunk on so many servers, and commits some bytes.
-func (w *ruleWorld) chunk(servers int, asked uint8) lcfs.ChunkID {
-	id := w.ok(w.mount(&OpenChunk{Servers: fourServers[:servers], Replicas: asked})).Chunk
+// openChunk opens a chunk on so many servers, and commits some bytes.
+func (w *ruleWorld) openChunk(servers int, asked uint8) lcfs.ChunkID {
+	id := w.mustApply(w.sessionCommand(&OpenChunk{Servers: fourServers[:servers], Replicas: asked})).Chunk
 	w.send(&meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: lcfs.ChunkHeaderSize + 200, Root: rootOf(1),
 		RedoOff: lcfs.ChunkHeaderSize, Redo: make([]byte, 200)}}}, lcfs.RootIno)
 	return id
 }
 
-func (w *ruleWorld) row(id lcfs.ChunkID) (c Chunk) {
+func (w *ruleWorld) chunkRow(id lcfs.ChunkID) (c Chunk) {
 	w.m.View(func(v *View) { c, _ = v.Chunk(id) })
 	return c
 }
 
 func (w *ruleWorld) finalize(id lcfs.ChunkID) {
-	w.ok(&CloseChunk{id})
-	c := w.row(id)
+	w.mustApply(&CloseChunk{id})
+	c := w.chunkRow(id)
 	for _, r := range c.Replicas {
 		w.apply(&ReportReplica{id, r.Server, r.Epoch, c.Length, c.Root})
 	}
 }
 
-// file creates a file with an extent in each chunk. As an old mount, it sends no project.
-func (w *ruleWorld) file(in lcfs.ProjectID, chunks ...lcfs.ChunkID) lcfs.Ino {
+// createFile creates a file with an extent in each chunk. As an old mount, it sends no project.
+func (w *ruleWorld) createFile(in lcfs.ProjectID, chunks ...lcfs.ChunkID) lcfs.Ino {
 	ino := w.newInode(in, meta.TypeFile, 0)
-	c := &meta.Commit{Dentries: w.name(ino)}
+	c := &meta.Commit{Dentries: w.dentriesOf(ino)}
 	for i, id := range chunks {
 		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Off: int64(i) * 100, Len: 100,
 			Chunk: id, Block: lcfs.ChunkHeaderSize, Sealed: 100 + lcfs.BlockOverhead}})
@@ -208,18 +208,18 @@ func (w *ruleWorld) cutLast(ino lcfs.Ino) {
 }
 
 func (w *ruleWorld) unlink(ino lcfs.Ino) {
-	w.send(&meta.Commit{Removed: w.name(ino)}, w.inodes[ino].Parent, ino)
+	w.send(&meta.Commit{Removed: w.dentriesOf(ino)}, w.inodes[ino].Parent, ino)
 	delete(w.files, ino)
-	w.ok(&FreeOrphan{ino})
+	w.mustApply(&FreeOrphan{ino})
 }
 
 func (w *ruleWorld) dropSnapshot(n uint64) {
-	w.ok(&DropSnapshot{Number: n})
-	for w.ok(&FreeSnapshot{Number: n}).More {
+	w.mustApply(&DropSnapshot{Number: n})
+	for w.mustApply(&FreeSnapshot{Number: n}).More {
 	}
 }
 
-func (w *ruleWorld) wanted(id lcfs.ChunkID) (n int) {
+func (w *ruleWorld) wantedReplicas(id lcfs.ChunkID) (n int) {
 	w.m.View(func(v *View) {
 		cluster, _ := v.Cluster()
 		c, _ := v.Chunk(id)
@@ -228,87 +228,87 @@ func (w *ruleWorld) wanted(id lcfs.ChunkID) (n int) {
 	return n
 }
 
-func (w *ruleWorld) wants(id lcfs.ChunkID, replicas int, when string) {
+func (w *ruleWorld) expectReplicas(id lcfs.ChunkID, replicas int, when string) {
 	w.t.Helper()
-	if checkState(w.t, w.m); w.wanted(id) != replicas {
-		w.t.Fatalf("%s: the chunk wants %d replicas, want %d", when, w.wanted(id), replicas)
+	if checkState(w.t, w.m); w.wantedReplicas(id) != replicas {
+		w.t.Fatalf("%s: the chunk wants %d replicas, want %d", when, w.wantedReplicas(id), replicas)
 	}
 }
 
 func TestChunkFollowsStrictestProject(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.project(1, 0, 1)
-	w.project(3, 0, 3)
-	w.project(4, 3, 0)
-	id := w.chunk(1, 1)
-	w.wants(id, 1, "it is empty")
-	w.file(1, id)
-	w.wants(id, 1, "it has a file with one replica")
-	w.ok(&PutSettings{Settings{Replicas: 4, MinReplicas: 2}})
-	w.wants(id, 2, "min-replicas is 2")
-	plain := w.file(0, id)
-	w.wants(id, 4, "the volume shares it")
-	w.ok(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
-	w.wants(id, 2, "the setting has fallen")
-	inner := w.file(4, id)
-	w.wants(id, 3, "an inner project shares it")
-	w.ask(3, 4)
-	w.settle()
-	w.wants(id, 4, "the outer project asks for more")
+	w.createProject(1, 0, 1)
+	w.createProject(3, 0, 3)
+	w.createProject(4, 3, 0)
+	id := w.openChunk(1, 1)
+	w.expectReplicas(id, 1, "it is empty")
+	w.createFile(1, id)
+	w.expectReplicas(id, 1, "it has a file with one replica")
+	w.mustApply(&PutSettings{Settings{Replicas: 4, MinReplicas: 2}})
+	w.expectReplicas(id, 2, "min-replicas is 2")
+	plain := w.createFile(0, id)
+	w.expectReplicas(id, 4, "the volume shares it")
+	w.mustApply(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
+	w.expectReplicas(id, 2, "the setting has fallen")
+	inner := w.createFile(4, id)
+	w.expectReplicas(id, 3, "an inner project shares it")
+	w.setReplicas(3, 4)
+	w.sweepUntilDone()
+	w.expectReplicas(id, 4, "the outer project asks for more")
 
-	w.ok(&TakeSnapshot{Name: "s"})
+	w.mustApply(&TakeSnapshot{Name: "s"})
 	for _, ino := range []lcfs.Ino{plain, inner, w.tops[4], w.tops[3]} {
 		w.unlink(ino)
 	}
-	w.wants(id, 4, "only a snapshot has the files, and their projects are gone")
+	w.expectReplicas(id, 4, "only a snapshot has the files, and their projects are gone")
 	w.dropSnapshot(w.m.totals.Latest)
-	w.wants(id, 1, "the snapshot is gone")
-	w.ok(w.mount(&DeleteProject{ID: 1}))
-	w.settle()
-	w.wants(id, 2, "its project is deleted")
+	w.expectReplicas(id, 1, "the snapshot is gone")
+	w.mustApply(w.sessionCommand(&DeleteProject{ID: 1}))
+	w.sweepUntilDone()
+	w.expectReplicas(id, 2, "its project is deleted")
 }
 
 // TestTrimChecksRule: the leader has planned a trim, and the rule rises before the command arrives.
 func TestTrimChecksRule(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.project(1, 0, 0)
-	w.project(3, 0, 3)
-	id := w.chunk(3, 0)
-	w.file(1, id)
+	w.createProject(1, 0, 0)
+	w.createProject(3, 0, 3)
+	id := w.openChunk(3, 0)
+	w.createFile(1, id)
 	w.finalize(id)
 	trim := func(server int) Command {
-		return &EraseReplica{Chunk: id, Server: fourServers[server], Epoch: w.row(id).Replicas[server].Epoch,
+		return &EraseReplica{Chunk: id, Server: fourServers[server], Epoch: w.chunkRow(id).Replicas[server].Epoch,
 			Proven: fourServers}
 	}
-	shared := w.file(3, id)
-	w.want(lcfs.Invalid, trim(2))
+	shared := w.createFile(3, id)
+	w.applyExpecting(lcfs.Invalid, trim(2))
 	w.unlink(shared)
-	w.ask(1, 3)
-	w.want(lcfs.Invalid, trim(2)) // before Sweep has reached the chunk
-	w.settle()
-	w.want(lcfs.Invalid, trim(2))
-	w.ask(1, 1)
-	w.settle()
-	w.ok(trim(2))
-	w.ok(trim(1))
-	w.want(lcfs.Invalid, trim(0))
+	w.setReplicas(1, 3)
+	w.applyExpecting(lcfs.Invalid, trim(2)) // before Sweep has reached the chunk
+	w.sweepUntilDone()
+	w.applyExpecting(lcfs.Invalid, trim(2))
+	w.setReplicas(1, 1)
+	w.sweepUntilDone()
+	w.mustApply(trim(2))
+	w.mustApply(trim(1))
+	w.applyExpecting(lcfs.Invalid, trim(0))
 }
 
 func TestRuleChangesInSteps(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.project(1, 0, 0)
-	w.project(2, 0, 0)
+	w.createProject(1, 0, 0)
+	w.createProject(2, 0, 0)
 	const chunks = 40
 	for range chunks {
-		w.file(1, w.chunk(2, 0))
-		w.file(2, w.chunk(2, 0))
+		w.createFile(1, w.openChunk(2, 0))
+		w.createFile(2, w.openChunk(2, 0))
 	}
-	w.ask(2, 3)
+	w.setReplicas(2, 3)
 	for done := uint64(0); done < chunks; {
-		more := w.ok(&Sweep{}).More
+		more := w.mustApply(&Sweep{}).More
 		var n Tally
 		w.m.View(func(v *View) { n = v.CountChunks() })
 		under, _ := n.CountUneven(len(fourServers))
@@ -329,9 +329,9 @@ func TestRandomRules(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newRuleWorld(t, seed)
-			w.ok(&RaiseClusterVersion{Release5})
+			w.mustApply(&RaiseClusterVersion{Release5})
 			for i, outer := range []lcfs.ProjectID{0, 0, 1, 3, 2} {
-				w.project(lcfs.ProjectID(i+1), outer, uint8(w.rnd.IntN(4)))
+				w.createProject(lcfs.ProjectID(i+1), outer, uint8(w.rnd.IntN(4)))
 			}
 			for i := range 600 {
 				if w.randomStep(i); i%10 == 0 {
@@ -371,39 +371,40 @@ func (w *ruleWorld) randomStep(i int) {
 	w.m.View(func(v *View) { snapshots = v.Snapshots() })
 	switch n := w.rnd.IntN(48); {
 	case n < 6 || file == 0:
-		id := w.chunk(2+w.rnd.IntN(2), uint8(w.rnd.IntN(4)))
-		if w.file(project, id, id); n%2 == 0 {
+		id := w.openChunk(2+w.rnd.IntN(2), uint8(w.rnd.IntN(4)))
+		if w.createFile(project, id, id); n%2 == 0 {
 			w.finalize(id)
 		}
 	case n < 14:
-		w.file(project, slices.Concat(w.files[files[0]], w.files[file][:min(2, len(w.files[file]))])...)
+		w.createFile(project, slices.Concat(w.files[files[0]], w.files[file][:min(2, len(w.files[file]))])...)
 	case n < 18:
 		w.cutLast(file)
 	case n < 26:
 		w.unlink(file)
 	case n < 28: // refused for the volume, and for a deleted project
-		w.apply(w.mount(&SetProject{ID: project, Parts: PartReplicas, Rules: Rules{Replicas: uint8(w.rnd.IntN(5))}}))
+		w.apply(w.sessionCommand(&SetProject{ID: project, Parts: PartReplicas,
+			Rules: Rules{Replicas: uint8(w.rnd.IntN(5))}}))
 	case n < 29 && i > 300:
-		w.apply(w.mount(&DeleteProject{ID: project}))
+		w.apply(w.sessionCommand(&DeleteProject{ID: project}))
 	case n < 30:
-		w.ok(&PutSettings{Settings{Replicas: uint8(2 + w.rnd.IntN(2)), MinReplicas: uint8(1 + w.rnd.IntN(2))}})
+		w.mustApply(&PutSettings{Settings{Replicas: uint8(2 + w.rnd.IntN(2)), MinReplicas: uint8(1 + w.rnd.IntN(2))}})
 	case n < 31:
-		w.ok(&TakeSnapshot{Name: fmt.Sprint(i)})
+		w.mustApply(&TakeSnapshot{Name: fmt.Sprint(i)})
 	case n < 32 && len(snapshots) > 0:
 		w.dropSnapshot(snapshots[w.rnd.IntN(len(snapshots))].Number)
 	case n < 33:
 		s := Server{ID: "a", Role: lcfs.RoleChunkserver, State: ServerDead, Boot: 1}
-		w.ok(&PutServer{s})
-		w.ok(&Sweep{})
+		w.mustApply(&PutServer{s})
+		w.mustApply(&Sweep{})
 		s.State = ServerAlive
-		w.ok(&PutServer{s})
+		w.mustApply(&PutServer{s})
 	case n < 36:
-		w.ok(&Sweep{})
+		w.mustApply(&Sweep{})
 	case n < 43:
-		w.renames(file, project, 0)
+		w.expectRename(file, project, 0)
 	case n < 44: // refused for a deleted project, and into the project itself
 		w.rename(w.tops[lcfs.ProjectID(1+w.rnd.IntN(5))], project)
 	default:
-		w.settle()
+		w.sweepUntilDone()
 	}
 }

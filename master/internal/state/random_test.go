@@ -45,15 +45,15 @@ var fourServers = []lcfs.ServerID{"a", "b", "c", "d"}
 func newWorkload(t *testing.T, seed uint64) *workload {
 	w := &workload{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), m: openTest(t, t.TempDir()),
 		nodes: map[lcfs.Ino]*modelNode{}, names: map[string]lcfs.Ino{}}
-	w.ok(&Init{Cluster{Incarnation: inc, Settings: Settings{Replicas: 2, MinReplicas: 1}}})
+	w.mustApply(&Init{Cluster{Incarnation: inc, Settings: Settings{Replicas: 2, MinReplicas: 1}}})
 	for _, id := range fourServers {
-		w.ok(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}})
-		w.ok(&Enrol{Token: [32]byte{1}, Server: Server{ID: id, Role: lcfs.RoleChunkserver}})
-		w.ok(&PutServer{Server{ID: id, Role: lcfs.RoleChunkserver, State: ServerAlive, Boot: 1}})
+		w.mustApply(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}})
+		w.mustApply(&Enrol{Token: [32]byte{1}, Server: Server{ID: id, Role: lcfs.RoleChunkserver}})
+		w.mustApply(&PutServer{Server{ID: id, Role: lcfs.RoleChunkserver, State: ServerAlive, Boot: 1}})
 	}
-	w.ok(&BeginSession{Session{SID: sidOf("A")}})
-	w.ok(w.mount(&PutKeyring{Keyring{Serial: 1}}))
-	w.next = w.ok(w.mount(&NewRange{MaxRange})).First
+	w.mustApply(&BeginSession{Session{SID: sidOf("A")}})
+	w.mustApply(w.sessionCommand(&PutKeyring{Keyring{Serial: 1}}))
+	w.next = w.mustApply(w.sessionCommand(&NewRange{MaxRange})).First
 	w.nodes[lcfs.RootIno] = &modelNode{dir: true}
 	w.commit(0, &meta.Commit{}, lcfs.RootIno)
 	return w
@@ -69,7 +69,7 @@ func (w *workload) apply(cmd Command) *Result {
 	return w.m.Apply(w.log[len(w.log)-1:])[0].(*Result)
 }
 
-func (w *workload) want(kind lcfs.Kind, cmd Command) *Result {
+func (w *workload) applyExpecting(kind lcfs.Kind, cmd Command) *Result {
 	w.t.Helper()
 	r := w.apply(cmd)
 	if r.Kind != kind {
@@ -83,9 +83,9 @@ func (w *workload) want(kind lcfs.Kind, cmd Command) *Result {
 	return r
 }
 
-func (w *workload) ok(cmd Command) *Result { w.t.Helper(); return w.want(0, cmd) }
+func (w *workload) mustApply(cmd Command) *Result { w.t.Helper(); return w.applyExpecting(0, cmd) }
 
-func (w *workload) mount(body Command) *SessionCommand {
+func (w *workload) sessionCommand(body Command) *SessionCommand {
 	w.seq++
 	return &SessionCommand{SID: sidOf("A"), Seq: w.seq, Acked: w.seq - min(w.seq, 1+w.rnd.Uint64N(5)), Body: body}
 }
@@ -109,7 +109,7 @@ func (w *workload) commit(kind lcfs.Kind, c *meta.Commit, inodes ...lcfs.Ino) bo
 		c.Inodes[w.rnd.IntN(len(c.Inodes))].V += 1 + w.rnd.Uint64N(2)
 		kind = lcfs.Conflict
 	}
-	w.want(kind, w.mount(&Commit{Rows: c.Append(nil)}))
+	w.applyExpecting(kind, w.sessionCommand(&Commit{Rows: c.Append(nil)}))
 	if kind == 0 {
 		for _, n := range c.Inodes {
 			w.nodes[n.Ino].v = n.V
@@ -118,11 +118,11 @@ func (w *workload) commit(kind lcfs.Kind, c *meta.Commit, inodes ...lcfs.Ino) bo
 	return kind == 0
 }
 
-// any picks a node, or 0.
-func (w *workload) any(dir bool) lcfs.Ino {
+// pickInode picks a node, or 0.
+func (w *workload) pickInode(dir bool) lcfs.Ino {
 	var fit []lcfs.Ino
 	for _, ino := range slices.Sorted(maps.Keys(w.nodes)) {
-		if w.nodes[ino].dir == dir && (ino == lcfs.RootIno || w.linked(ino) != "") {
+		if w.nodes[ino].dir == dir && (ino == lcfs.RootIno || w.nameOfInode(ino) != "") {
 			fit = append(fit, ino)
 		}
 	}
@@ -132,8 +132,8 @@ func (w *workload) any(dir bool) lcfs.Ino {
 	return fit[w.rnd.IntN(len(fit))]
 }
 
-// linked returns a name of the inode.
-func (w *workload) linked(ino lcfs.Ino) (name string) {
+// nameOfInode returns a name of the inode.
+func (w *workload) nameOfInode(ino lcfs.Ino) (name string) {
 	for k, n := range w.names {
 		if n == ino && (name == "" || k < name) {
 			name = k
@@ -154,7 +154,7 @@ func (w *workload) dentry(key string, ino lcfs.Ino) meta.Dentry {
 func parentOf(key string) lcfs.Ino { dir, _, _ := strings.Cut(key, "/"); return lcfs.Ino(atoi(dir)) }
 
 func (w *workload) create() {
-	parent, dir := w.any(true), w.rnd.IntN(3) == 0
+	parent, dir := w.pickInode(true), w.rnd.IntN(3) == 0
 	key := fmt.Sprintf("%d/n%d", parent, w.rnd.IntN(12))
 	if _, taken := w.names[key]; taken {
 		return
@@ -171,8 +171,8 @@ func (w *workload) create() {
 
 // remove takes any name away.
 func (w *workload) remove() {
-	ino := w.any(w.rnd.IntN(2) == 0)
-	key := w.linked(ino)
+	ino := w.pickInode(w.rnd.IntN(2) == 0)
+	key := w.nameOfInode(ino)
 	if key == "" {
 		return
 	}
@@ -183,22 +183,22 @@ func (w *workload) remove() {
 		}
 	}
 	if w.commit(want, &meta.Commit{Removed: []meta.Dentry{w.dentry(key, ino)}}, parentOf(key), ino) {
-		if delete(w.names, key); w.linked(ino) == "" {
+		if delete(w.names, key); w.nameOfInode(ino) == "" {
 			delete(w.nodes, ino)
 			w.orphans = append(w.orphans, ino)
 		}
 	}
 }
 
-// free frees inodes that have lost their last names, as nobody has them open any more.
-func (w *workload) free() {
+// freeOrphans frees inodes that have lost their last names, as nobody has them open any more.
+func (w *workload) freeOrphans() {
 	if w.rnd.IntN(2) == 0 {
-		for w.ok(&FreeOrphans{w.orphans}).More {
+		for w.mustApply(&FreeOrphans{w.orphans}).More {
 		}
 		w.orphans = nil
 	}
 	for _, ino := range w.orphans {
-		for w.ok(&FreeOrphan{ino}).More {
+		for w.mustApply(&FreeOrphan{ino}).More {
 		}
 	}
 	w.orphans = nil
@@ -206,8 +206,8 @@ func (w *workload) free() {
 
 // move renames, perhaps over a file, perhaps into itself.
 func (w *workload) move() {
-	ino, to := w.any(w.rnd.IntN(2) == 0), w.any(true)
-	from, key := w.linked(ino), fmt.Sprintf("%d/n%d", to, w.rnd.IntN(12))
+	ino, to := w.pickInode(w.rnd.IntN(2) == 0), w.pickInode(true)
+	from, key := w.nameOfInode(ino), fmt.Sprintf("%d/n%d", to, w.rnd.IntN(12))
 	over, taken := w.names[key]
 	if from == "" || over == ino || taken && w.nodes[over].dir {
 		return
@@ -230,7 +230,7 @@ func (w *workload) move() {
 		return
 	}
 	delete(w.names, from)
-	if w.names[key] = ino; taken && w.linked(over) == "" {
+	if w.names[key] = ino; taken && w.nameOfInode(over) == "" {
 		delete(w.nodes, over)
 		w.orphans = append(w.orphans, over)
 	}
@@ -238,14 +238,14 @@ func (w *workload) move() {
 
 // write appends to the open chunk and maps a file to it, over what was there.
 func (w *workload) write() {
-	ino := w.any(false)
+	ino := w.pickInode(false)
 	if ino == 0 {
 		return
 	}
 	if w.open.ID == 0 {
 		servers := slices.Clone(fourServers)
 		w.rnd.Shuffle(4, func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
-		r := w.ok(w.mount(&OpenChunk{Servers: servers[:2]}))
+		r := w.mustApply(w.sessionCommand(&OpenChunk{Servers: servers[:2]}))
 		w.m.View(func(v *View) { w.open, _ = v.Chunk(r.Chunk) })
 	}
 	from := max(w.open.Length, lcfs.ChunkHeaderSize)
@@ -277,12 +277,12 @@ func (w *workload) write() {
 	}
 }
 
-// maintain is what the leader does: close, finalize and erase chunks, and note that
+// doLeaderChores is what the leader does: close, finalize and erase chunks, and note that
 // servers die and come back.
-func (w *workload) maintain() {
-	w.free()
+func (w *workload) doLeaderChores() {
+	w.freeOrphans()
 	for range w.rnd.IntN(3) * min(len(w.log)/400, 1) { // at first there are no indexes
-		w.ok(&Sweep{})
+		w.mustApply(&Sweep{})
 	}
 	server := fourServers[w.rnd.IntN(4)]
 	var unfinal []Chunk
@@ -294,22 +294,22 @@ func (w *workload) maintain() {
 	})
 	for _, c := range unfinal {
 		if r := c.Replica(server); r != nil {
-			w.ok(&ReportReplica{c.ID, server, r.Epoch, c.Length - w.rnd.Uint32N(2), c.Root})
+			w.mustApply(&ReportReplica{c.ID, server, r.Epoch, c.Length - w.rnd.Uint32N(2), c.Root})
 		}
 	}
 	for _, e := range erases {
-		w.ok(&ConfirmErase{e.Chunk, server, e.Epoch})
+		w.mustApply(&ConfirmErase{e.Chunk, server, e.Epoch})
 	}
 	if w.rnd.IntN(4) == 0 {
 		s.State = ServerDead
-		w.ok(&PutServer{s})
+		w.mustApply(&PutServer{s})
 		if w.m.totals.format >= indexedFormat && w.rnd.IntN(2) == 0 {
-			w.ok(&Sweep{})
+			w.mustApply(&Sweep{})
 		}
 		s.State, s.Boot = ServerAlive, s.Boot+1
-		w.ok(&PutServer{s})
+		w.mustApply(&PutServer{s})
 	} else if w.open.ID != 0 {
-		w.ok(w.mount(&CloseChunk{w.open.ID}))
+		w.mustApply(w.sessionCommand(&CloseChunk{w.open.ID}))
 	}
 	w.open = Chunk{}
 }
@@ -325,7 +325,7 @@ func (w *workload) step() {
 	case n < 19:
 		w.write()
 	default:
-		w.maintain()
+		w.doLeaderChores()
 	}
 }
 
@@ -379,12 +379,12 @@ func TestRandom(t *testing.T) {
 			}
 			checkState(t, w.m)
 			checkNames(t, w.m, w.content())
-			want := digest(w.m)
+			want := digestRows(w.m)
 			for _, dir := range crashes {
 				m := openTest(t, dir)
 				from := m.AppliedIndex()
 				m.Apply(w.log)
-				if got := digest(m); got != want {
+				if got := digestRows(m); got != want {
 					t.Errorf("a replay from entry %d comes to another state", from)
 				}
 				m.Close()

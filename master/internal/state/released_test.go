@@ -29,7 +29,8 @@ func TestReleasedStores(t *testing.T) {
 			if err := restored.Restore(bytes.NewReader(stream)); err != nil {
 				t.Fatal(err)
 			}
-			if s := opened.totals; s.format != format || s.Counters.Inodes < 20 || digest(opened) != digest(restored) {
+			if s := opened.totals; s.format != format || s.Counters.Inodes < 20 ||
+				digestRows(opened) != digestRows(restored) {
 				t.Fatalf("the store has format %d and %d inodes, or other rows than its snapshot", s.format,
 					s.Counters.Inodes)
 			}

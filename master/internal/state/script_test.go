@@ -87,10 +87,10 @@ type scripter struct {
 
 // run applies one command and tells what it did.
 func (s *scripter) run(lines []string) string {
-	before := dump(s.m)
-	r := s.apply(s.command(strings.Fields(lines[0]), lines[1:]))
-	after := dump(s.m)
-	out := describe(r) + "\n"
+	before := describeRows(s.m)
+	r := s.apply(s.parseCommand(strings.Fields(lines[0]), lines[1:]))
+	after := describeRows(s.m)
+	out := describeResult(r) + "\n"
 	keys := slices.Collect(maps.Keys(after))
 	for k := range before {
 		if _, ok := after[k]; !ok {
@@ -130,7 +130,7 @@ func applyTo(t testing.TB, m *Machine, index uint64, now int64, cmd Command) *Re
 	return m.Apply([]consensus.Entry{{Index: index, Data: b}})[0].(*Result)
 }
 
-func describe(r *Result) string {
+func describeResult(r *Result) string {
 	out := "ok"
 	if r.Kind != 0 {
 		out = r.Err().Error()
@@ -166,9 +166,9 @@ func atoi(text string) uint64 {
 	return n
 }
 
-// command reads the first line of a block, and for a commit the others.
-func (s *scripter) command(f, rest []string) Command {
-	opt := options(f)
+// parseCommand reads the first line of a block, and for a commit the others.
+func (s *scripter) parseCommand(f, rest []string) Command {
+	opt := parseOptions(f)
 	num := func(name string) uint64 {
 		if opt[name] == "" {
 			return 0
@@ -220,16 +220,16 @@ func (s *scripter) command(f, rest []string) Command {
 	case "trim":
 		return &EraseReplica{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]), serverIDs(opt["proven"])}
 	case "expire":
-		return s.expire(f, num("late"))
+		return s.parseExpire(f, num("late"))
 	case "sweep":
 		return &Sweep{}
 	case "shard", "spare", "adopt":
 		return s.shardCommand(f, opt, num)
 	}
-	return s.mount(f, rest, opt)
+	return s.parseSessionCommand(f, rest, opt)
 }
 
-func options(f []string) map[string]string {
+func parseOptions(f []string) map[string]string {
 	opt := map[string]string{}
 	for _, w := range f {
 		if k, v, ok := strings.Cut(w, "="); ok {
@@ -258,9 +258,9 @@ func (s *scripter) epoch(chunk, server string) (e lcfs.Epoch) {
 	return e
 }
 
-// mount reads a session's command: "SESSION WORD …", with the next seq, everything before it
-// acknowledged, and a hash of the text, unless seq=, acked= or hash= say otherwise.
-func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
+// parseSessionCommand reads a session's command: "SESSION WORD …", with the next seq, everything
+// before it acknowledged, and a hash of the text, unless seq=, acked= or hash= say otherwise.
+func (s *scripter) parseSessionCommand(f, rest []string, opt map[string]string) Command {
 	s.seq[f[0]]++
 	k := &SessionCommand{SID: sidOf(f[0]), Seq: s.seq[f[0]], Acked: s.seq[f[0]] - 1}
 	if opt["seq"] != "" {
@@ -288,7 +288,7 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 	case "commit":
 		c := &meta.Commit{}
 		for _, line := range rest {
-			s.row(c, strings.Fields(line))
+			s.addRowToCommit(c, strings.Fields(line))
 		}
 		k.Body = &Commit{Rows: c.Append(nil), After: atoi(cmp.Or(opt["after"], "0"))}
 	case "project", "change", "delete", "reserve":
@@ -301,9 +301,10 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 	return k
 }
 
-// row adds a line of a script to a commit. Inodes are as fidOf and names as nameOf make them.
-func (s *scripter) row(c *meta.Commit, f []string) {
-	opt := options(f)
+// addRowToCommit adds a line of a script to a commit. Inodes are as fidOf and names as nameOf make
+// them.
+func (s *scripter) addRowToCommit(c *meta.Commit, f []string) {
+	opt := parseOptions(f)
 	ino := func(i int) lcfs.Ino { return lcfs.Ino(atoi(f[i])) }
 	switch f[0] {
 	case "file", "dir", "link": // INO vN [in=PARENT] [project=NUMBER]
@@ -345,14 +346,15 @@ func (s *scripter) row(c *meta.Commit, f []string) {
 	case "unattr":
 		c.Unset = append(c.Unset, meta.Xattr{Ino: ino(1), Name: []byte(f[2])})
 	case "grow":
-		c.Chunks = append(c.Chunks, s.grow(f, opt))
+		c.Chunks = append(c.Chunks, s.parseChunkCommit(f, opt))
 	default:
 		s.t.Fatalf("unknown row %q", f)
 	}
 }
 
-// grow reads "grow CHUNK OLD..NEW root=N [redo=OFF+LEN] [synced=LEN syncedroot=N by=SERVERS]".
-func (s *scripter) grow(f []string, opt map[string]string) meta.ChunkCommit {
+// parseChunkCommit reads "grow CHUNK OLD..NEW root=N [redo=OFF+LEN] [synced=LEN syncedroot=N
+// by=SERVERS]".
+func (s *scripter) parseChunkCommit(f []string, opt map[string]string) meta.ChunkCommit {
 	from, to, _ := strings.Cut(f[2], "..")
 	k := meta.ChunkCommit{Chunk: chunkNamed(f[1]), Old: uint32(atoi(from)), Length: uint32(atoi(to)),
 		Root: rootOf(atoi(opt["root"]))}

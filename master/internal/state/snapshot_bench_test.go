@@ -25,16 +25,16 @@ const perCommit = 250
 
 func newFiles(b *testing.B) *files {
 	f := &files{b: b, seq: 2}
-	f.m, f.index = formatted(b)
+	f.m, f.index = newFormattedMachine(b)
 	f.root = rootAt(1)
 	for _, k := range []Command{
 		&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}},
 		&Enrol{Token: [32]byte{1}, Server: Server{ID: "a", Role: lcfs.RoleChunkserver}},
 		&PutServer{Server{ID: "a", Role: lcfs.RoleChunkserver, State: ServerAlive, Boot: 1}},
 	} {
-		f.do(k)
+		f.applyCommand(k)
 	}
-	id := f.mount(&OpenChunk{Servers: []lcfs.ServerID{"a"}}).Chunk
+	id := f.applySessionCommand(&OpenChunk{Servers: []lcfs.ServerID{"a"}}).Chunk
 	f.m.View(func(v *View) { f.chunk, _ = v.Chunk(id) })
 	f.chunk.Length = lcfs.ChunkHeaderSize + 1000
 	f.commit(&meta.Commit{Inodes: []meta.Inode{f.nextRoot()}, Chunks: []meta.ChunkCommit{{Chunk: id,
@@ -44,7 +44,7 @@ func newFiles(b *testing.B) *files {
 
 func (f *files) nextRoot() meta.Inode { f.root.V++; return f.root }
 
-func (f *files) do(k Command) *Result {
+func (f *files) applyCommand(k Command) *Result {
 	f.index++
 	data, err := Encode(int64(f.index), k)
 	if err != nil {
@@ -57,12 +57,12 @@ func (f *files) do(k Command) *Result {
 	return r
 }
 
-func (f *files) mount(body Command) *Result {
+func (f *files) applySessionCommand(body Command) *Result {
 	f.seq++
-	return f.do(&SessionCommand{SID: sidOf("A"), Seq: f.seq, Acked: f.seq - 1, Body: body})
+	return f.applyCommand(&SessionCommand{SID: sidOf("A"), Seq: f.seq, Acked: f.seq - 1, Body: body})
 }
 
-func (f *files) commit(c *meta.Commit) { f.mount(&Commit{Rows: c.Append(nil)}) }
+func (f *files) commit(c *meta.Commit) { f.applySessionCommand(&Commit{Rows: c.Append(nil)}) }
 
 func (f *files) extent(ino lcfs.Ino) meta.FileExtent {
 	return meta.FileExtent{Ino: ino, Extent: meta.Extent{Len: 500, Chunk: f.chunk.ID, Block: lcfs.ChunkHeaderSize,
@@ -76,7 +76,7 @@ type group struct {
 }
 
 func (f *files) group(count int) (g group) {
-	first := f.mount(&NewRange{Count: uint32(count)}).First
+	first := f.applySessionCommand(&NewRange{Count: uint32(count)}).First
 	for i := range count {
 		n := inodeOf(first+lcfs.Ino(i), meta.TypeFile)
 		n.Auth = make([]byte, 80)
@@ -93,8 +93,8 @@ const (
 	remove
 )
 
-// all does one of these with a group and tells how long that took.
-func (f *files) all(g group, what int) time.Duration {
+// timeGroup does one of these with a group and tells how long that took.
+func (f *files) timeGroup(g group, what int) time.Duration {
 	began := time.Now()
 	for at := 0; at < len(g.nodes); at += perCommit {
 		part := g.nodes[at:min(len(g.nodes), at+perCommit)]
@@ -118,7 +118,7 @@ func (f *files) all(g group, what int) time.Duration {
 	}
 	if what == remove {
 		for i := range g.nodes {
-			f.do(&FreeOrphan{g.nodes[i].Ino})
+			f.applyCommand(&FreeOrphan{g.nodes[i].Ino})
 		}
 	}
 	return time.Since(began)
@@ -135,12 +135,12 @@ func BenchmarkSnapshots(b *testing.B) {
 		defer f.m.Close()
 		sets[i] = f
 		stay := f.group(count)
-		f.all(stay, create)
+		f.timeGroup(stay, create)
 		for n := range 40 {
 			if i == 1 {
-				f.do(&TakeSnapshot{Name: fmt.Sprint(n)})
+				f.applyCommand(&TakeSnapshot{Name: fmt.Sprint(n)})
 			}
-			f.all(stay, overwrite)
+			f.timeGroup(stay, overwrite)
 		}
 	}
 	var took [2][3]time.Duration
@@ -148,7 +148,7 @@ func BenchmarkSnapshots(b *testing.B) {
 		for i, f := range sets {
 			g := f.group(count)
 			for what := range took[i] {
-				took[i][what] += f.all(g, what)
+				took[i][what] += f.timeGroup(g, what)
 			}
 		}
 	}
@@ -159,10 +159,10 @@ func BenchmarkSnapshots(b *testing.B) {
 	var longest time.Duration
 	f := sets[1]
 	for _, s := range f.m.tx.snapshots() {
-		f.do(&DropSnapshot{s.Number})
+		f.applyCommand(&DropSnapshot{s.Number})
 		for more := true; more; {
 			began := time.Now()
-			more = f.do(&FreeSnapshot{s.Number}).More
+			more = f.applyCommand(&FreeSnapshot{s.Number}).More
 			longest = max(longest, time.Since(began))
 		}
 	}

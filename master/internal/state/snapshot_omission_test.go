@@ -77,7 +77,7 @@ func (w *lackWorkload) takeSnapshot() {
 		}
 		walk(lcfs.RootIno, false)
 	})
-	w.ok(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+	w.mustApply(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
 	w.copies[w.m.totals.Latest] = c
 }
 
@@ -89,8 +89,8 @@ func (w *lackWorkload) project(ino lcfs.Ino) (id lcfs.ProjectID) {
 	return id
 }
 
-// try sends a Commit with the next records of inodes. The state may refuse it.
-func (w *lackWorkload) try(c *meta.Commit, number lcfs.ProjectID, inodes ...lcfs.Ino) bool {
+// tryCommit sends a Commit with the next records of inodes. The state may refuse it.
+func (w *lackWorkload) tryCommit(c *meta.Commit, number lcfs.ProjectID, inodes ...lcfs.Ino) bool {
 	slices.Sort(inodes)
 	for _, ino := range slices.Compact(inodes) {
 		n, row := w.nodes[ino], inodeOf(ino, meta.TypeFile)
@@ -100,7 +100,7 @@ func (w *lackWorkload) try(c *meta.Commit, number lcfs.ProjectID, inodes ...lcfs
 		row.V, row.Parent, row.ParentFID, row.Quota = n.v+1, n.parent, fidOf(n.parent), lcfs.Ino(number)
 		c.Inodes = append(c.Inodes, row)
 	}
-	if w.apply(w.mount(&Commit{Rows: c.Append(nil)})).Kind != 0 {
+	if w.apply(w.sessionCommand(&Commit{Rows: c.Append(nil)})).Kind != 0 {
 		return false
 	}
 	for _, n := range c.Inodes {
@@ -119,10 +119,10 @@ func (w *lackWorkload) anyProject() lcfs.ProjectID {
 
 // anyDir picks a directory, mostly one in a project.
 func (w *lackWorkload) anyDir() lcfs.Ino {
-	if dir := w.any(true); w.project(dir) != 0 {
+	if dir := w.pickInode(true); w.project(dir) != 0 {
 		return dir
 	}
-	return w.any(true)
+	return w.pickInode(true)
 }
 
 // create makes an inode, for which the mount sends a number that may be wrong.
@@ -131,7 +131,7 @@ func (w *lackWorkload) create(parent lcfs.Ino, dir bool, number lcfs.ProjectID) 
 	key := fmt.Sprintf("%d/n%d", parent, ino)
 	w.next++
 	w.nodes[ino] = &modelNode{dir: dir, parent: parent, extents: map[int64]meta.Extent{}}
-	if w.try(&meta.Commit{Dentries: []meta.Dentry{w.dentry(key, ino)}}, number, parent, ino) {
+	if w.tryCommit(&meta.Commit{Dentries: []meta.Dentry{w.dentry(key, ino)}}, number, parent, ino) {
 		w.names[key], w.born[ino] = ino, w.project(ino)
 	} else {
 		delete(w.nodes, ino)
@@ -139,30 +139,30 @@ func (w *lackWorkload) create(parent lcfs.Ino, dir bool, number lcfs.ProjectID) 
 }
 
 func (w *lackWorkload) setRule(id lcfs.ProjectID, off bool) {
-	w.apply(w.mount(&SetProject{ID: id, Parts: PartSnapshots, Rules: Rules{NoSnapshots: off}}))
+	w.apply(w.sessionCommand(&SetProject{ID: id, Parts: PartSnapshots, Rules: Rules{NoSnapshots: off}}))
 }
 
 func (w *lackWorkload) createProject() {
 	id := lcfs.ProjectID(1000 + len(w.projects))
 	w.projects = append(w.projects, id)
-	w.ok(w.mount(&CreateProject{ID: id}))
+	w.mustApply(w.sessionCommand(&CreateProject{ID: id}))
 	w.setRule(id, w.rnd.IntN(2) == 0)
 	if w.rnd.IntN(5) == 0 {
 		w.takeSnapshot()
 	}
-	w.create([]lcfs.Ino{lcfs.RootIno, w.any(true)}[w.rnd.IntN(2)], true, id)
+	w.create([]lcfs.Ino{lcfs.RootIno, w.pickInode(true)}[w.rnd.IntN(2)], true, id)
 }
 
 // move renames or links, unless a border stops that. It marks all inodes, as only the renamed one
 // counts.
 func (w *lackWorkload) move() {
-	ino, to := w.any(w.rnd.IntN(2) == 0), w.any(true)
+	ino, to := w.pickInode(w.rnd.IntN(2) == 0), w.pickInode(true)
 	w.m.View(func(v *View) {
 		if p, _ := v.Project(w.anyProject()); w.rnd.IntN(4) == 0 && w.nodes[p.Top] != nil {
 			ino = p.Top
 		}
 	})
-	from, key := w.linked(ino), fmt.Sprintf("%d/m%d", to, len(w.log))
+	from, key := w.nameOfInode(ino), fmt.Sprintf("%d/m%d", to, len(w.log))
 	if from == "" {
 		return
 	}
@@ -171,7 +171,7 @@ func (w *lackWorkload) move() {
 	if n.parent = to; rename {
 		c.Removed = []meta.Dentry{w.dentry(from, ino)}
 	}
-	if !w.try(c, lcfs.ProjectID(meta.Crossing), ino, to, parentOf(from)) {
+	if !w.tryCommit(c, lcfs.ProjectID(meta.Crossing), ino, to, parentOf(from)) {
 		n.parent = parent
 	} else if w.names[key], w.born[ino] = ino, w.project(ino); rename {
 		delete(w.names, from)
@@ -190,19 +190,19 @@ func (w *lackWorkload) step() {
 	case n < 65:
 		w.write()
 	case n < 70:
-		ino := w.any(true)
+		ino := w.pickInode(true)
 		x := meta.Xattr{Ino: ino, Name: []byte("x"), Value: fmt.Append(nil, len(w.log))}
-		if !w.try(&meta.Commit{Xattrs: []meta.Xattr{x}}, 0, ino) {
+		if !w.tryCommit(&meta.Commit{Xattrs: []meta.Xattr{x}}, 0, ino) {
 			w.t.Fatal("an attribute is refused")
 		}
 	case n < 74:
-		w.maintain()
+		w.doLeaderChores()
 	case n < 77:
 		w.createProject()
 	case n < 83:
 		w.setRule(w.anyProject(), w.rnd.IntN(2) == 0)
 	case n < 85:
-		w.apply(w.mount(&DeleteProject{w.anyProject()}))
+		w.apply(w.sessionCommand(&DeleteProject{w.anyProject()}))
 	case n < 95 && len(w.copies) < 4+w.rnd.IntN(4):
 		w.takeSnapshot()
 	case n < 95:
@@ -213,7 +213,7 @@ func (w *lackWorkload) step() {
 }
 
 func (w *lackWorkload) drop(n uint64) {
-	w.ok(&DropSnapshot{n})
+	w.mustApply(&DropSnapshot{n})
 	delete(w.copies, n)
 }
 
@@ -222,7 +222,7 @@ func (w *lackWorkload) freeAny() {
 	var all []Snapshot
 	w.m.View(func(v *View) { all = v.Snapshots() })
 	for _, i := range w.rnd.Perm(len(all)) {
-		for all[i].Going && w.rnd.IntN(5) > 0 && w.ok(&FreeSnapshot{all[i].Number}).More {
+		for all[i].Going && w.rnd.IntN(5) > 0 && w.mustApply(&FreeSnapshot{all[i].Number}).More {
 		}
 	}
 }
@@ -302,8 +302,8 @@ func TestLackingSnapshots(t *testing.T) {
 				born: map[lcfs.Ino]lcfs.ProjectID{lcfs.RootIno: 0}}
 			defer w.m.Close()
 			w.m.tx.step = 7
-			w.ok(&RaiseClusterVersion{Release5})
-			for w.ok(&Sweep{}).More {
+			w.mustApply(&RaiseClusterVersion{Release5})
+			for w.mustApply(&Sweep{}).More {
 			}
 			for i := range 500 {
 				if w.step(); i%40 == 39 {

@@ -100,17 +100,17 @@ func TestSnapshots(t *testing.T) {
 					}
 				}
 				if w.rnd.IntN(30) == 0 {
-					w.snapshots(taken)
+					w.randomSnapshotStep(taken)
 				}
 			}
 			checkState(t, w.m)
 			w.checkSnapshots(taken)
-			w.elsewhere(crash, taken)
+			w.checkOtherMasters(crash, taken)
 			for _, n := range slices.Sorted(maps.Keys(taken)) {
-				w.ok(&DropSnapshot{n})
+				w.mustApply(&DropSnapshot{n})
 				w.checkSnapshots(taken)
 			}
-			w.free()
+			w.freeOrphans()
 			w.freeSnapshots(1 << 30)
 			checkState(t, w.m)
 			checkNames(t, w.m, w.content())
@@ -126,16 +126,16 @@ func TestSnapshots(t *testing.T) {
 	}
 }
 
-// elsewhere has other masters come to the same state: one that died on the way, by the log, and one
-// that has just joined.
-func (w *workload) elsewhere(crash string, taken map[uint64]map[string]string) {
+// checkOtherMasters has other masters come to the same state: one that died on the way, by the log,
+// and one that has just joined.
+func (w *workload) checkOtherMasters(crash string, taken map[uint64]map[string]string) {
 	w.t.Helper()
 	here := w.m
 	defer func() { w.m = here }()
 	w.m = openTest(w.t, crash)
 	w.m.tx.step = here.tx.step
 	w.m.Apply(w.log)
-	if digest(w.m) != digest(here) {
+	if digestRows(w.m) != digestRows(here) {
 		w.t.Error("a replay of the log comes to another state")
 	}
 	w.m.Close()
@@ -155,17 +155,17 @@ func (w *workload) elsewhere(crash string, taken map[uint64]map[string]string) {
 	w.checkSnapshots(taken)
 }
 
-// snapshots does something with them. taken has what was there when each was taken.
-func (w *workload) snapshots(taken map[uint64]map[string]string) {
+// randomSnapshotStep does something with them. taken has what was there when each was taken.
+func (w *workload) randomSnapshotStep(taken map[uint64]map[string]string) {
 	numbers := slices.Sorted(maps.Keys(taken))
 	switch n := w.rnd.IntN(10); {
 	case n < 4:
-		w.ok(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+		w.mustApply(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
 		taken[w.m.totals.Latest] = w.content()
 	case n < 6 && len(numbers) > 0:
 		n := numbers[w.rnd.IntN(len(numbers))]
 		delete(taken, n)
-		w.ok(&DropSnapshot{n})
+		w.mustApply(&DropSnapshot{n})
 	case n < 9:
 		w.freeSnapshots(1 + w.rnd.IntN(3))
 	default:
@@ -181,7 +181,7 @@ func (w *workload) freeSnapshots(steps int) {
 	for _, s := range all {
 		for s.Going && steps > 0 {
 			steps--
-			s.Going = w.ok(&FreeSnapshot{s.Number}).More
+			s.Going = w.mustApply(&FreeSnapshot{s.Number}).More
 		}
 	}
 }
@@ -257,7 +257,7 @@ func TestRestoredSnapshots(t *testing.T) {
 	w := newWorkload(t, 1)
 	defer w.m.Close()
 	take := func(name string) uint64 {
-		w.ok(&TakeSnapshot{Name: name})
+		w.mustApply(&TakeSnapshot{Name: name})
 		return w.m.totals.Latest
 	}
 	for range 300 {
@@ -275,13 +275,13 @@ func TestRestoredSnapshots(t *testing.T) {
 	for i := range 1000 { // a month of hours
 		n := take(fmt.Sprint(i))
 		seen[n], seen[n%SnapshotSlots] = true, true
-		w.ok(&DropSnapshot{n})
-		w.ok(&FreeSnapshot{n})
+		w.mustApply(&DropSnapshot{n})
+		w.mustApply(&FreeSnapshot{n})
 	}
 	m := openTest(t, backup)
 	defer m.Close()
 	w.m = m
-	w.ok(&BeginIncarnation{Incarnation: inc + 1})
+	w.mustApply(&BeginIncarnation{Incarnation: inc + 1})
 	checkState(t, m)
 	w.checkSnapshots(map[uint64]map[string]string{before: was})
 	for i := range 1000 {
@@ -289,7 +289,7 @@ func TestRestoredSnapshots(t *testing.T) {
 		if seen[n] || seen[n%SnapshotSlots] {
 			t.Fatalf("snapshot %d, %d after the one in the backup, has been there before", n, n-before)
 		}
-		w.ok(&DropSnapshot{n})
-		w.ok(&FreeSnapshot{n})
+		w.mustApply(&DropSnapshot{n})
+		w.mustApply(&FreeSnapshot{n})
 	}
 }

@@ -25,7 +25,7 @@ func TestDamagedFile(t *testing.T) {
 	for range 2000 {
 		w.step()
 	}
-	dir, want, applied := w.m.cfg.Dir, digest(w.m), w.m.AppliedIndex()
+	dir, want, applied := w.m.cfg.Dir, digestRows(w.m), w.m.AppliedIndex()
 	if err := w.m.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestDamagedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	whole = whole[:len(bytes.TrimRight(whole, "\x00"))+64<<10] // bbolt has made room for more
-	if err := os.WriteFile(filepath.Join(dir, fileName), renamed(whole), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, fileName), withRenamedSumBucket(whole), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := boltstore.Open(filepath.Join(dir, fileName), true); lcfs.KindOf(err) != lcfs.Corrupt {
@@ -47,7 +47,7 @@ func TestDamagedFile(t *testing.T) {
 			t.Fatalf("only %d of %d changes were found", found, i)
 		}
 		at := rnd.IntN(len(whole))
-		b := flipped(whole, at)
+		b := withBitFlipped(whole, at)
 		if i%10 == 0 {
 			b = whole[:at]
 		}
@@ -63,7 +63,7 @@ func TestDamagedFile(t *testing.T) {
 		case err != nil && at < 2*os.Getpagesize() && m.AppliedIndex() < applied:
 			// one of bbolt's two headers is damaged: the other has the state before the last write,
 			// and the log what came since
-		case err == nil || m.AppliedIndex() != applied || digest(m) != want:
+		case err == nil || m.AppliedIndex() != applied || digestRows(m) != want:
 			t.Errorf("byte %d of %d: entry %d is applied, want %d", at, len(whole), m.AppliedIndex(), applied)
 		}
 		if err := m.Close(); err != nil {
@@ -72,9 +72,9 @@ func TestDamagedFile(t *testing.T) {
 	}
 }
 
-// renamed gives the file another name for the bucket with the sum, which stands behind
+// withRenamedSumBucket gives the file another name for the bucket with the sum, which stands behind
 // the other's name and header.
-func renamed(whole []byte) []byte {
+func withRenamedSumBucket(whole []byte) []byte {
 	b := slices.Clone(whole)
 	for i := range len(b) - 23 {
 		if string(b[i:i+4]) == "rows" && string(b[i+20:i+23]) == "sum" {
@@ -84,8 +84,8 @@ func renamed(whole []byte) []byte {
 	return b
 }
 
-// built returns the directory of a store with n rows like those of inodes.
-func built(t testing.TB, n int) (dir string) {
+// buildStoreDir returns the directory of a store with n rows like those of inodes.
+func buildStoreDir(t testing.TB, n int) (dir string) {
 	dir = t.TempDir()
 	b, err := boltstore.NewBuilder(filepath.Join(dir, fileName))
 	if err != nil {
@@ -106,7 +106,7 @@ func built(t testing.TB, n int) (dir string) {
 func BenchmarkGrowthJoin(b *testing.B) {
 	for _, n := range []int{50_000, 500_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			from := openTest(b, built(b, n))
+			from := openTest(b, buildStoreDir(b, n))
 			s, err := from.Snapshot()
 			if err != nil {
 				b.Fatal(err)

@@ -17,7 +17,7 @@ import (
 // the same log, so a release that answers otherwise, or writes other rows, splits a cluster.
 func TestVerdicts(t *testing.T) {
 	const want = "49113bee"
-	m, index := formatted(t)
+	m, index := newFormattedMachine(t)
 	defer m.Close()
 	apply := func(cmd Command) *Result { index++; return applyTo(t, m, index, int64(index), cmd) }
 	seq := uint64(2)
@@ -43,7 +43,7 @@ func TestVerdicts(t *testing.T) {
 		var c *meta.Commit
 		m.View(func(v *View) { c = d.commit(v) })
 		r := mount(&Commit{Rows: c.Append(nil)})
-		if d.one(100) {
+		if d.oneIn(100) {
 			apply(&FreeOrphan{d.ino()})
 		}
 		stored := strings.Replace(fmt.Sprintf("%+v", *r), " Full:"+lcfs.ProjectID(0).String(), "", 1)
@@ -58,10 +58,10 @@ func TestVerdicts(t *testing.T) {
 // dice throws commits of which about half are valid.
 type dice struct{ *rand.Rand }
 
-func (d dice) one(of int) bool { return d.IntN(of) == 0 }
+func (d dice) oneIn(of int) bool { return d.IntN(of) == 0 }
 
 func (d dice) ino() lcfs.Ino {
-	if d.one(4) {
+	if d.oneIn(4) {
 		return lcfs.RootIno
 	}
 	return lcfs.Ino(4095 + d.IntN(12)) // the first is nobody's
@@ -73,48 +73,48 @@ func (d dice) commit(v *View) *meta.Commit {
 	for range 1 + d.IntN(2) {
 		switch n := d.IntN(10); {
 		case n < 3:
-			touched = append(touched, d.name(v, c)...)
+			touched = append(touched, d.addName(v, c)...)
 		case n < 6:
-			touched = append(touched, d.unname(v, c)...)
+			touched = append(touched, d.removeName(v, c)...)
 		case n < 8:
-			touched = append(touched, d.extent(v, c))
+			touched = append(touched, d.changeExtent(v, c))
 		default:
-			touched = append(touched, d.attribute(v, c))
+			touched = append(touched, d.changeAttribute(v, c))
 		}
 	}
-	if d.one(4) {
-		c.Chunks = append(c.Chunks, d.growth(v))
+	if d.oneIn(4) {
+		c.Chunks = append(c.Chunks, d.randomChunkCommit(v))
 	}
 	slices.Sort(touched)
-	if !d.one(50) {
+	if !d.oneIn(50) {
 		touched = slices.Compact(touched)
 	}
 	for _, ino := range touched {
-		if !d.one(50) {
-			c.Inodes = append(c.Inodes, d.record(v, c, ino))
+		if !d.oneIn(50) {
+			c.Inodes = append(c.Inodes, d.recordInCommit(v, c, ino))
 		}
 	}
 	return c
 }
 
-// growth appends to a chunk, or comes with late receipts.
-func (d dice) growth(v *View) meta.ChunkCommit {
+// randomChunkCommit appends to a chunk, or comes with late receipts.
+func (d dice) randomChunkCommit(v *View) meta.ChunkCommit {
 	c, _ := v.Chunk(chunkNamed(fmt.Sprint("c", 1+d.IntN(2))))
 	k := meta.ChunkCommit{Chunk: c.ID, Old: c.Length, Length: c.Length + d.Uint32N(300), Root: c.Root,
 		RedoOff: c.Length - d.Uint32N(100)}
-	if k.Length > k.Old || d.one(9) {
+	if k.Length > k.Old || d.oneIn(9) {
 		k.Root = rootOf(d.Uint64N(5))
 	}
-	if d.one(9) {
+	if d.oneIn(9) {
 		k.Old -= d.Uint32N(100)
 	}
 	k.Redo = make([]byte, k.Length-k.RedoOff)
-	if d.one(9) {
+	if d.oneIn(9) {
 		k.Redo = k.Redo[:len(k.Redo)/2]
 	}
-	if d.one(2) {
+	if d.oneIn(2) {
 		k.Synced, k.SyncedRoot = k.Length+5-min(d.Uint32N(200), k.Length), k.Root
-		if !d.one(4) {
+		if !d.oneIn(4) {
 			k.Synced = min(k.Synced, k.Length)
 		}
 		for _, r := range c.Replicas {
@@ -125,13 +125,13 @@ func (d dice) growth(v *View) meta.ChunkCommit {
 	return k
 }
 
-func (d dice) record(v *View, c *meta.Commit, ino lcfs.Ino) meta.Inode {
+func (d dice) recordInCommit(v *View, c *meta.Commit, ino lcfs.Ino) meta.Inode {
 	n, there := v.Inode(ino)
 	if !there {
 		n = inodeOf(ino, kindOf(v, ino))
 	}
 	for _, e := range c.Dentries {
-		if e.Ino == ino && n.IsDir() && !d.one(30) {
+		if e.Ino == ino && n.IsDir() && !d.oneIn(30) {
 			n.Parent, n.ParentFID = e.Parent, fidOf(e.Parent)
 		}
 	}
@@ -161,7 +161,7 @@ func kindOf(v *View, ino lcfs.Ino) uint32 {
 	return meta.TypeFile
 }
 
-func (d dice) name(v *View, c *meta.Commit) []lcfs.Ino {
+func (d dice) addName(v *View, c *meta.Commit) []lcfs.Ino {
 	e := dentryOf(d.ino(), string(rune('a'+d.IntN(5))), d.ino(), 0)
 	e.Type = uint8(kindOf(v, e.Ino) >> 12)
 	switch d.IntN(100) {
@@ -176,17 +176,17 @@ func (d dice) name(v *View, c *meta.Commit) []lcfs.Ino {
 	return []lcfs.Ino{e.Parent, e.Ino}
 }
 
-func (d dice) unname(v *View, c *meta.Commit) []lcfs.Ino {
+func (d dice) removeName(v *View, c *meta.Commit) []lcfs.Ino {
 	names, _ := v.List(d.ino(), nil, 10)
 	if len(names) == 0 {
 		return nil
 	}
 	e := names[d.IntN(len(names))]
-	if d.one(30) {
+	if d.oneIn(30) {
 		e.Ino = d.ino()
 	}
 	c.Removed = append(c.Removed, e)
-	if d.one(2) { // a move
+	if d.oneIn(2) { // a move
 		to := e
 		to.Parent, to.Name = d.ino(), []byte{byte('a' + d.IntN(5))}
 		c.Dentries = append(c.Dentries, to)
@@ -195,28 +195,28 @@ func (d dice) unname(v *View, c *meta.Commit) []lcfs.Ino {
 	return []lcfs.Ino{e.Parent, e.Ino}
 }
 
-func (d dice) extent(v *View, c *meta.Commit) lcfs.Ino {
+func (d dice) changeExtent(v *View, c *meta.Commit) lcfs.Ino {
 	ino := d.ino() | 1
 	there, _ := v.Extents(ino, 0, 0)
-	if len(there) > 0 && d.one(2) {
+	if len(there) > 0 && d.oneIn(2) {
 		c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino, Off: there[d.IntN(len(there))].Off})
-	} else if d.one(20) {
+	} else if d.oneIn(20) {
 		c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino, Off: 7})
 	}
 	n := 1 + d.Uint32N(200)
 	e := meta.Extent{Off: int64(d.IntN(30)) * 50, Len: n, Chunk: chunkNamed(fmt.Sprint("c", 1+d.IntN(2))),
 		Block: 64 + d.Uint32N(1000), Sealed: n}
-	if d.one(5) {
+	if d.oneIn(5) {
 		e.Codec, e.Stored = 1, n
 	}
-	if d.one(50) {
+	if d.oneIn(50) {
 		e.Chunk = chunkNamed("c9")
 	}
 	c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: e})
 	return ino
 }
 
-func (d dice) attribute(v *View, c *meta.Commit) lcfs.Ino {
+func (d dice) changeAttribute(v *View, c *meta.Commit) lcfs.Ino {
 	ino := d.ino()
 	switch x := (meta.Xattr{Ino: ino, Name: []byte{byte('a' + d.IntN(3))}}); d.IntN(3) {
 	case 0:

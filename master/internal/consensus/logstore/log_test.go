@@ -28,11 +28,11 @@ func testLog(t testing.TB, m *disk.Mem) (*Store, error) {
 	})
 }
 
-func entry(index, term uint64, size int) *raft.Log {
+func newEntry(index, term uint64, size int) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{byte(index), byte(term), 3}, size/3+1)[:size]}
 }
 
-func same(a, b *raft.Log) bool {
+func isSameEntry(a, b *raft.Log) bool {
 	return a.Index == b.Index && a.Term == b.Term && a.Type == b.Type && bytes.Equal(a.Data, b.Data)
 }
 
@@ -43,8 +43,8 @@ func mustStore(t testing.TB, l *Store, entries ...*raft.Log) {
 	}
 }
 
-// contents reads the whole log.
-func contents(l *Store) ([]*raft.Log, error) {
+// readAllEntries reads the whole log.
+func readAllEntries(l *Store) ([]*raft.Log, error) {
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
 	var out []*raft.Log
@@ -73,7 +73,7 @@ type crashed struct {
 	entries map[uint64]*raft.Log
 }
 
-func (m *model) set(change func()) {
+func (m *model) withLock(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
@@ -108,7 +108,7 @@ func TestLogSurvivesPowerCuts(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.cfg.SegmentSize <<= seed % 3 // up to four pages
-		run(t, l, m, rnd)
+		runRandomSteps(t, l, m, rnd)
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -125,15 +125,15 @@ func TestLogSurvivesPowerCuts(t *testing.T) {
 	}
 }
 
-// run appends, replaces and drops at random.
-func run(t *testing.T, l *Store, m *model, rnd *rand.Rand) {
+// runRandomSteps appends, replaces and drops at random.
+func runRandomSteps(t *testing.T, l *Store, m *model, rnd *rand.Rand) {
 	for range 40 {
 		if err := m.step(l, rnd); err != nil {
 			t.Fatal(err)
 		}
 		for i, e := range m.entries {
 			var got raft.Log
-			if err := l.GetLog(i, &got); err != nil || !same(&got, e) {
+			if err := l.GetLog(i, &got); err != nil || !isSameEntry(&got, e) {
 				t.Fatalf("entry %d: %v", i, err)
 			}
 		}
@@ -145,7 +145,7 @@ func (m *model) step(l *Store, rnd *rand.Rand) error {
 	switch what := rnd.IntN(10); {
 	case what == 0 && m.last > first: // the leader has other entries
 		from := first + 1 + rnd.Uint64N(m.last-first)
-		m.set(func() {
+		m.withLock(func() {
 			for i := from; i <= m.last; i++ {
 				delete(m.entries, i)
 			}
@@ -157,7 +157,7 @@ func (m *model) step(l *Store, rnd *rand.Rand) error {
 		m.term++
 	case what == 1 && m.last > first: // a snapshot has the front
 		to := first + rnd.Uint64N(m.last-first)
-		m.set(func() {
+		m.withLock(func() {
 			for i := first; i <= to; i++ {
 				delete(m.entries, i)
 			}
@@ -168,12 +168,12 @@ func (m *model) step(l *Store, rnd *rand.Rand) error {
 	}
 	var batch []*raft.Log
 	for range 1 + rnd.IntN(6) {
-		batch = append(batch, entry(m.last+1+uint64(len(batch)), m.term, rnd.IntN(900)))
+		batch = append(batch, newEntry(m.last+1+uint64(len(batch)), m.term, rnd.IntN(900)))
 	}
 	if err := l.StoreLogs(batch); err != nil {
 		return err
 	}
-	m.set(func() {
+	m.withLock(func() {
 		for _, e := range batch {
 			m.entries[e.Index] = e
 		}
@@ -187,7 +187,7 @@ func (c crashed) check(t *testing.T) error {
 	if err != nil {
 		return err
 	}
-	got, err := contents(l)
+	got, err := readAllEntries(l)
 	if err != nil {
 		return err
 	}
@@ -195,11 +195,11 @@ func (c crashed) check(t *testing.T) error {
 	for _, e := range got {
 		if want := c.entries[e.Index]; want != nil {
 			found++
-			if !same(want, e) {
+			if !isSameEntry(want, e) {
 				return fmt.Errorf("entry %d is another", e.Index)
 			}
 		}
-		if !same(e, entry(e.Index, e.Term, len(e.Data))) {
+		if !isSameEntry(e, newEntry(e.Index, e.Term, len(e.Data))) {
 			return fmt.Errorf("entry %d was never written", e.Index)
 		}
 		if e.Term < term {
@@ -211,7 +211,7 @@ func (c crashed) check(t *testing.T) error {
 		return fmt.Errorf("%d of %d acknowledged entries are there", found, len(c.entries))
 	}
 	// The remains of a torn write must not join the new entries.
-	next := entry(last+1, term+1, 5)
+	next := newEntry(last+1, term+1, 5)
 	mustStore(t, l, next)
 	if err := l.Close(); err != nil {
 		return err
@@ -219,11 +219,11 @@ func (c crashed) check(t *testing.T) error {
 	if l, err = testLog(t, c.disk); err != nil {
 		return err
 	}
-	again, err := contents(l)
+	again, err := readAllEntries(l)
 	if err != nil {
 		return err
 	}
-	if len(again) != len(got)+1 || !same(again[len(got)], next) {
+	if len(again) != len(got)+1 || !isSameEntry(again[len(got)], next) {
 		return fmt.Errorf("%d entries and one more are now %d", len(got), len(again))
 	}
 	return l.Close()
@@ -242,7 +242,7 @@ func TestLogFindsFlippedBits(t *testing.T) {
 	}
 	var want []*raft.Log
 	for i := uint64(1); i <= 60; i += 2 {
-		want = append(want, entry(i, 1, 30), entry(i+1, 1, 61))
+		want = append(want, newEntry(i, 1, 30), newEntry(i+1, 1, 61))
 		mustStore(t, l, want[i-1:]...)
 	}
 	refused := 0
@@ -257,7 +257,7 @@ func TestLogFindsFlippedBits(t *testing.T) {
 			if size, _ := f.Size(); off >= size {
 				break
 			}
-			flip(t, f, off)
+			flipBit(t, f, off)
 			l, err := testLog(t, c)
 			if errors.Is(err, lcfs.Corrupt) {
 				refused++
@@ -266,12 +266,12 @@ func TestLogFindsFlippedBits(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := contents(l)
+			got, err := readAllEntries(l)
 			if err != nil || len(got) < len(want)-2 {
 				t.Fatalf("segment %d, byte %d: %d of %d entries, %v", s.number, off, len(got), len(want), err)
 			}
 			for i, e := range got {
-				if !same(e, want[i]) {
+				if !isSameEntry(e, want[i]) {
 					t.Fatalf("segment %d, byte %d: entry %d is another", s.number, off, e.Index)
 				}
 			}
@@ -283,7 +283,7 @@ func TestLogFindsFlippedBits(t *testing.T) {
 	}
 }
 
-func flip(t *testing.T, f disk.File, off int64) {
+func flipBit(t *testing.T, f disk.File, off int64) {
 	t.Helper()
 	var p [1]byte
 	_, err := f.ReadAt(p[:], off)
@@ -301,8 +301,8 @@ func TestTornBatchLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustStore(t, l, entry(1, 1, 5), entry(2, 1, 5), entry(3, 1, 5))
-	flip(t, l.segments[0].file, segmentHeader+frameHeader)
+	mustStore(t, l, newEntry(1, 1, 5), newEntry(2, 1, 5), newEntry(3, 1, 5))
+	flipBit(t, l.segments[0].file, segmentHeader+frameHeader)
 	for range 2 {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -311,10 +311,10 @@ func TestTornBatchLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if last, _ := l.LastIndex(); last == 0 {
-			mustStore(t, l, entry(1, 2, 5))
+			mustStore(t, l, newEntry(1, 2, 5))
 		}
 	}
-	if got, err := contents(l); err != nil || len(got) != 1 {
+	if got, err := readAllEntries(l); err != nil || len(got) != 1 {
 		t.Fatalf("%d entries, %v", len(got), err)
 	}
 }
@@ -342,7 +342,7 @@ func TestLogWritesWholePages(t *testing.T) {
 		{1, 2 * disk.PageSize},
 		{disk.PageSize, size},
 	} {
-		mustStore(t, l, entry(uint64(i+1), 1, c.data))
+		mustStore(t, l, newEntry(uint64(i+1), 1, c.data))
 		got := make([]byte, size)
 		if _, err := f.ReadAt(got, 0); err != nil {
 			t.Fatal(err)
@@ -367,7 +367,7 @@ func TestLogChecksWhenReading(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustStore(t, l, entry(1, 1, 100), entry(2, 1, 100))
+	mustStore(t, l, newEntry(1, 1, 100), newEntry(2, 1, 100))
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -376,7 +376,7 @@ func TestLogChecksWhenReading(t *testing.T) {
 	}
 	fatal := make(chan error, 1)
 	l.cfg.Fatal = func(err error) { fatal <- err }
-	flip(t, l.segments[0].file, segmentHeader+frameHeader+50)
+	flipBit(t, l.segments[0].file, segmentHeader+frameHeader+50)
 	var e raft.Log
 	if err := l.GetLog(1, &e); !errors.Is(err, lcfs.Corrupt) {
 		t.Fatalf("read %v", err)
@@ -387,7 +387,7 @@ func TestLogChecksWhenReading(t *testing.T) {
 	if err := l.GetLog(2, &e); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.StoreLog(entry(3, 1, 1)); !errors.Is(err, lcfs.Corrupt) {
+	if err := l.StoreLog(newEntry(3, 1, 1)); !errors.Is(err, lcfs.Corrupt) {
 		t.Fatalf("went on with %v", err)
 	}
 }
@@ -402,21 +402,21 @@ func TestLogOnFullDisk(t *testing.T) {
 	last := uint64(0)
 	for err == nil {
 		last++
-		err = l.StoreLog(entry(last, 1, 500))
+		err = l.StoreLog(newEntry(last, 1, 500))
 	}
 	if !errors.Is(err, lcfs.NoSpace) || !l.IsInReserve() || last < 12 {
 		t.Fatalf("entry %d: %v, low %v", last, err, l.IsInReserve())
 	}
-	if err := l.StoreLog(entry(last, 1, 500)); !errors.Is(err, lcfs.NoSpace) {
+	if err := l.StoreLog(newEntry(last, 1, 500)); !errors.Is(err, lcfs.NoSpace) {
 		t.Fatal(err)
 	}
-	if got, err := contents(l); err != nil || len(got) != int(last-1) {
+	if got, err := readAllEntries(l); err != nil || len(got) != int(last-1) {
 		t.Fatalf("%d of %d entries, %v", len(got), last-1, err)
 	}
 	if err := l.DeleteRange(1, last-2); err != nil { // a snapshot has them
 		t.Fatal(err)
 	}
-	mustStore(t, l, entry(last, 2, 500))
+	mustStore(t, l, newEntry(last, 2, 500))
 	if l.IsInReserve() {
 		t.Error("still low")
 	}
@@ -431,13 +431,13 @@ func TestFailedSyncIsFinal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustStore(t, l, entry(1, 1, 1))
+	mustStore(t, l, newEntry(1, 1, 1))
 	var fatal []error
 	l.cfg.Fatal = func(err error) { fatal = append(fatal, err) }
 	l.cfg.Fault = new(fault.Set)
 	l.cfg.Fault.Fail("consensus.log.sync", 1, nil)
 	for range 2 {
-		if err := l.StoreLog(entry(2, 1, 1)); !errors.Is(err, lcfs.IO) {
+		if err := l.StoreLog(newEntry(2, 1, 1)); !errors.Is(err, lcfs.IO) {
 			t.Fatal(err)
 		}
 	}
@@ -454,11 +454,11 @@ func TestKilledBeforeSync(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustStore(t, l, entry(1, 1, 100))
+	mustStore(t, l, newEntry(1, 1, 100))
 	l.cfg.Fatal = func(error) {} // it dies
 	l.cfg.Fault = new(fault.Set)
 	l.cfg.Fault.Fail("consensus.log.sync", 1, nil)
-	if err := l.StoreLog(entry(2, 1, 100)); err == nil {
+	if err := l.StoreLog(newEntry(2, 1, 100)); err == nil {
 		t.Fatal("stored without a sync")
 	}
 	for range 2 {
@@ -484,13 +484,13 @@ func TestLogSettlesWithSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range uint64(10) {
-			mustStore(t, l, entry(i+1, 1, 300))
+			mustStore(t, l, newEntry(i+1, 1, 300))
 		}
 		l.cfg.Snapshot = func() (uint64, uint64) { return c.index, c.term }
 		if err := l.MatchSnapshot(); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := contents(l); err != nil || len(got) != c.left {
+		if got, err := readAllEntries(l); err != nil || len(got) != c.left {
 			t.Errorf("snapshot at %d of term %d: %d entries are left, %v", c.index, c.term, len(got), err)
 		}
 		if err := l.Close(); err != nil {
@@ -501,10 +501,10 @@ func TestLogSettlesWithSnapshot(t *testing.T) {
 
 func FuzzSegment(f *testing.F) {
 	h := header{number: 1, generation: 7, first: 3}
-	good := appendFrame(appendFrame(nil, entry(3, 1, 10), 7, segmentHeader), entry(4, 1, 20), 7, segmentHeader)
+	good := appendFrame(appendFrame(nil, newEntry(3, 1, 10), 7, segmentHeader), newEntry(4, 1, 20), 7, segmentHeader)
 	f.Add(good)
 	f.Add(append(make([]byte, frameHeader+16), good...))
-	f.Add(appendFrame(good[:64:64], entry(5, 1, 3), 7, 600))
+	f.Add(appendFrame(good[:64:64], newEntry(5, 1, 3), 7, 600))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d := new(disk.Mem)
 		file, err := d.OpenFile(filepath.Join("log", segmentName(1)), os.O_CREATE, 0)
@@ -522,7 +522,7 @@ func FuzzSegment(f *testing.F) {
 			return
 		}
 		l.cfg.Snapshot = func() (uint64, uint64) { return 2, 1 }
-		got, err := contents(l)
+		got, err := readAllEntries(l)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -530,7 +530,7 @@ func FuzzSegment(f *testing.F) {
 		if len(got) > 0 {
 			last = got[len(got)-1].Index
 		}
-		mustStore(t, l, entry(last+1, 9, 9))
+		mustStore(t, l, newEntry(last+1, 9, 9))
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -560,7 +560,7 @@ func TestTermsOfDroppedEntries(t *testing.T) {
 	term := func(index uint64) uint64 { return 1 + index/7 }
 	fill := func(from uint64) {
 		for i := from; i < from+50; i++ {
-			mustStore(t, l, entry(i, term(i), 300))
+			mustStore(t, l, newEntry(i, term(i), 300))
 		}
 		if err := l.DeleteRange(from, from+40); err != nil {
 			t.Fatal(err)

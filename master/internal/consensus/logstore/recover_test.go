@@ -22,7 +22,7 @@ func TestLogSurvivesFailures(t *testing.T) {
 		m := &model{entries: map[uint64]*raft.Log{}, term: 1, rnd: rand.New(rand.NewPCG(seed, 2))}
 		d := new(disk.Mem)
 		d.Before = func(op, _ string) (err error) {
-			m.set(func() {
+			m.withLock(func() {
 				if m.rnd.IntN(20) == 0 {
 					err = syscall.EIO
 				}
@@ -41,7 +41,7 @@ func TestLogSurvivesFailures(t *testing.T) {
 				continue
 			}
 			l.cfg.Fatal = func(error) {}
-			if err := m.take(l); err != nil {
+			if err := m.adoptEntries(l); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			for err == nil {
@@ -57,9 +57,9 @@ func TestLogSurvivesFailures(t *testing.T) {
 	}
 }
 
-// take has everything count that the log has.
-func (m *model) take(l *Store) error {
-	got, err := contents(l)
+// adoptEntries has everything count that the log has.
+func (m *model) adoptEntries(l *Store) error {
+	got, err := readAllEntries(l)
 	if err != nil {
 		return err
 	}
@@ -70,11 +70,11 @@ func (m *model) take(l *Store) error {
 		m.last, m.term = e.Index, max(m.term, e.Term)
 	}
 	for i, e := range m.entries {
-		if found[i] == nil || !same(found[i], e) {
+		if found[i] == nil || !isSameEntry(found[i], e) {
 			return fmt.Errorf("entry %d is gone", i)
 		}
 	}
-	m.set(func() { m.entries = found })
+	m.withLock(func() { m.entries = found })
 	return nil
 }
 
@@ -86,7 +86,7 @@ func TestLogAfterGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range uint64(50) {
-		mustStore(t, l, entry(i+1, 1, 300))
+		mustStore(t, l, newEntry(i+1, 1, 300))
 	}
 	if err := l.DeleteRange(1, 40); err != nil {
 		t.Fatal(err)
@@ -96,9 +96,9 @@ func TestLogAfterGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := uint64(61); i <= 110; i++ {
-		mustStore(t, l, entry(i, 2, 300))
+		mustStore(t, l, newEntry(i, 2, 300))
 	}
-	if got, err := contents(l); err != nil || len(got) != 50 || got[0].Index != 61 {
+	if got, err := readAllEntries(l); err != nil || len(got) != 50 || got[0].Index != 61 {
 		t.Fatalf("%d entries, the first one is %d, %v", len(got), got[0].Index, err)
 	}
 }

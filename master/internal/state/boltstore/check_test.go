@@ -60,9 +60,9 @@ func rowsOf(t *testing.T, s *Store) map[string]string {
 	}
 }
 
-// churn puts and deletes random rows, some longer than a page, in several transactions. It closes
-// the store and returns its rows.
-func churn(t *testing.T, s *Store, transactions int) map[string]string {
+// writeRandomRows puts and deletes random rows, some longer than a page, in several transactions.
+// It closes the store and returns its rows.
+func writeRandomRows(t *testing.T, s *Store, transactions int) map[string]string {
 	rnd, rows := rand.New(rand.NewPCG(8, 0)), map[string]string{}
 	for range transactions {
 		must(t, s.Write(func(b Batch) (err error) {
@@ -88,7 +88,7 @@ func TestFreePages(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s, err := Open(path, true)
 	must(t, err)
-	want := churn(t, s, 15)
+	want := writeRandomRows(t, s, 15)
 	for _, rows := range []bool{false, true} {
 		s, err := Open(path, rows)
 		must(t, err)
@@ -118,7 +118,7 @@ func TestSmallerPages(t *testing.T) {
 		must(t, db.Close())
 		s, err := OpenUnchecked(path)
 		must(t, err)
-		want := churn(t, s, transactions)
+		want := writeRandomRows(t, s, transactions)
 		s, err = Open(path, true)
 		must(t, err)
 		if !maps.Equal(rowsOf(t, s), want) {
@@ -131,7 +131,7 @@ func TestSmallerPages(t *testing.T) {
 // TestUnknownFormat opens a file whose headers name another version of bbolt's format. That is no
 // damage, and the file must stay as it is.
 func TestUnknownFormat(t *testing.T) {
-	path := built(t, 100).Name()
+	path := buildStoreFile(t, 100).Name()
 	newer, err := os.ReadFile(path)
 	must(t, err)
 	for _, h := range [][]byte{newer, newer[os.Getpagesize():]} {
@@ -157,7 +157,7 @@ func TestUnknownFormat(t *testing.T) {
 // TestStart counts the pages that are read before a state is served: none with rows.
 func TestStart(t *testing.T) {
 	for _, n := range []int{10_000, 100_000} {
-		f := built(t, n)
+		f := buildStoreFile(t, n)
 		tree, err := readTree(f, false)
 		if err != nil {
 			t.Fatal(err)
@@ -168,8 +168,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// built returns the file of a store with n rows like those of inodes.
-func built(t testing.TB, n int) *os.File {
+// buildStoreFile returns the file of a store with n rows like those of inodes.
+func buildStoreFile(t testing.TB, n int) *os.File {
 	path := filepath.Join(t.TempDir(), "db")
 	b, err := NewBuilder(path)
 	if err != nil {
@@ -195,7 +195,7 @@ func built(t testing.TB, n int) *os.File {
 func BenchmarkGrowthStart(b *testing.B) {
 	for _, n := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			f := built(b, n)
+			f := buildStoreFile(b, n)
 			for b.Loop() {
 				if _, err := readTree(f, false); err != nil {
 					b.Fatal(err)

@@ -32,7 +32,7 @@ func TestFill(t *testing.T) {
 		if err := Fill(made.Machine, size); err != nil {
 			t.Fatal(err)
 		}
-		given.give(made.Machine)
+		given.rebuildByCommands(made.Machine)
 		want, got := rowsOf(t, given.Machine), rowsOf(t, made.Machine)
 		for key, val := range want {
 			if !bytes.Equal(val, got[key]) {
@@ -53,10 +53,10 @@ func TestFillSealed(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := newCluster(t)
-	old := root(2)
+	old := rootInode(2)
 	old.Auth = k.Authenticate(old.Fields(nil), seal.Sums{})
 	c.sid, c.seq = lcfs.SessionID{2}, 0
-	c.do(&state.BeginSession{Session: state.Session{SID: c.sid}})
+	c.applyCommand(&state.BeginSession{Session: state.Session{SID: c.sid}})
 	c.commit(&meta.Commit{Inodes: []meta.Inode{old}})
 	if err := Fill(c.Machine, Size{Files: 250, PerDirectory: 100, Keys: k}); err != nil {
 		t.Fatal(err)
@@ -106,19 +106,19 @@ func newCluster(t testing.TB) *cluster {
 	}
 	t.Cleanup(func() { _ = m.Close() })
 	c := &cluster{Machine: m, t: t, sid: lcfs.SessionID{1}}
-	c.do(&state.Init{Cluster: state.Cluster{Settings: state.Settings{Replicas: 2, MinReplicas: 1}}})
-	c.do(&state.BeginSession{Session: state.Session{SID: c.sid}})
-	c.mount(&state.PutKeyring{Keyring: state.Keyring{Serial: 1}})
-	c.commit(&meta.Commit{Inodes: []meta.Inode{root(1)}})
-	c.do(&state.EndSession{SID: c.sid})
+	c.applyCommand(&state.Init{Cluster: state.Cluster{Settings: state.Settings{Replicas: 2, MinReplicas: 1}}})
+	c.applyCommand(&state.BeginSession{Session: state.Session{SID: c.sid}})
+	c.applySessionCommand(&state.PutKeyring{Keyring: state.Keyring{Serial: 1}})
+	c.commit(&meta.Commit{Inodes: []meta.Inode{rootInode(1)}})
+	c.applyCommand(&state.EndSession{SID: c.sid})
 	return c
 }
 
-func root(v uint64) meta.Inode {
+func rootInode(v uint64) meta.Inode {
 	return meta.Inode{Ino: lcfs.RootIno, Mode: meta.TypeDir, V: v, Auth: []byte{1}}
 }
 
-func (c *cluster) do(cmd state.Command) *state.Result {
+func (c *cluster) applyCommand(cmd state.Command) *state.Result {
 	c.t.Helper()
 	data, err := state.Encode(Time, cmd)
 	if err != nil {
@@ -132,32 +132,32 @@ func (c *cluster) do(cmd state.Command) *state.Result {
 	return r
 }
 
-func (c *cluster) mount(body state.Command) *state.Result {
+func (c *cluster) applySessionCommand(body state.Command) *state.Result {
 	c.t.Helper()
 	c.seq++
-	return c.do(&state.SessionCommand{SID: c.sid, Seq: c.seq, Acked: c.seq - 1, Body: body})
+	return c.applyCommand(&state.SessionCommand{SID: c.sid, Seq: c.seq, Acked: c.seq - 1, Body: body})
 }
 
 func (c *cluster) commit(rows *meta.Commit) {
 	c.t.Helper()
-	c.mount(&state.Commit{Rows: rows.Append(nil)})
+	c.applySessionCommand(&state.Commit{Rows: rows.Append(nil)})
 }
 
-// give has commands make what there is in another state.
-func (c *cluster) give(made *state.Machine) {
+// rebuildByCommands has commands make what there is in another state.
+func (c *cluster) rebuildByCommands(made *state.Machine) {
 	c.t.Helper()
-	rows := meta.Commit{Inodes: []meta.Inode{root(2)}}
+	rows := meta.Commit{Inodes: []meta.Inode{rootInode(2)}}
 	for key, val := range rowsOf(c.t, made) {
 		switch meta.Table(key[0]) {
 		case meta.Inodes:
-			rows.Inodes = append(rows.Inodes, parsed(c.t, val, meta.ParseInode))
+			rows.Inodes = append(rows.Inodes, mustParse(c.t, val, meta.ParseInode))
 		case meta.Dentries:
-			rows.Dentries = append(rows.Dentries, parsed(c.t, val, meta.ParseDentry))
+			rows.Dentries = append(rows.Dentries, mustParse(c.t, val, meta.ParseDentry))
 		case meta.Windows:
-			rows.Windows = append(rows.Windows, parsed(c.t, val, meta.ParseWindow))
+			rows.Windows = append(rows.Windows, mustParse(c.t, val, meta.ParseWindow))
 		case meta.Extents:
 			e := meta.FileExtent{Ino: lcfs.Ino(binary.BigEndian.Uint64([]byte(key[5:]))),
-				Extent: parsed(c.t, val, meta.ParseExtent)}
+				Extent: mustParse(c.t, val, meta.ParseExtent)}
 			rows.Extents = append(rows.Extents, e)
 		}
 	}
@@ -167,33 +167,33 @@ func (c *cluster) give(made *state.Machine) {
 		FID: top.FID, Type: meta.TypeDir >> 12, Tag: []byte{1}})
 	made.View(func(v *state.View) {
 		for _, s := range v.Servers() {
-			c.do(&state.CreateToken{Token: state.Token{Role: s.Role, Expiry: Time}})
-			c.do(&state.Enrol{Server: s})
-			c.do(&state.PutServer{Server: s})
+			c.applyCommand(&state.CreateToken{Token: state.Token{Role: s.Role, Expiry: Time}})
+			c.applyCommand(&state.Enrol{Server: s})
+			c.applyCommand(&state.PutServer{Server: s})
 		}
 		for _, s := range v.Sessions() {
-			c.do(&state.BeginSession{Session: s})
+			c.applyCommand(&state.BeginSession{Session: s})
 		}
 		c.sid, c.seq = rows.Inodes[1].SID, 0
-		c.do(&state.BeginSession{Session: state.Session{SID: c.sid}})
+		c.applyCommand(&state.BeginSession{Session: state.Session{SID: c.sid}})
 		for n := len(rows.Inodes) - 1; n > 0; n -= state.MaxRange {
-			c.mount(&state.NewRange{Count: uint32(n)})
+			c.applySessionCommand(&state.NewRange{Count: uint32(n)})
 		}
 		chunks := v.Chunks(0, state.MaxList)
 		for i := range chunks {
-			rows.Chunks = append(rows.Chunks, c.open(&chunks[i]))
+			rows.Chunks = append(rows.Chunks, c.openChunkLike(&chunks[i]))
 		}
-		c.mount(&state.Commit{Rows: rows.Append(nil)})
+		c.applySessionCommand(&state.Commit{Rows: rows.Append(nil)})
 		for _, k := range chunks {
-			c.mount(&state.CloseChunk{Chunk: k.ID})
+			c.applySessionCommand(&state.CloseChunk{Chunk: k.ID})
 			now := c.chunk(k.ID)
 			for _, r := range now.Replicas {
-				c.do(&state.ReportReplica{Chunk: k.ID, Server: r.Server, Epoch: r.Epoch, Length: k.Length,
+				c.applyCommand(&state.ReportReplica{Chunk: k.ID, Server: r.Server, Epoch: r.Epoch, Length: k.Length,
 					Root: k.Root})
 			}
 		}
 	})
-	c.do(&state.EndSession{SID: c.sid})
+	c.applyCommand(&state.EndSession{SID: c.sid})
 }
 
 func (c *cluster) chunk(id lcfs.ChunkID) (k state.Chunk) {
@@ -201,8 +201,8 @@ func (c *cluster) chunk(id lcfs.ChunkID) (k state.Chunk) {
 	return k
 }
 
-// open opens a chunk like another one, and returns how it grows.
-func (c *cluster) open(k *state.Chunk) meta.ChunkCommit {
+// openChunkLike opens a chunk like another one, and returns how it grows.
+func (c *cluster) openChunkLike(k *state.Chunk) meta.ChunkCommit {
 	h, err := seal.ParseHeader(k.Header[:])
 	if err != nil {
 		c.t.Fatal(err)
@@ -211,7 +211,7 @@ func (c *cluster) open(k *state.Chunk) meta.ChunkCommit {
 	for _, r := range k.Replicas {
 		open.Servers = append(open.Servers, r.Server)
 	}
-	grow := meta.ChunkCommit{Chunk: c.mount(open).Chunk, Length: k.Length, Root: k.Root, MAC: k.MAC,
+	grow := meta.ChunkCommit{Chunk: c.applySessionCommand(open).Chunk, Length: k.Length, Root: k.Root, MAC: k.MAC,
 		Synced: k.Length, SyncedRoot: k.Root}
 	for _, r := range c.chunk(grow.Chunk).Replicas {
 		grow.Receipts = append(grow.Receipts, (&pki.Receipt{Server: r.Server, Epoch: r.Epoch}).Append(nil))
@@ -219,7 +219,7 @@ func (c *cluster) open(k *state.Chunk) meta.ChunkCommit {
 	return grow
 }
 
-func parsed[T any](t testing.TB, b []byte, parse func([]byte) (T, error)) T {
+func mustParse[T any](t testing.TB, b []byte, parse func([]byte) (T, error)) T {
 	v, err := parse(b)
 	if err != nil {
 		t.Fatal(err)
@@ -227,8 +227,8 @@ func parsed[T any](t testing.TB, b []byte, parse func([]byte) (T, error)) T {
 	return v
 }
 
-// epochs clears those of a chunk's replicas, which are the numbers of log entries.
-func epochs(row []byte) {
+// clearEpochs clears those of a chunk's replicas, which are the numbers of log entries.
+func clearEpochs(row []byte) {
 	const replicas = 1 + 8 + lcfs.ChunkHeaderSize + 16 + 1 + 4 + 4 + 32 + 16 + 8 + 8 + 4
 	for at := replicas; at < len(row); at += 2 + int(binary.BigEndian.Uint16(row[at:])) + 8 + 1 {
 		clear(row[at+2+int(binary.BigEndian.Uint16(row[at:])):][:8])
@@ -276,7 +276,7 @@ func rowsOf(t testing.TB, m *state.Machine) map[string][]byte {
 			strings.HasPrefix(key, string(meta.Dentries.Key(lcfs.RootIno))):
 			delete(rows, key)
 		case key[0] == 'c':
-			epochs(rows[key])
+			clearEpochs(rows[key])
 		}
 	}
 }
