@@ -23,7 +23,7 @@ func TestCutOff(t *testing.T) {
 	} {
 		for n := range c.files {
 			cfg := Config{Dir: t.TempDir(), Replicas: 1}
-			begin(t, cfg)
+			initClusterDirs(t, cfg)
 			for _, name := range c.files[:n+1] {
 				if err := os.Remove(filepath.Join(cfg.Dir, c.dir, name)); err != nil {
 					t.Fatal(err)
@@ -48,8 +48,9 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// begin makes a cluster's directories, and ends it before the chunkserver has ever served.
-func begin(t *testing.T, cfg Config) {
+// initClusterDirs makes a cluster's directories, and ends it before the chunkserver has ever
+// served.
+func initClusterDirs(t *testing.T, cfg Config) {
 	t.Helper()
 	c := &Cluster{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
@@ -74,7 +75,7 @@ func begin(t *testing.T, cfg Config) {
 // The mount then gets a new chunkserver.
 func TestLostBeside(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Replicas: 1}
-	begin(t, cfg)
+	initClusterDirs(t, cfg)
 	if err := os.RemoveAll(cfg.diskDir()); err != nil {
 		t.Fatal(err)
 	}

@@ -18,9 +18,10 @@ import (
 
 const places = 200
 
-// churn is the child of TestKilled. It checks the records that it inherits, and then replaces them
-// with records of other sizes until it is killed. Each record has its place and a filling byte.
-func churn() error {
+// churnRecords is the child of TestKilled. It checks the records that it inherits, and then
+// replaces them with records of other sizes until it is killed. Each record has its place and a
+// filling byte.
+func churnRecords() error {
 	m, err := handover.Inherit(os.NewFile(3, "memory"))
 	if err != nil {
 		return err
@@ -40,18 +41,18 @@ func churn() error {
 	fmt.Println("checked")
 	for {
 		i := rand.IntN(places)
-		records[i].Replace(put(m, i, rand.IntN(2<<rand.IntN(rand.IntN(20)+1))))
+		records[i].Replace(putRecord(m, i, rand.IntN(2<<rand.IntN(rand.IntN(20)+1))))
 	}
 }
 
-func put(m *handover.Memory, place, size int) handover.Record {
+func putRecord(m *handover.Memory, place, size int) handover.Record {
 	fill := byte(rand.Uint32())
 	return m.Put(handover.Buffer, bytes.Repeat([]byte{fill}, size), uint64(place), uint64(fill), uint64(size))
 }
 
 func TestMain(m *testing.M) {
 	if os.Getenv("HANDOVER_CHURN") != "" {
-		fmt.Println(churn())
+		fmt.Println(churnRecords())
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
@@ -61,7 +62,7 @@ func TestMain(m *testing.M) {
 func TestKilled(t *testing.T) {
 	m := handovertest.New(t)
 	for i := range places {
-		put(m.Memory, i, i)
+		putRecord(m.Memory, i, i)
 	}
 	for round := range 100 {
 		child := exec.Command(os.Args[0])
@@ -89,7 +90,7 @@ func TestCloseFreesPages(t *testing.T) {
 	m := handovertest.New(t)
 	var records []handover.Record
 	for i := range 80 { // more than one segment
-		records = append(records, put(m.Memory, i, 1<<20))
+		records = append(records, putRecord(m.Memory, i, 1<<20))
 	}
 	for i := range records[1:] {
 		records[1+i].Drop()
@@ -113,7 +114,7 @@ func TestRefused(t *testing.T) {
 		want string
 	}{{0, "reads only up to"}, {8, "refused"}, {64<<10 + 63*(1<<20+64<<10), "damaged"}} {
 		m := handovertest.New(t)
-		put(m.Memory, 0, 1)
+		putRecord(m.Memory, 0, 1)
 		if _, err := m.File.WriteAt([]byte{99, 0, 0, 0, 0, 0, 0, 99}, c.off); err != nil {
 			t.Fatal(err)
 		}

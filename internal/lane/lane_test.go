@@ -129,8 +129,8 @@ func (p *pair) takeDown(d *wire.Down) error {
 	return nil
 }
 
-// round sends a command between two other messages, and waits for all answers.
-func (p *pair) round() {
+// exchangeMessages sends a command between two other messages, and waits for all answers.
+func (p *pair) exchangeMessages() {
 	p.t.Helper()
 	next := func(up *wire.Up) *wire.Up { p.lastID++; up.Id = p.lastID; return up }
 	before := p.mount.Send(next(&wire.Up{}))
@@ -152,12 +152,12 @@ func (p *pair) round() {
 
 func (p *pair) roundsOnLane(n int32) {
 	for p.onLane.Load() < n {
-		p.round()
+		p.exchangeMessages()
 	}
 }
 
-// greet connects as a mount would, and returns the connection if the master takes it.
-func (p *pair) greet(token Token) net.Conn {
+// dialLane connects as a mount would, and returns the connection if the master takes it.
+func (p *pair) dialLane(token Token) net.Conn {
 	c, err := net.Dial("tcp", p.listener.Addr().String())
 	if err != nil {
 		p.t.Fatal(err)
@@ -187,11 +187,11 @@ func TestStreamEndsWithItsLane(t *testing.T) {
 // TestRefusedLanes holds that a stream takes one lane, with its token, and goes on after others.
 func TestRefusedLanes(t *testing.T) {
 	p := newPair(t)
-	if p.greet(Token{1}) != nil {
+	if p.dialLane(Token{1}) != nil {
 		t.Error("a lane with another token was taken")
 	}
 	p.roundsOnLane(1)
-	if p.greet(p.master.Token) != nil {
+	if p.dialLane(p.master.Token) != nil {
 		t.Error("a second lane was taken")
 	}
 	p.roundsOnLane(2)
@@ -212,7 +212,7 @@ func TestBadMessages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t)
-			if _, err := p.greet(p.master.Token).Write(c.bytes); err != nil {
+			if _, err := p.dialLane(p.master.Token).Write(c.bytes); err != nil {
 				t.Fatal(err)
 			}
 			if err := <-p.served; lcfs.KindOf(err) != c.want {

@@ -53,8 +53,8 @@ func (n *network) setClosed(addr string, closed bool) {
 	n.closed[addr] = closed
 }
 
-// beat lets heartbeats pass, and then checks the findings.
-func (n *network) beat(t *testing.T, beats int, round time.Duration, unreached ...string) {
+// passHeartbeats lets heartbeats pass, and then checks the findings.
+func (n *network) passHeartbeats(t *testing.T, beats int, round time.Duration, unreached ...string) {
 	t.Helper()
 	for range beats {
 		n.Probe(round)
@@ -74,14 +74,14 @@ func TestClosedPort(t *testing.T) {
 		for range 3 { // two failures in a row are no finding, however often
 			n.setClosed("s1", true)
 			n.Doubt("s1")
-			n.beat(t, 2, ShortestRound)
+			n.passHeartbeats(t, 2, ShortestRound)
 			n.setClosed("s1", false)
-			n.beat(t, 1, ShortestRound)
+			n.passHeartbeats(t, 1, ShortestRound)
 		}
 		n.setClosed("s1", true)
-		n.beat(t, 4, ShortestRound, "s1")
+		n.passHeartbeats(t, 4, ShortestRound, "s1")
 		n.setClosed("s1", false)
-		n.beat(t, 1, ShortestRound)
+		n.passHeartbeats(t, 1, ShortestRound)
 	})
 }
 
@@ -91,17 +91,17 @@ func TestServerMovesOrLeaves(t *testing.T) {
 		for _, addr := range []string{"s0", "s1", "s2"} {
 			n.setClosed(addr, true)
 		}
-		n.beat(t, 5, 0) // the leader wants no probes
-		n.beat(t, 3, ShortestRound, "s0", "s1", "s2")
+		n.passHeartbeats(t, 5, 0) // the leader wants no probes
+		n.passHeartbeats(t, 3, ShortestRound, "s0", "s1", "s2")
 		change, err := proto.Marshal(&wire.ServersChange{Gone: []string{"s0"},
 			Servers: []*wire.Server{{Id: "s1", Addr: "elsewhere"}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		n.SetServers(&wire.Servers{Known: &wire.KnownServers{}, Change: change})
-		n.beat(t, 0, ShortestRound, "s2")
+		n.passHeartbeats(t, 0, ShortestRound, "s2")
 		n.SetAddrs(map[lcfs.ServerID]string{"s1": "elsewhere"})
-		n.beat(t, 0, ShortestRound)
+		n.passHeartbeats(t, 0, ShortestRound)
 	})
 }
 
@@ -111,7 +111,7 @@ func TestManyServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const beats = 40
 		n := newNetwork(t, beats*maxRoutine)
-		n.beat(t, beats, ShortestRound)
+		n.passHeartbeats(t, beats, ShortestRound)
 		for addr, times := range n.dialed {
 			if times != 1 {
 				t.Errorf("%s was probed %d times", addr, times)
@@ -121,8 +121,8 @@ func TestManyServers(t *testing.T) {
 			t.Errorf("%d servers were probed", len(n.dialed))
 		}
 		n.setClosed("s7", true)
-		n.beat(t, 5, time.Hour)
+		n.passHeartbeats(t, 5, time.Hour)
 		n.Doubt("s7")
-		n.beat(t, maxFailures, time.Hour, "s7")
+		n.passHeartbeats(t, maxFailures, time.Hour, "s7")
 	})
 }

@@ -26,15 +26,15 @@ func TestReadAsksOneServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, code32)
 		r.want("read", r.read(3*leaf+5, 2*leaf), nil)
-		r.want("reads within a shard", r.reads(), "[0 1 0 0 0]")
+		r.want("reads within a shard", r.takeReadCounts(), "[0 1 0 0 0]")
 		r.readAll()
-		r.want("reads over two borders", r.reads(), "[1 1 1 0 0]")
-		r.add(erasure.Whole)
+		r.want("reads over two borders", r.takeReadCounts(), "[1 1 1 0 0]")
+		r.addServer(erasure.Whole)
 		r.want("read", r.read(5, leaf), nil)
-		r.want("reads with a whole replica", r.reads(), "[0 0 0 0 0 1]")
+		r.want("reads with a whole replica", r.takeReadCounts(), "[0 0 0 0 0 1]")
 		r.row.Replicas[5].State = uint32(meta.ReplicaStale)
 		r.want("read", r.read(5, leaf), nil)
-		r.want("reads with a stale whole replica", r.reads(), "[1 0 0 0 0 0]")
+		r.want("reads with a stale whole replica", r.takeReadCounts(), "[1 0 0 0 0 0]")
 		r.want("behind the end", lcfs.KindOf(r.read(len(r.chunk)-1, 2)), lcfs.Corrupt)
 	})
 }
@@ -69,9 +69,9 @@ func TestReadAvoidsWaits(t *testing.T) {
 		r := newRig(t, code21)
 		r.servers[0].hangs.Store(true)
 		r.want("first read", r.readAll(), hedgeAfter)
-		r.reads()
+		r.takeReadCounts()
 		r.want("second read", r.readAll(), time.Duration(0))
-		r.want("its requests", r.reads(), "[0 2 1]")
+		r.want("its requests", r.takeReadCounts(), "[0 2 1]")
 	})
 	inBubble(t, "two servers hang", func(t *testing.T) {
 		r := newRig(t, code32)
@@ -82,29 +82,29 @@ func TestReadAvoidsWaits(t *testing.T) {
 	})
 	inBubble(t, "a server is unknown, another is damaged", func(t *testing.T) {
 		r := newRig(t, code32)
-		r.unlist(1)
+		r.unlistServer(1)
 		r.want("read", r.readAll(), time.Duration(0))
-		r.servers[0].flip(1)
+		r.servers[0].flipBitInLeaf(1)
 		r.want("read leaf by leaf", r.readAll(), time.Duration(0))
 		r.row.Replicas[3].State = uint32(meta.ReplicaStale)
 		r.want("read with a stale shard", r.readAll(), time.Duration(0))
 	})
 	inBubble(t, "a server is unknown, the parity shard has grown", func(t *testing.T) {
 		r := newRig(t, code21)
-		r.unlist(0)
-		r.servers[2].become(erasure.Whole)
+		r.unlistServer(0)
+		r.servers[2].replaceReplica(erasure.Whole)
 		r.want("read", r.readAll(), time.Duration(0))
 	})
 	inBubble(t, "the row names a server before the list does", func(t *testing.T) {
 		r := newRig(t, code21, 1, 2)
-		r.unlist(0)
+		r.unlistServer(0)
 		time.AfterFunc(time.Second, func() { r.SetServers(&wire.Servers{Servers: r.list}) })
 		r.want("read", r.readAll(), time.Second)
 	})
 	inBubble(t, "a server hangs, another is damaged", func(t *testing.T) {
 		r := newRig(t, code32)
 		r.servers[0].hangs.Store(true)
-		r.servers[1].flip(0)
+		r.servers[1].flipBitInLeaf(0)
 		r.want("first read", r.read(3*leaf, 20), nil)
 		start := time.Now()
 		r.want("second read", r.read(3*leaf, 20), nil)
@@ -115,7 +115,7 @@ func TestReadAvoidsWaits(t *testing.T) {
 		r.list[0].Suspect = true
 		r.SetServers(&wire.Servers{Servers: r.list})
 		r.want("read", r.read(0, leaf), nil)
-		r.want("requests", r.reads(), "[0 1 1]")
+		r.want("requests", r.takeReadCounts(), "[0 1 1]")
 		r.servers[2].hangs.Store(true)
 		r.want("read", r.readAll(), hedgeAfter)
 	})
@@ -144,29 +144,29 @@ func TestReadReportsOnlyTheBadServer(t *testing.T) {
 		inBubble(t, c.name, func(t *testing.T) {
 			r := newRig(t, code32)
 			r.servers[c.down].down.Store(true)
-			r.servers[c.flip].flip(0)
+			r.servers[c.flip].flipBitInLeaf(0)
 			r.want("read", r.read(5, 4*leaf), nil)
-			r.want("accused", r.accused(), c.accused)
+			r.want("accused", r.takeCheckCounts(), c.accused)
 		})
 	}
 	inBubble(t, "too much damage", func(t *testing.T) {
 		r := newRig(t, code21)
-		r.servers[0].flip(1)
-		r.servers[2].flip(1)
+		r.servers[0].flipBitInLeaf(1)
+		r.servers[2].flipBitInLeaf(1)
 		r.want("kind", lcfs.KindOf(r.read(leaf, 20)), lcfs.Corrupt)
-		r.want("accused", r.accused(), "[1 0 1]")
+		r.want("accused", r.takeCheckCounts(), "[1 0 1]")
 	})
 	inBubble(t, "the committed blocks do not open", func(t *testing.T) {
 		r := newRig(t, code21)
 		err := r.Read(t.Context(), r.row, 0, make([]byte, 9), func([]byte) error { return lcfs.Invalid })
 		r.want("kind", lcfs.KindOf(err), lcfs.Corrupt)
-		r.want("accused", r.accused(), "[0 0 0]")
+		r.want("accused", r.takeCheckCounts(), "[0 0 0]")
 	})
 	inBubble(t, "whole replicas without a code", func(t *testing.T) {
 		r := newRig(t, code21, erasure.Whole, erasure.Whole)
 		r.row.Code = nil
-		r.servers[0].flip(1)
-		r.servers[1].flip(2)
+		r.servers[0].flipBitInLeaf(1)
+		r.servers[1].flipBitInLeaf(2)
 		r.readAll()
 	})
 }
@@ -194,7 +194,7 @@ func TestOldRows(t *testing.T) {
 						r.row.Replicas = append(r.row.Replicas, entries[i])
 					}
 					if r.servers[i].bytes = nil; steps[now][i] != none {
-						r.servers[i].become(steps[now][i])
+						r.servers[i].replaceReplica(steps[now][i])
 					}
 				}
 				err := r.read(1, len(r.chunk)-1)
@@ -204,7 +204,7 @@ func TestOldRows(t *testing.T) {
 				if err != nil && (mustWork || kind != lcfs.Corrupt && kind != lcfs.Unauthenticated) {
 					t.Error(err)
 				}
-				r.want("accused", r.accused(), "[0 0 0 0]")
+				r.want("accused", r.takeCheckCounts(), "[0 0 0 0]")
 				if now == then && r.refused.Load() > 0 || then == 4 && now == 5 && r.refused.Load() == 0 {
 					t.Errorf("%d refusals are reported", r.refused.Load())
 				}
@@ -230,9 +230,9 @@ func TestDescriptorOfReplacedReplica(t *testing.T) {
 			raw, _ := f.SyscallConn()
 			r.files.open[7] = &file{File: f, raw: raw}
 			r.readAll()
-			r.want("reads", r.reads(), "[1 1 0]")
+			r.want("reads", r.takeReadCounts(), "[1 1 0]")
 			r.files.forget(7)
 		}
-		r.want("accused", r.accused(), "[0 0 0]")
+		r.want("accused", r.takeCheckCounts(), "[0 0 0]")
 	})
 }

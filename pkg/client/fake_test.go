@@ -65,19 +65,19 @@ func newRig(t *testing.T, code erasure.Code, held ...erasure.Shard) *rig {
 	r.Data = NewData(Config{Network: Network{Dialer: r.dial}, Refused: func(lcfs.ChunkID) { r.refused.Add(1) }})
 	t.Cleanup(r.Close)
 	for s := erasure.Shard(1); len(held) == 0 && s <= code.Shards(); s++ {
-		r.add(s)
+		r.addServer(s)
 	}
 	for _, s := range held {
-		r.add(s)
+		r.addServer(s)
 	}
 	return r
 }
 
-// add adds a server with a good replica.
-func (r *rig) add(s erasure.Shard) *fake {
+// addServer adds a server with a good replica.
+func (r *rig) addServer(s erasure.Shard) *fake {
 	id := lcfs.ServerID(fmt.Sprint("cs-", len(r.servers)))
 	key := pki.NewTicketKey().Server(id, pki.Hour(time.Now()))
-	f := r.replica(s)
+	f := r.newReplica(s)
 	f.keys = pki.NewServerKeys(id)
 	f.keys.Set(key)
 	ticket, secret := key.Ticket(pki.Ticket{Server: id, Role: lcfs.RoleClient,
@@ -90,20 +90,20 @@ func (r *rig) add(s erasure.Shard) *fake {
 	return f
 }
 
-// replica returns a replica without a server.
-func (r *rig) replica(s erasure.Shard) *fake {
+// newReplica returns a replica without a server.
+func (r *rig) newReplica(s erasure.Shard) *fake {
 	f := &fake{rig: r}
-	f.become(s)
+	f.replaceReplica(s)
 	return f
 }
 
-// unlist takes a server out of the masters' list.
-func (r *rig) unlist(i int) {
+// unlistServer takes a server out of the masters' list.
+func (r *rig) unlistServer(i int) {
 	r.SetServers(&wire.Servers{Servers: append(r.list[:i:i], r.list[i+1:]...)})
 }
 
-// become replaces the replica, and leaves the row as it is.
-func (f *fake) become(s erasure.Shard) {
+// replaceReplica replaces the replica, and leaves the row as it is.
+func (f *fake) replaceReplica(s erasure.Shard) {
 	code, chunk := f.rig.code, f.rig.chunk
 	part := func(s erasure.Shard) []byte {
 		off, n := code.Range(uint32(len(chunk)), s)
@@ -119,8 +119,8 @@ func (f *fake) become(s erasure.Shard) {
 	}
 }
 
-// flip changes a bit in one of the replica's own leaves.
-func (f *fake) flip(i int) { f.bytes[i*leaf+9] ^= 4 }
+// flipBitInLeaf changes a bit in one of the replica's own leaves.
+func (f *fake) flipBitInLeaf(i int) { f.bytes[i*leaf+9] ^= 4 }
 
 func (r *rig) dial(_ context.Context, addr string) (net.Conn, error) {
 	var i int
@@ -232,11 +232,15 @@ func (r *rig) copyAll(local Local) (bad string, err error) {
 	return fmt.Sprint(named), err
 }
 
-// reads returns and resets the number of reads that each server has got.
-func (r *rig) reads() string { return r.count(func(f *fake) *atomic.Int32 { return &f.reads }) }
+// takeReadCounts returns and resets the number of reads that each server has got.
+func (r *rig) takeReadCounts() string {
+	return r.count(func(f *fake) *atomic.Int32 { return &f.reads })
+}
 
-// accused returns and resets how often each server was asked to check its replica.
-func (r *rig) accused() string { return r.count(func(f *fake) *atomic.Int32 { return &f.accused }) }
+// takeCheckCounts returns and resets how often each server was asked to check its replica.
+func (r *rig) takeCheckCounts() string {
+	return r.count(func(f *fake) *atomic.Int32 { return &f.accused })
+}
 
 func (r *rig) count(of func(*fake) *atomic.Int32) string {
 	synctest.Wait()

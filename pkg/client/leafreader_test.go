@@ -24,15 +24,15 @@ func TestLeafReader(t *testing.T) {
 	inBubble(t, "reads runs", func(t *testing.T) {
 		r := newRig(t, code32) // 8 leaves, in runs of 4
 		r.mustCopy(nil, "[0 0 0 0 0]")
-		r.want("reads", r.reads(), "[1 2 1 0 0]")
+		r.want("reads", r.takeReadCounts(), "[1 2 1 0 0]")
 		r.row.Replicas = r.row.Replicas[1:]
 		r.mustCopy(nil, "[0 0 0 0 0]")
-		r.want("reads without the first shard", r.reads(), "[0 3 2 1 0]")
+		r.want("reads without the first shard", r.takeReadCounts(), "[0 3 2 1 0]")
 	})
 	inBubble(t, "every shard is damaged and stale", func(t *testing.T) {
 		r := newRig(t, code21)
 		for i, f := range r.servers {
-			f.flip([]int{1, 0, 2}[i])
+			f.flipBitInLeaf([]int{1, 0, 2}[i])
 			r.row.Replicas[i].State = uint32(meta.ReplicaStale)
 		}
 		r.mustCopy(nil, "[1 1 0]")
@@ -44,29 +44,29 @@ func TestLeafReader(t *testing.T) {
 	})
 	inBubble(t, "a second copy of a parity shard is right", func(t *testing.T) {
 		r := newRig(t, code22, 3, 3, 4)
-		r.servers[0].flip(1)
+		r.servers[0].flipBitInLeaf(1)
 		r.mustCopy(nil, "[1 0 0]")
 	})
 	inBubble(t, "the row lags", func(t *testing.T) {
 		r := newRig(t, code21, 3, 1)
-		r.servers[0].become(erasure.Whole)
+		r.servers[0].replaceReplica(erasure.Whole)
 		r.row.Replicas[0].State = uint32(meta.ReplicaCopying)
 		r.mustCopy(nil, "[0 0]")
-		r.servers[0].become(3)
+		r.servers[0].replaceReplica(3)
 		r.row.Replicas[0].Shard = 1 << 20
 		r.mustCopy(nil, "[0 0]")
 	})
 	inBubble(t, "there is no code", func(t *testing.T) {
 		r := newRig(t, code21, erasure.Whole, erasure.Whole)
 		r.row.Code = nil
-		r.servers[0].flip(4)
-		r.servers[1].flip(1)
+		r.servers[0].flipBitInLeaf(4)
+		r.servers[1].flipBitInLeaf(1)
 		r.mustCopy(nil, "[1 0]")
 	})
 	inBubble(t, "a silent server is waited for once", func(t *testing.T) {
 		r := newRig(t, code21)
 		r.servers[0].hangs.Store(true)
-		r.servers[2].flip(1)
+		r.servers[2].flipBitInLeaf(1)
 		start := time.Now()
 		_, err := r.copyAll(nil)
 		r.want("kind", lcfs.KindOf(err), lcfs.Unavailable)
@@ -77,17 +77,17 @@ func TestLeafReader(t *testing.T) {
 func TestLeafReaderUsesLocal(t *testing.T) {
 	inBubble(t, "whole", func(t *testing.T) {
 		r := newRig(t, code21, 3)
-		local := r.replica(erasure.Whole)
+		local := r.newReplica(erasure.Whole)
 		r.mustCopy(local, "[0]")
-		r.want("reads", r.reads(), "[0]")
-		local.flip(0)
+		r.want("reads", r.takeReadCounts(), "[0]")
+		local.flipBitInLeaf(0)
 		r.mustCopy(local, "[0]")
-		r.want("reads with a bad leaf", r.reads(), "[1]")
+		r.want("reads with a bad leaf", r.takeReadCounts(), "[1]")
 	})
 	inBubble(t, "parity", func(t *testing.T) {
 		r := newRig(t, code21, 2)
-		r.mustCopy(r.replica(3), "[0]")
-		r.want("reads", r.reads(), "[3]")
+		r.mustCopy(r.newReplica(3), "[0]")
+		r.want("reads", r.takeReadCounts(), "[3]")
 	})
 }
 
@@ -145,13 +145,13 @@ func TestCheckDecoding(t *testing.T) {
 	}{
 		"all is well":          {func(*rig) {}, lcfs.Other},
 		"a data shard missing": {func(r *rig) { r.row.Replicas = r.row.Replicas[1:] }, lcfs.Other},
-		"P is wrong":           {func(r *rig) { r.servers[3].flip(0) }, lcfs.Corrupt},
-		"Q is wrong":           {func(r *rig) { r.servers[4].flip(1) }, lcfs.Corrupt}, // for the last leaf
+		"P is wrong":           {func(r *rig) { r.servers[3].flipBitInLeaf(0) }, lcfs.Corrupt},
+		"Q is wrong":           {func(r *rig) { r.servers[4].flipBitInLeaf(1) }, lcfs.Corrupt}, // for the last leaf
 		"Q is a copy of P":     {func(r *rig) { r.servers[4].bytes = r.servers[3].bytes }, lcfs.Corrupt},
-		"Q is still whole":     {func(r *rig) { r.servers[4].become(erasure.Whole) }, lcfs.Corrupt},
+		"Q is still whole":     {func(r *rig) { r.servers[4].replaceReplica(erasure.Whole) }, lcfs.Corrupt},
 		"Q is down":            {func(r *rig) { r.servers[4].down.Store(true) }, lcfs.Unavailable},
 		"a data shard hangs":   {func(r *rig) { r.servers[0].hangs.Store(true) }, lcfs.Unavailable},
-		"data is wrong":        {func(r *rig) { r.servers[1].flip(0) }, lcfs.Corrupt},
+		"data is wrong":        {func(r *rig) { r.servers[1].flipBitInLeaf(0) }, lcfs.Corrupt},
 		"no parity":            {func(r *rig) { r.row.Replicas = r.row.Replicas[:3] }, lcfs.Corrupt},
 		"another root":         {func(r *rig) { r.row.Root[0]++ }, lcfs.Corrupt},
 		"no code":              {func(r *rig) { r.row.Code = nil }, lcfs.Invalid},
@@ -159,7 +159,7 @@ func TestCheckDecoding(t *testing.T) {
 		inBubble(t, name, func(t *testing.T) {
 			r := newRig(t, code32)
 			c.change(r)
-			whole := r.add(erasure.Whole)
+			whole := r.addServer(erasure.Whole)
 			if err := r.CheckDecoding(t.Context(), r.row); lcfs.KindOf(err) != c.want || (err == nil) != (c.want == 0) {
 				t.Errorf("%v, want %v", err, c.want)
 			}

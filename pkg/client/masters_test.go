@@ -23,9 +23,9 @@ type played struct {
 func (p played) Close() error { p.note("close %s", p.addr); return nil }
 func (p played) Connect()     { p.note("connect %s", p.addr) }
 
-// search looks for the leader among masters, and returns a log of the attempts. visit plays the
-// master that is asked.
-func search(t *testing.T, masters []string,
+// searchLeader looks for the leader among masters, and returns a log of the attempts. visit plays
+// the master that is asked.
+func searchLeader(t *testing.T, masters []string,
 	visit func(ctx context.Context, v *Visit, n int) (again bool)) (all []string) {
 	note := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	synctest.Test(t, func(t *testing.T) {
@@ -59,7 +59,7 @@ func expect(t *testing.T, got []string, want ...string) {
 // TestSearchOrder holds the order in which masters are asked.
 func TestSearchOrder(t *testing.T) {
 	var asked []string
-	for _, what := range search(t, []string{"a", "b", "c"}, func(_ context.Context, v *Visit, n int) bool {
+	for _, what := range searchLeader(t, []string{"a", "b", "c"}, func(_ context.Context, v *Visit, n int) bool {
 		switch n {
 		case 1, 2:
 			v.Refused("")
@@ -86,7 +86,7 @@ func TestSearchOrder(t *testing.T) {
 // shake hands nor to answer, which gets more time then.
 func TestSearchKeeps(t *testing.T) {
 	var took []time.Duration
-	got := search(t, []string{"a", "b", "none"}, func(ctx context.Context, v *Visit, n int) bool {
+	got := searchLeader(t, []string{"a", "b", "none"}, func(ctx context.Context, v *Visit, n int) bool {
 		began := time.Now()
 		switch {
 		case v.Err != nil:
@@ -113,7 +113,7 @@ func TestSearchKeeps(t *testing.T) {
 
 // TestSpares holds that there are connections to the other masters before the leader dies.
 func TestSpares(t *testing.T) {
-	got := search(t, []string{"a", "b"}, func(ctx context.Context, v *Visit, n int) bool {
+	got := searchLeader(t, []string{"a", "b"}, func(ctx context.Context, v *Visit, n int) bool {
 		if n == 1 {
 			v.Reached()
 			v.Leads()
@@ -128,7 +128,7 @@ func TestSpares(t *testing.T) {
 // TestLeaderByName reaches the leader under another address than the masters list for it. After the
 // leader's death, its listed address is asked last, too.
 func TestLeaderByName(t *testing.T) {
-	got := search(t, []string{"name"}, func(_ context.Context, v *Visit, n int) bool {
+	got := searchLeader(t, []string{"name"}, func(_ context.Context, v *Visit, n int) bool {
 		if n == 1 {
 			v.m.SetAddrs([]string{"a", "b"})
 			v.Leads()
@@ -143,7 +143,7 @@ func TestLeaderByName(t *testing.T) {
 // the leader unreachable tells them, so they need not send it there again.
 func TestSearchTellsWhoIsGone(t *testing.T) {
 	var said []string
-	search(t, []string{"a", "b", "c"}, func(ctx context.Context, v *Visit, n int) bool {
+	searchLeader(t, []string{"a", "b", "c"}, func(ctx context.Context, v *Visit, n int) bool {
 		out, _ := metadata.FromOutgoingContext(ctx)
 		said = append(said, fmt.Sprint(v.Addr, out.Get("lcfs-gone")))
 		switch {

@@ -62,12 +62,12 @@ func TestKill(t *testing.T) {
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^TestKill$")
 	cmd.Env = append(os.Environ(), "LCFS_TEST_FAULT=a=kill@2")
-	if err := cmd.Run(); !killed(err) {
+	if err := cmd.Run(); !wasKilled(err) {
 		t.Fatalf("ended with %v", err)
 	}
 }
 
-func killed(err error) bool {
+func wasKilled(err error) bool {
 	var exit *exec.ExitError
 	return errors.As(err, &exit) && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 }
@@ -80,7 +80,7 @@ func TestWatch(t *testing.T) {
 	for _, armed := range []bool{true, false} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestKill$")
 		cmd.Env = append(os.Environ(), "LCFS_TEST_FAULT="+dir)
-		if err := cmd.Run(); killed(err) != armed {
+		if err := cmd.Run(); wasKilled(err) != armed {
 			t.Errorf("armed %t: ended with %v", armed, err)
 		}
 	}

@@ -53,7 +53,7 @@ func newCluster(t *testing.T) cluster {
 	return c
 }
 
-func (c cluster) server(serve func(stream) error) *inside.Server {
+func (c cluster) newServer(serve func(stream) error) *inside.Server {
 	s := inside.NewServer(inside.Config{TLS: c.master.ServerTLS(), Addr: &net.TCPAddr{}, MaxMessage: maxMessage,
 		Interceptor: func(service any, st grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 			return h(service, st)
@@ -91,7 +91,7 @@ func (c cluster) call(ctx context.Context, s *inside.Server) grpc.BidiStreamingC
 // of the handler after them.
 func TestMessages(t *testing.T) {
 	c := newCluster(t)
-	st := c.call(t.Context(), c.server(func(s stream) error {
+	st := c.call(t.Context(), c.newServer(func(s stream) error {
 		role, id, err := wire.Peer(s.Context())
 		if err != nil || role != lcfs.RoleClient || id != c.client.ID ||
 			!wire.PeerCertificate(s.Context()).Equal(c.client.Cert.Leaf) {
@@ -138,7 +138,7 @@ func TestMessages(t *testing.T) {
 func TestRoom(t *testing.T) {
 	c := newCluster(t)
 	read := make(chan struct{})
-	st := c.call(t.Context(), c.server(func(s stream) error {
+	st := c.call(t.Context(), c.newServer(func(s stream) error {
 		<-read
 		for {
 			if _, err := s.Recv(); err != nil {
@@ -186,7 +186,7 @@ func TestEnds(t *testing.T) {
 		"server": codes.Canceled} {
 		t.Run(name, func(t *testing.T) {
 			begun, end, over := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-			s := c.server(func(s stream) error {
+			s := c.newServer(func(s stream) error {
 				go func() { // as the services do
 					_, err := s.Recv()
 					over <- err
@@ -223,7 +223,7 @@ func TestEnds(t *testing.T) {
 // certificate.
 func TestStrangers(t *testing.T) {
 	c, other := newCluster(t), newCluster(t)
-	s := c.server(func(stream) error {
+	s := c.newServer(func(stream) error {
 		t.Error("a stranger is served")
 		return nil
 	})
@@ -261,7 +261,7 @@ func TestHand(t *testing.T) {
 	var taken []uint64
 	goOn, ended, refusal := make(chan struct{}), make(chan error), errors.New("enough")
 	rests := 0
-	st := c.call(t.Context(), c.server(func(st stream) error {
+	st := c.call(t.Context(), c.newServer(func(st stream) error {
 		ended <- inside.Each(st, func(up *wire.Up, handed bool) (func(), error) {
 			<-goOn
 			taken = append(taken, up.Id)

@@ -18,7 +18,7 @@ func TestPassphrase(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next = reread(t, next, id.Volume)
+	next = encodeAndParse(t, next, id.Volume)
 	_, err = next.OpenPassphrase("wrong horse")
 	wantKind(t, "wrong passphrase", err, lcfs.Unauthenticated)
 	other, err := next.OpenPassphrase("correct horse")

@@ -35,8 +35,8 @@ func wantKind(t testing.TB, what string, err error, k lcfs.Kind) {
 	}
 }
 
-// reread returns what another machine gets.
-func reread(t testing.TB, k *Keyring, vid lcfs.VolumeID) *Keyring {
+// encodeAndParse returns what another machine gets.
+func encodeAndParse(t testing.TB, k *Keyring, vid lcfs.VolumeID) *Keyring {
 	t.Helper()
 	got, err := ParseKeyring(bytes.Clone(k.Bytes()))
 	if err != nil {
@@ -67,7 +67,7 @@ func sameKeys(t testing.TB, a, b *Ring, d, e uint32) {
 
 func TestVolume(t *testing.T) {
 	id, k := newVolume(t)
-	k = reread(t, k, id.Volume)
+	k = encodeAndParse(t, k, id.Volume)
 	if k.VID() != id.Volume || k.Serial() != 1 || k.Params() != DefaultParams() || k.RootFID().IsZero() {
 		t.Errorf("unexpected keyring %+v", k)
 	}
@@ -91,7 +91,7 @@ func TestVolume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next = reread(t, next, id.Volume)
+	next = encodeAndParse(t, next, id.Volume)
 	if s := next.Slots(); len(s) != 2 || s[1].ID != 2 || s[1].Label != "friend" ||
 		s[1].MemberKey() != friend.MemberKey() {
 		t.Errorf("slots %+v", s)
@@ -165,7 +165,7 @@ func TestSucceeds(t *testing.T) {
 		next, old *Keyring
 	}{{first, nil}, {again, nil}, {second, first}, {rival, first}, {add(second, id), second},
 		{add(restored, id), restored}} {
-		if err := reread(t, c.next, id.Volume).Succeeds(c.old); err != nil {
+		if err := encodeAndParse(t, c.next, id.Volume).Succeeds(c.old); err != nil {
 			t.Error(err)
 		}
 	}
@@ -236,7 +236,7 @@ func TestEpochsAndDomains(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.sign(id.root)
-	got, err := reread(t, k, id.Volume).unlockKeys(id)
+	got, err := encodeAndParse(t, k, id.Volume).unlockKeys(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestPassphraseSlot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next = reread(t, next, id.Volume)
+	next = encodeAndParse(t, next, id.Volume)
 	if slots := next.Slots(); slots[0].Passphrase() || !slots[1].Passphrase() || string(slots[1].locked) != "age" {
 		t.Errorf("the slots are %v", slots)
 	}

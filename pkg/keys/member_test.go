@@ -10,14 +10,14 @@ import (
 // TestManagesProjects follows the right through the changes of a keyring.
 func TestManagesProjects(t *testing.T) {
 	root, k := newVolume(t)
-	k, friend := let(t, k, root, "friend")
-	newcomer, reader := identity(t), identity(t)
+	k, friend := addMember(t, k, root, "friend")
+	newcomer, reader := mustNewIdentity(t), mustNewIdentity(t)
 	next := func(changed *Keyring, err error) func(...bool) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
-		k = reread(t, changed, root.Volume)
+		k = encodeAndParse(t, changed, root.Volume)
 		return func(want ...bool) {
 			t.Helper()
 			var got []bool
@@ -57,7 +57,7 @@ func TestManagesProjects(t *testing.T) {
 // that do not know RightOwnProjects see only RightProjects.
 func TestOwnProjects(t *testing.T) {
 	root, k := newVolume(t)
-	id := identity(t)
+	id := mustNewIdentity(t)
 	set := func(right uint8, id *Identity) (*Keyring, error) {
 		return k.SetProjectRight(root, right, "label", id.Recipient(), id.MemberKey())
 	}
@@ -70,7 +70,7 @@ func TestOwnProjects(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k = reread(t, next, root.Volume)
+		k = encodeAndParse(t, next, root.Volume)
 		s := k.Slots()[1]
 		if s.Rights != RightRead|RightWrite|right || k.ProjectRight(s.member) != right ||
 			k.ManagesProjects(s.member) != (right == all) {
@@ -86,7 +86,7 @@ func TestOwnProjects(t *testing.T) {
 }
 
 func TestHashTag(t *testing.T) {
-	a, b := identity(t), identity(t)
+	a, b := mustNewIdentity(t), mustNewIdentity(t)
 	read, err := parseIdentity(a.text())
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func TestHashTag(t *testing.T) {
 	}
 }
 
-func identity(t *testing.T) *Identity {
+func mustNewIdentity(t *testing.T) *Identity {
 	t.Helper()
 	id, err := NewIdentity()
 	if err != nil {

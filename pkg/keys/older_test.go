@@ -8,14 +8,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// after returns the keyring that follows on k after some steps. "remove" removes the last member.
-func after(t *testing.T, k *Keyring, root *Identity, steps string) *Keyring {
+// keyringAfter returns the keyring that follows on k after some steps. "remove" removes the last
+// member.
+func keyringAfter(t *testing.T, k *Keyring, root *Identity, steps string) *Keyring {
 	t.Helper()
 	for step := range strings.FieldsSeq(steps) {
 		var err error
 		switch write, _ := k.Epochs(); step {
 		case "add":
-			k, _ = let(t, k, root, "guest")
+			k, _ = addMember(t, k, root, "guest")
 		case "rotate":
 			k, err = k.Rotate(root)
 		case "remove":
@@ -31,13 +32,13 @@ func after(t *testing.T, k *Keyring, root *Identity, steps string) *Keyring {
 			t.Fatal(err)
 		}
 	}
-	return reread(t, k, root.Volume)
+	return encodeAndParse(t, k, root.Volume)
 }
 
 // TestInPlaceOf has the masters go back to a keyring, or hostile masters pretend so.
 func TestInPlaceOf(t *testing.T) {
 	root, first := newVolume(t)
-	first, guest := let(t, first, root, "guest")
+	first, guest := addMember(t, first, root, "guest")
 	for _, c := range []struct {
 		common, masters, machine string // steps: of both histories, then of each
 		withRoot, without        lcfs.Kind
@@ -60,8 +61,8 @@ func TestInPlaceOf(t *testing.T) {
 		{"", "", "restore add", lcfs.Conflict, lcfs.Conflict},
 	} {
 		t.Run(c.common+"|"+c.masters+"|"+c.machine, func(t *testing.T) {
-			common := after(t, first, root, c.common)
-			old, own := after(t, common, root, c.masters), after(t, common, root, c.machine)
+			common := keyringAfter(t, first, root, c.common)
+			old, own := keyringAfter(t, common, root, c.masters), keyringAfter(t, common, root, c.machine)
 			seen := Seen{Last: own}
 			wantKind(t, "the old keyring", seen.Admits(old), lcfs.Unauthenticated)
 			if old.Overtakes(own) || own.Overtakes(old) != (c.without == 0) {
@@ -73,7 +74,7 @@ func TestInPlaceOf(t *testing.T) {
 					wantKind(t, "the offer", err, want)
 					continue
 				}
-				offer = reread(t, offer, root.Volume)
+				offer = encodeAndParse(t, offer, root.Volume)
 				write, oldest := old.Epochs()
 				if _, err := ringOf(t, offer, id).Rows(0, oldest); err != nil {
 					t.Errorf("the masters' rows of epochs %d to %d: %v", oldest, write, err)
@@ -91,10 +92,10 @@ func TestInPlaceOf(t *testing.T) {
 // root key that has missed a removal. Hostile masters can get these through InPlaceOf.
 func TestForksUndoNoRemoval(t *testing.T) {
 	root, k := newVolume(t)
-	k = after(t, k, root, "add")
-	removed := after(t, k, root, "remove")
-	seen := Seen{Last: after(t, removed, root, "retire")}
-	for _, fork := range []*Keyring{after(t, k, root, "rotate retire rotate"), after(t, removed, root, "add add")} {
+	k = keyringAfter(t, k, root, "add")
+	removed := keyringAfter(t, k, root, "remove")
+	seen := Seen{Last: keyringAfter(t, removed, root, "retire")}
+	for _, fork := range []*Keyring{keyringAfter(t, k, root, "rotate retire rotate"), keyringAfter(t, removed, root, "add add")} {
 		wantKind(t, "the fork", seen.Admits(fork), lcfs.Unauthenticated)
 	}
 }
@@ -120,18 +121,18 @@ func TestSeenAfterTrial(t *testing.T) {
 			t.Errorf("%s: keyring %d.%d is kept, %v", what, last.generation, last.serial, err)
 		}
 	}
-	cluster := after(t, first, root, "add")
-	trial := after(t, cluster, root, "restore")
+	cluster := keyringAfter(t, first, root, "add")
+	trial := keyringAfter(t, cluster, root, "restore")
 	show("the cluster", cluster, true)
 	show("the trial", trial, true)
 	show("the cluster before it added a member", first, false)
 	show("the cluster after the trial", cluster, true)
 	show("the trial again", trial, true)
-	removed := after(t, cluster, root, "remove")
+	removed := keyringAfter(t, cluster, root, "remove")
 	show("the cluster after a removal", removed, true)
 	show("the trial, which has the removed member", trial, false)
 	show("the cluster before the removal", cluster, false)
-	show("a later restore", after(t, trial, root, "restore"), true)
+	show("a later restore", keyringAfter(t, trial, root, "restore"), true)
 }
 
 func TestBackupThatIsNone(t *testing.T) {

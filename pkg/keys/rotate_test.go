@@ -7,8 +7,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// let adds a slot for a new identity.
-func let(t *testing.T, k *Keyring, root *Identity, label string) (*Keyring, *Identity) {
+// addMember adds a slot for a new identity.
+func addMember(t *testing.T, k *Keyring, root *Identity, label string) (*Keyring, *Identity) {
 	t.Helper()
 	id, err := NewIdentity()
 	if err != nil {
@@ -19,7 +19,7 @@ func let(t *testing.T, k *Keyring, root *Identity, label string) (*Keyring, *Ide
 	if err != nil {
 		t.Fatal(err)
 	}
-	return reread(t, next, root.Volume), id
+	return encodeAndParse(t, next, root.Volume), id
 }
 
 func ringOf(t *testing.T, k *Keyring, id *Identity) *Ring {
@@ -35,8 +35,8 @@ func ringOf(t *testing.T, k *Keyring, id *Identity) *Ring {
 // removed member cannot open new data.
 func TestRotate(t *testing.T) {
 	root, k := newVolume(t)
-	k, friend := let(t, k, root, "friend")
-	k, leaver := let(t, k, root, "leaver")
+	k, friend := addMember(t, k, root, "friend")
+	k, leaver := addMember(t, k, root, "leaver")
 	before := ringOf(t, k, leaver)
 	slots := k.Slots()
 	next, err := k.Rotate(root, slots[2].ID)
@@ -46,7 +46,7 @@ func TestRotate(t *testing.T) {
 	if err := next.Succeeds(k); err != nil {
 		t.Error(err)
 	}
-	next = reread(t, next, root.Volume)
+	next = encodeAndParse(t, next, root.Volume)
 	_, err = next.Unlock(leaver)
 	wantKind(t, "who was removed", err, lcfs.Unauthenticated)
 	if _, err := before.Keys(0, 2); err == nil {
@@ -83,7 +83,7 @@ func TestRotate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ring := ringOf(t, reread(t, retired, root.Volume), friend)
+	ring := ringOf(t, encodeAndParse(t, retired, root.Volume), friend)
 	_, err = ring.Rows(0, 1)
 	wantKind(t, "an old record once there is none", err, lcfs.Corrupt)
 	sameKeys(t, ring, before, 0, 1) // of chunks
@@ -109,7 +109,7 @@ func TestRetiredBefore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ring := ringOf(t, reread(t, k, root.Volume), root)
+	ring := ringOf(t, encodeAndParse(t, k, root.Volume), root)
 	for _, c := range []struct {
 		snapshot uint64
 		epoch    uint32
@@ -123,7 +123,7 @@ func TestRetiredBefore(t *testing.T) {
 
 func TestRotateRefuses(t *testing.T) {
 	root, k := newVolume(t)
-	k, friend := let(t, k, root, "friend")
+	k, friend := addMember(t, k, root, "friend")
 	_, err := k.Rotate(friend)
 	wantKind(t, "without the root key", err, lcfs.NotPermitted)
 	_, err = k.Rotate(root, 77)
@@ -139,7 +139,7 @@ func TestRotateRefuses(t *testing.T) {
 
 func TestClaim(t *testing.T) {
 	root, k := newVolume(t)
-	k, friend := let(t, k, root, "friend")
+	k, friend := addMember(t, k, root, "friend")
 	stranger, err := NewIdentity()
 	if err != nil {
 		t.Fatal(err)
@@ -175,7 +175,7 @@ func TestClaim(t *testing.T) {
 func TestSince(t *testing.T) {
 	root, k := newVolume(t)
 	before := time.Now().Truncate(time.Second)
-	k, _ = let(t, k, root, "two\nlines")
+	k, _ = addMember(t, k, root, "two\nlines")
 	s := k.Slots()[1]
 	if s.Label != "two\nlines" || s.Since.Before(before) || s.Since.After(time.Now()) {
 		t.Errorf("%q, since %v", s.Label, s.Since)
@@ -191,7 +191,7 @@ func TestSince(t *testing.T) {
 // TestRestoredAfter restores a backup from before a member was removed.
 func TestRestoredAfter(t *testing.T) {
 	root, k := newVolume(t)
-	k, leaver := let(t, k, root, "leaver")
+	k, leaver := addMember(t, k, root, "leaver")
 	seen, err := k.Rotate(root, k.Slots()[1].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +203,7 @@ func TestRestoredAfter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next = reread(t, next, root.Volume)
+	next = encodeAndParse(t, next, root.Volume)
 	if !seen.isOlderThan(next) || next.Generation() == 0 {
 		t.Errorf("number %d.%d does not follow on %d.%d", next.Generation(), next.Serial(), seen.Generation(),
 			seen.Serial())
@@ -224,8 +224,8 @@ func TestRestoredAfter(t *testing.T) {
 // it comes from an older backup, and has begun the same epoch with another key.
 func TestRestoredBranch(t *testing.T) {
 	root, k := newVolume(t)
-	k, friend := let(t, k, root, "friend")
-	k, leaver := let(t, k, root, "leaver")
+	k, friend := addMember(t, k, root, "friend")
+	k, leaver := addMember(t, k, root, "leaver")
 	backup, err := k.Rotate(root)
 	if err != nil {
 		t.Fatal(err)
@@ -241,7 +241,7 @@ func TestRestoredBranch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next = reread(t, next, root.Volume)
+	next = encodeAndParse(t, next, root.Volume)
 	if !seen.isOlderThan(next) {
 		t.Errorf("number %d.%d does not follow on %d.%d", next.Generation(), next.Serial(), seen.Generation(),
 			seen.Serial())

@@ -21,7 +21,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func golden(t testing.TB) (*Identity, []byte) {
+func readGolden(t testing.TB) (*Identity, []byte) {
 	t.Helper()
 	text, err := os.ReadFile("testdata/identity.txt")
 	if err != nil {
@@ -40,7 +40,7 @@ func golden(t testing.TB) (*Identity, []byte) {
 
 // TestGolden reads what testdata/keyring.py has written without this package, and writes it again.
 func TestGolden(t *testing.T) {
-	id, b := golden(t)
+	id, b := readGolden(t)
 	k, err := ParseKeyring(b)
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestWycheproofX25519(t *testing.T) {
 }
 
 func FuzzParseKeyring(f *testing.F) {
-	id, b := golden(f)
+	id, b := readGolden(f)
 	f.Add(b)
 	f.Add(b[:100])
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -214,7 +214,7 @@ func FuzzParseKeyring(f *testing.F) {
 }
 
 func FuzzParseIdentity(f *testing.F) {
-	id, _ := golden(f)
+	id, _ := readGolden(f)
 	f.Add(id.text())
 	f.Add(identityHeader + "\nslot x\n")
 	f.Fuzz(func(t *testing.T, text string) {

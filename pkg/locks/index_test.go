@@ -73,12 +73,12 @@ func TestSearchesSkipCrowds(t *testing.T) {
 		for i := range int64(crowd) {
 			tab.Put(Lock{Ino: 1, Owner: Owner{ID: ownerOf(i)}, Range: lcfs.Range{Off: 2 * i, Len: 1}})
 		}
-		tab.Put(Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Off: crowd + 1, Len: 1}})
+		tab.Put(Lock{Ino: 1, Owner: parseOwner("b1"), Range: lcfs.Range{Off: crowd + 1, Len: 1}})
 		steps, found := crowd/50, 0
 		all := tab.files[File{Ino: 1}].index.visitConflicts(&Lock{Write: true, Range: lcfs.Range{Len: End}},
 			&search{steps: &steps, found: func(*Lock) bool { found++; return true },
 				skip: func(of *Owner, alone bool) bool {
-					return of.SID != owner("b1").SID && (alone || name == "one session")
+					return of.SID != parseOwner("b1").SID && (alone || name == "one session")
 				}})
 		if found != 1 || !all {
 			t.Errorf("%s: found %d locks, with %d steps left", name, found, steps)
@@ -91,9 +91,9 @@ func TestSearchesSkipCrowds(t *testing.T) {
 func TestSearchesEnd(t *testing.T) {
 	tab := New()
 	for i := range int64(2 * maxSearch) {
-		tab.Put(Lock{Ino: 1, Owner: owner([]string{"a1", "b1"}[i%2]), Range: lcfs.Range{Off: 2 * i, Len: 1}})
+		tab.Put(Lock{Ino: 1, Owner: parseOwner([]string{"a1", "b1"}[i%2]), Range: lcfs.Range{Off: 2 * i, Len: 1}})
 	}
-	script(t, tab, `
+	playScript(t, tab, `
 		try c1 r 1 90000-90001 -> c1
 		try d1 r 1 99000-99001 -> d1
 		try e1 w 2 0-1         -> e1
@@ -108,11 +108,11 @@ func TestManyDowngrades(t *testing.T) {
 	for i := range int64(maxDowngrades + 1) {
 		own := Lock{Ino: 1, Owner: Owner{ID: uint64(i)}, Range: lcfs.Range{Off: 2 * i, Len: 1}, Write: true}
 		tab.Put(own)
-		tab.Put(Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Off: 2*i + 1, Len: 1}, Write: true})
+		tab.Put(Lock{Ino: 1, Owner: parseOwner("b1"), Range: lcfs.Range{Off: 2*i + 1, Len: 1}, Write: true})
 		own.Len, own.Write = 2, false
 		tab.Ask(Request{Lock: own, Number: uint64(i), Wait: true})
 	}
-	answers := tab.Unlock(Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Len: End}})
+	answers := tab.Unlock(Lock{Ino: 1, Owner: parseOwner("b1"), Range: lcfs.Range{Len: End}})
 	if len(answers) != maxDowngrades+1 || answers[maxDowngrades-1].Kind != 0 ||
 		answers[maxDowngrades].Kind != lcfs.NoLocks {
 		t.Errorf("the answers are %v", answers)
@@ -130,7 +130,7 @@ func BenchmarkCrowdedFile(b *testing.B) {
 		tab.Ask(Request{Lock: Lock{Ino: 1, Owner: Owner{ID: MaxHeld + i}, Write: true, Range: lcfs.Range{Len: End}},
 			Number: i, Wait: true})
 	}
-	l := Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Off: 1, Len: 1}}
+	l := Lock{Ino: 1, Owner: parseOwner("b1"), Range: lcfs.Range{Off: 1, Len: 1}}
 	for b.Loop() {
 		tab.Ask(Request{Lock: l})
 		tab.Unlock(l)

@@ -12,23 +12,23 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// script plays one of events and what they are answered with. Owners are a session's letter
+// playScript plays one of events and what they are answered with. Owners are a session's letter
 // and a digit; a lock is `r` or `w`, an inode and `FROM-TO`, or `flock` with an inode alone.
 // `try`, `wait`, `unlock` and `test` take an owner and a lock. An answer is the owner's name,
 // or `a1:why` for a refusal.
-func script(t *testing.T, tab *Table, text string) {
+func playScript(t *testing.T, tab *Table, text string) {
 	t.Helper()
 	owners := map[string]string{} // of the request with this number
 	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
 		event, want, _ := strings.Cut(line, "->")
 		f := append(strings.Fields(event), "", "", "", "")
-		l := Lock{Owner: owner(f[1]), Write: strings.HasPrefix(f[2], "w"), Flock: strings.HasSuffix(f[2], "flock"),
+		l := Lock{Owner: parseOwner(f[1]), Write: strings.HasPrefix(f[2], "w"), Flock: strings.HasSuffix(f[2], "flock"),
 			Range: lcfs.Range{Len: End}}
 		if f[3] != "" {
-			l.Ino = lcfs.Ino(number(f[3]))
+			l.Ino = lcfs.Ino(parseNumber(f[3]))
 		}
 		if from, to, ok := strings.Cut(f[4], "-"); ok {
-			l.Range = lcfs.Range{Off: number(from), Len: number(to) - number(from)}
+			l.Range = lcfs.Range{Off: parseNumber(from), Len: parseNumber(to) - parseNumber(from)}
 		}
 		var answers []Answer
 		var got []string
@@ -40,7 +40,7 @@ func script(t *testing.T, tab *Table, text string) {
 		case "unlock":
 			answers = tab.Unlock(l)
 		case "cancel":
-			answers = tab.Cancel(l.SID, uint64(number(f[2])))
+			answers = tab.Cancel(l.SID, uint64(parseNumber(f[2])))
 		case "end":
 			answers = tab.Replace(l.SID, nil)
 		case "open":
@@ -83,22 +83,22 @@ func script(t *testing.T, tab *Table, text string) {
 	}
 }
 
-func owner(s string) (o Owner) {
+func parseOwner(s string) (o Owner) {
 	if s != "" {
 		o.SID[0] = s[0]
-		o.ID = uint64(number(s[1:]))
+		o.ID = uint64(parseNumber(s[1:]))
 	}
 	return o
 }
 
-func number(s string) int64 {
+func parseNumber(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
 }
 
 func TestByteRanges(t *testing.T) {
 	tab := New()
-	script(t, tab, `
+	playScript(t, tab, `
 		try a1 w 5 0-10    -> a1
 		try a2 w 5 10-20   -> a2
 		try b1 r 5 9-11    -> b1:locked
@@ -123,7 +123,7 @@ func TestByteRanges(t *testing.T) {
 
 func TestNeighboursBecomeOne(t *testing.T) {
 	tab := New()
-	script(t, tab, `
+	playScript(t, tab, `
 		try a1 w 5 0-10    -> a1
 		try a1 w 5 20-30   -> a1
 		try a1 w 5 10-20   -> a1
@@ -138,7 +138,7 @@ func TestNeighboursBecomeOne(t *testing.T) {
 }
 
 func TestWaiting(t *testing.T) {
-	script(t, New(), `
+	playScript(t, New(), `
 		try a1 w 5 0-10    -> a1
 		wait b1 w 5 0-5    ->
 		wait c1 r 5 5-10   ->
@@ -156,7 +156,7 @@ func TestWaiting(t *testing.T) {
 }
 
 func TestDeadlock(t *testing.T) {
-	script(t, New(), `
+	playScript(t, New(), `
 		try a1 w 5 0-1     -> a1
 		try b1 w 6 0-1     -> b1
 		try c1 w 7 0-1     -> c1
@@ -168,7 +168,7 @@ func TestDeadlock(t *testing.T) {
 }
 
 func TestFlock(t *testing.T) {
-	script(t, New(), `
+	playScript(t, New(), `
 		try a1 rflock 5    -> a1
 		try a2 rflock 5    -> a2
 		try b1 w 5 0-10    -> b1
@@ -182,7 +182,7 @@ func TestFlock(t *testing.T) {
 func TestNewLeader(t *testing.T) {
 	tab := New()
 	tab.Closed = true
-	script(t, tab, `
+	playScript(t, tab, `
 		claim a1 w 5 0-10  ->
 		try b1 w 5 0-10    ->
 		wait b2 w 5 5-10   ->
@@ -193,7 +193,7 @@ func TestNewLeader(t *testing.T) {
 
 func TestLease(t *testing.T) {
 	tab := New()
-	script(t, tab, `
+	playScript(t, tab, `
 		try a1 r 5 0-10    -> a1
 		try b1 r 5 0-10    -> b1
 		lease a w 5        -> false
@@ -226,21 +226,21 @@ func TestLease(t *testing.T) {
 		t.Errorf("left behind: %+v", tab)
 	}
 	tab.Closed = true
-	script(t, tab, `lease a w 5 -> false`)
+	playScript(t, tab, `lease a w 5 -> false`)
 }
 
 // TestLeaseOfSilentSession holds that the note of a session that has a lease keeps all others
 // from the file: nobody knows which locks its programs have.
 func TestLeaseOfSilentSession(t *testing.T) {
 	tab, next := New(), New()
-	script(t, tab, `lease a w 5 -> true`)
-	next.Replace(owner("a").SID, tab.HeldBy(owner("a").SID))
-	script(t, next, `try b1 r 5 1000-1001 -> b1:locked`)
+	playScript(t, tab, `lease a w 5 -> true`)
+	next.Replace(parseOwner("a").SID, tab.HeldBy(parseOwner("a").SID))
+	playScript(t, next, `try b1 r 5 1000-1001 -> b1:locked`)
 }
 
 func TestReturnOfOtherLocks(t *testing.T) {
-	tab, a := New(), owner("a1")
-	script(t, tab, `lease a w 5 -> true`)
+	tab, a := New(), parseOwner("a1")
+	playScript(t, tab, `lease a w 5 -> true`)
 	one := Lock{Ino: 5, Owner: a, Range: lcfs.Range{Len: 1}}
 	elsewhere := one
 	elsewhere.Ino = 6
@@ -254,12 +254,12 @@ func TestReturnOfOtherLocks(t *testing.T) {
 func TestLimits(t *testing.T) {
 	tab := New()
 	for i := range int64(MaxHeld) {
-		tab.Put(Lock{Ino: lcfs.Ino(i % 64), Owner: owner("a1"), Range: lcfs.Range{Off: 2 * i, Len: 1}})
+		tab.Put(Lock{Ino: lcfs.Ino(i % 64), Owner: parseOwner("a1"), Range: lcfs.Range{Off: 2 * i, Len: 1}})
 	}
-	script(t, tab, `
+	playScript(t, tab, `
 		try a2 w 5 0-10    -> a2:too many locks
 		try b1 w 99 0-10   -> b1`)
-	wide := Lock{Ino: 100, Owner: owner("a1"), Range: lcfs.Range{Len: 10}}
+	wide := Lock{Ino: 100, Owner: parseOwner("a1"), Range: lcfs.Range{Len: 10}}
 	tab.Put(wide)
 	for off, want := range map[int64]bool{0: true, 5: false, 9: true, 20: true} {
 		if wide.Range = (lcfs.Range{Off: off, Len: 1}); tab.MayUnlock(wide) != want {
@@ -271,12 +271,12 @@ func TestLimits(t *testing.T) {
 // TestLimitOfWaits: a session with too many waiting requests still gets locks that are free.
 func TestLimitOfWaits(t *testing.T) {
 	tab := New()
-	script(t, tab, "try b1 wflock 1 -> b1")
+	playScript(t, tab, "try b1 wflock 1 -> b1")
 	for i := range uint64(MaxWaits) {
-		tab.Ask(Request{Lock: Lock{Ino: 1, Flock: true, Owner: Owner{owner("a1").SID, 10 + i},
+		tab.Ask(Request{Lock: Lock{Ino: 1, Flock: true, Owner: Owner{parseOwner("a1").SID, 10 + i},
 			Range: lcfs.Range{Len: End}}, Number: 10 + i, Wait: true})
 	}
-	script(t, tab, `
+	playScript(t, tab, `
 		wait a1 wflock 1 -> a1:too many locks
 		wait a1 wflock 2 -> a1`)
 }
@@ -326,8 +326,8 @@ func TestNothingIsMiscounted(t *testing.T) {
 	}
 }
 
-// tell has so many sessions, each with a lock, tell a new leader what they hold.
-func tell(sessions int) {
+// reportLocksToNewLeader has so many sessions, each with a lock, tell a new leader what they hold.
+func reportLocksToNewLeader(sessions int) {
 	tab := New()
 	tab.Closed = true
 	for i := range sessions {
@@ -340,7 +340,7 @@ func tell(sessions int) {
 // TestToldLocksCounted: for each session that takes as many allocations, however many there are.
 func TestToldLocksCounted(t *testing.T) {
 	each := func(sessions int) float64 {
-		return testing.AllocsPerRun(3, func() { tell(sessions) }) / float64(sessions)
+		return testing.AllocsPerRun(3, func() { reportLocksToNewLeader(sessions) }) / float64(sessions)
 	}
 	few, many := each(1000), each(10000)
 	if t.Logf("%.2f with 1,000 sessions, %.2f with 10,000", few, many); many > 1.2*few {
@@ -353,7 +353,7 @@ func BenchmarkGrowthLocks(b *testing.B) {
 	for _, sessions := range []int{1000, 10000} {
 		b.Run(fmt.Sprint(sessions), func(b *testing.B) {
 			for b.Loop() {
-				tell(sessions)
+				reportLocksToNewLeader(sessions)
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*sessions), "ns/unit")
 		})

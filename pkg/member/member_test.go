@@ -16,7 +16,7 @@ var (
 
 const patience = time.Minute // far beyond what it takes
 
-func open(t *testing.T, name lcfs.ServerID, change ...func(*Config)) *Pool {
+func openPool(t *testing.T, name lcfs.ServerID, change ...func(*Config)) *Pool {
 	t.Helper()
 	c := Config{Name: name, Role: lcfs.RoleChunkserver, Bind: "127.0.0.1:0", Key: testKey, CID: testCID}
 	for _, f := range change {
@@ -30,7 +30,7 @@ func open(t *testing.T, name lcfs.ServerID, change ...func(*Config)) *Pool {
 	return p
 }
 
-func await(t *testing.T, p *Pool, want Kind, id lcfs.ServerID) Event {
+func awaitEvent(t *testing.T, p *Pool, want Kind, id lcfs.ServerID) Event {
 	t.Helper()
 	timeout := time.After(patience)
 	for {
@@ -48,7 +48,7 @@ func await(t *testing.T, p *Pool, want Kind, id lcfs.ServerID) Event {
 	}
 }
 
-func member(p *Pool, id lcfs.ServerID) (m Member) {
+func findMember(p *Pool, id lcfs.ServerID) (m Member) {
 	for _, m := range p.Members() {
 		if m.ID == id {
 			return m
@@ -59,52 +59,52 @@ func member(p *Pool, id lcfs.ServerID) (m Member) {
 
 func TestKilledMemberFailsAndReturns(t *testing.T) {
 	t.Parallel()
-	a := open(t, "master-1", func(c *Config) { c.Role = lcfs.RoleMaster })
-	b, c := open(t, "cs-1"), open(t, "cs-2")
+	a := openPool(t, "master-1", func(c *Config) { c.Role = lcfs.RoleMaster })
+	b, c := openPool(t, "cs-1"), openPool(t, "cs-2")
 	for _, p := range []*Pool{b, c} {
 		if err := p.Join([]string{"127.0.0.1:1", a.Addr()}); err != nil {
 			t.Fatal(err)
 		}
-		if e := await(t, a, Joined, lcfs.ServerID(p.name)); e.Addr != p.Addr() {
+		if e := awaitEvent(t, a, Joined, lcfs.ServerID(p.name)); e.Addr != p.Addr() {
 			// Join may return before a knows of it
 			t.Errorf("joined from %s, is at %s", e.Addr, p.Addr())
 		}
 	}
-	await(t, b, Joined, "cs-2") // heard of through master-1
-	if m := member(b, "master-1"); m != (Member{ID: "master-1", Role: lcfs.RoleMaster, Addr: a.Addr(), Alive: true}) {
+	awaitEvent(t, b, Joined, "cs-2") // heard of through master-1
+	if m := findMember(b, "master-1"); m != (Member{ID: "master-1", Role: lcfs.RoleMaster, Addr: a.Addr(), Alive: true}) {
 		t.Errorf("cs-1 sees %+v", m)
 	}
 
 	c.Close() // as good as killed: no goodbye
-	await(t, a, Failed, "cs-2")
-	await(t, b, Failed, "cs-2")
-	if member(a, "cs-2").Alive {
+	awaitEvent(t, a, Failed, "cs-2")
+	awaitEvent(t, b, Failed, "cs-2")
+	if findMember(a, "cs-2").Alive {
 		t.Error("failed and alive")
 	}
 
-	again := open(t, "cs-2") // on another port
+	again := openPool(t, "cs-2") // on another port
 	if err := again.Join([]string{a.Addr()}); err != nil {
 		t.Fatal(err)
 	}
-	if e := await(t, a, Joined, "cs-2"); e.Addr != again.Addr() {
+	if e := awaitEvent(t, a, Joined, "cs-2"); e.Addr != again.Addr() {
 		t.Errorf("is back at %s, want %s", e.Addr, again.Addr())
 	}
 
 	if err := b.Leave(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, a, Left, "cs-1")
+	awaitEvent(t, a, Left, "cs-1")
 }
 
 func TestTwoMembers(t *testing.T) {
 	t.Parallel()
-	a, b := open(t, "a"), open(t, "b")
+	a, b := openPool(t, "a"), openPool(t, "b")
 	if err := b.Join([]string{a.Addr()}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, a, Joined, "b")
+	awaitEvent(t, a, Joined, "b")
 	b.Close()
-	await(t, a, Failed, "b")
+	awaitEvent(t, a, Failed, "b")
 	if _, ok := <-b.Events(); ok {
 		for range b.Events() { // what was under way; then the channel is closed
 		}
@@ -114,7 +114,7 @@ func TestTwoMembers(t *testing.T) {
 func TestStrangersStayOut(t *testing.T) {
 	t.Parallel()
 	refused := make(chan struct{}, 100)
-	a := open(t, "a", func(c *Config) {
+	a := openPool(t, "a", func(c *Config) {
 		c.Enrolled = func(id lcfs.ServerID) bool {
 			if id == "stranger" {
 				refused <- struct{}{}
@@ -123,25 +123,25 @@ func TestStrangersStayOut(t *testing.T) {
 		}
 	})
 	for what, p := range map[string]*Pool{
-		"other key":     open(t, "b", func(c *Config) { c.Key = []byte("0123456789abcdef") }),
-		"other cluster": open(t, "c", func(c *Config) { c.CID = lcfs.NewClusterID() }),
+		"other key":     openPool(t, "b", func(c *Config) { c.Key = []byte("0123456789abcdef") }),
+		"other cluster": openPool(t, "c", func(c *Config) { c.CID = lcfs.NewClusterID() }),
 	} {
 		if err := p.Join([]string{a.Addr()}); !errors.Is(err, lcfs.Unavailable) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 	// Has the key, and learns who is there, but is not believed to be.
-	open(t, "stranger").Join([]string{a.Addr()})
+	openPool(t, "stranger").Join([]string{a.Addr()})
 	select {
 	case <-refused:
 	case <-time.After(patience):
 		t.Error("nobody asked whether the stranger is enrolled")
 	}
-	friend := open(t, "friend")
+	friend := openPool(t, "friend")
 	if err := friend.Join([]string{a.Addr()}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, a, Joined, "friend")
+	awaitEvent(t, a, Joined, "friend")
 	if m := a.Members(); len(m) != 1 {
 		t.Errorf("got in: %v", m)
 	}
@@ -152,14 +152,14 @@ func TestStrangersStayOut(t *testing.T) {
 func TestNewKey(t *testing.T) {
 	t.Parallel()
 	newKey := []byte("fedcba9876543210fedcba9876543210")
-	a, b, late, gone := open(t, "a"), open(t, "b"), open(t, "late"), open(t, "gone")
+	a, b, late, gone := openPool(t, "a"), openPool(t, "b"), openPool(t, "late"), openPool(t, "gone")
 	for _, p := range []*Pool{b, late, gone} {
 		if err := p.Join([]string{a.Addr()}); err != nil {
 			t.Fatal(err)
 		}
-		await(t, a, Joined, lcfs.ServerID(p.name))
+		awaitEvent(t, a, Joined, lcfs.ServerID(p.name))
 	}
-	await(t, b, Joined, "a")
+	awaitEvent(t, b, Joined, "a")
 	if err := a.keys.AddKey([]byte("fedcba9876543210")); err != nil {
 		// as any member may have it do
 		t.Fatal(err)
@@ -172,20 +172,20 @@ func TestNewKey(t *testing.T) {
 			t.Errorf("%s has the keys %q", p.name, keys)
 		}
 	}
-	await(t, a, Failed, "gone")
-	await(t, b, Failed, "late")
+	awaitEvent(t, a, Failed, "gone")
+	awaitEvent(t, b, Failed, "late")
 	if err := late.SetKey(newKey); err != nil {
 		t.Fatal(err)
 	}
-	await(t, b, Joined, "late")
+	awaitEvent(t, b, Joined, "late")
 	if err := gone.Join([]string{a.Addr()}); !errors.Is(err, lcfs.Unavailable) {
 		t.Errorf("with the old key: %v", err)
 	}
-	if member(a, "gone").Alive {
+	if findMember(a, "gone").Alive {
 		t.Errorf("a sees %v", a.Members())
 	}
-	for !member(a, "b").Alive { // a busy machine may have lost sight of it for a moment
-		await(t, a, Joined, "b")
+	for !findMember(a, "b").Alive { // a busy machine may have lost sight of it for a moment
+		awaitEvent(t, a, Joined, "b")
 	}
 	if err := a.SetKey([]byte("short")); !errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a key of 5 bytes: %v", err)

@@ -36,7 +36,7 @@ func sendUnkeyed(t *testing.T, p *Pool, size int) (read bool) {
 
 func TestLongRequestsAreCut(t *testing.T) {
 	t.Parallel()
-	p := open(t, "chunkserver-1")
+	p := openPool(t, "chunkserver-1")
 	if sendUnkeyed(t, p, 20<<20) {
 		t.Error("the pool reads 20 MiB before it checks the key")
 	}
@@ -50,12 +50,12 @@ func TestLongRequestsAreCut(t *testing.T) {
 // Silent peers have a limited number of places, and keep no member out.
 func TestSilentPeersMakeRoom(t *testing.T) {
 	t.Parallel()
-	p, began := open(t, "chunkserver-1"), time.Now()
+	p, began := openPool(t, "chunkserver-1"), time.Now()
 	first := connectTo(t, p)
 	for range strangerPlaces {
 		connectTo(t, p)
 	}
-	if err := open(t, "chunkserver-2").Join([]string{p.Addr()}); err != nil {
+	if err := openPool(t, "chunkserver-2").Join([]string{p.Addr()}); err != nil {
 		t.Fatal(err)
 	}
 	_ = first.SetReadDeadline(time.Now().Add(strangerLife / 2))

@@ -21,8 +21,8 @@ func randomBytes(r *rand.Rand, n int) []byte {
 	return b
 }
 
-// oracle returns the root that transparency-dev/merkle computes.
-func oracle(t *testing.T, data []byte) (root lcfs.Hash) {
+// referenceRoot returns the root that transparency-dev/merkle computes.
+func referenceRoot(t *testing.T, data []byte) (root lcfs.Hash) {
 	t.Helper()
 	f := compact.RangeFactory{Hash: rfc6962.DefaultHasher.HashChildren}
 	r := f.NewEmptyRange(0)
@@ -50,7 +50,7 @@ func TestOracle(t *testing.T) {
 		3*lcfs.LeafSize + 9, 7 * lcfs.LeafSize, 8 * lcfs.LeafSize, len(data)} {
 		tree := NewTree(SHA256)
 		tree.Write(data[:n])
-		if got, want := tree.Root(), oracle(t, data[:n]); got != want {
+		if got, want := tree.Root(), referenceRoot(t, data[:n]); got != want {
 			t.Errorf("%d bytes: root %v, want %v", n, got, want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-func sample() *Commit {
+func sampleCommit() *Commit {
 	fid, sid := lcfs.FID{1, 2}, lcfs.SessionID{3, 4}
 	dir := Inode{Ino: 1, FID: fid, E: 1, Mode: TypeDir | 0o755, Nlink: 2, V: 9, SID: sid, Seq: 5, Auth: []byte("dir")}
 	file := Inode{Ino: 77, FID: lcfs.FID{7}, E: 1, Mode: TypeFile | 0o644, UID: 1, GID: 2, Size: 1 << 40, Atime: 1,
@@ -38,13 +38,13 @@ func sample() *Commit {
 }
 
 func TestCommitRoundTrip(t *testing.T) {
-	b := sample().Append(nil)
+	b := sampleCommit().Append(nil)
 	got, err := ParseCommit(b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(got, sample()) {
-		t.Fatalf("got  %+v\nwant %+v", got, sample())
+	if !reflect.DeepEqual(got, sampleCommit()) {
+		t.Fatalf("got  %+v\nwant %+v", got, sampleCommit())
 	}
 	for i := range b {
 		if _, err := ParseCommit(b[:i]); err == nil {
@@ -56,7 +56,7 @@ func TestCommitRoundTrip(t *testing.T) {
 // TestGolden holds the layouts: a change here is a change of the disk format.
 func TestGolden(t *testing.T) {
 	path := filepath.Join("testdata", "commit.hex")
-	got := hex.EncodeToString(sample().Append(nil))
+	got := hex.EncodeToString(sampleCommit().Append(nil))
 	if *update {
 		if err := os.WriteFile(path, []byte(got+"\n"), 0o644); err != nil {
 			t.Fatal(err)
@@ -118,7 +118,7 @@ func TestExtentBounds(t *testing.T) {
 }
 
 func FuzzCommit(f *testing.F) {
-	f.Add(sample().Append(nil))
+	f.Add(sampleCommit().Append(nil))
 	f.Add([]byte{version})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := ParseCommit(b)
@@ -129,7 +129,7 @@ func FuzzCommit(f *testing.F) {
 }
 
 func FuzzRows(f *testing.F) {
-	c := sample()
+	c := sampleCommit()
 	f.Add(c.Inodes[0].Append(nil))
 	f.Add(c.Dentries[0].Append(nil))
 	f.Add(c.Extents[0].Extent.Append(nil))

@@ -53,8 +53,8 @@ func testKeys(id lcfs.ServerID) *ServerKeys {
 	return s
 }
 
-// vectors reads what testdata/vectors.py computed.
-func vectors(t testing.TB) map[string]string {
+// readVectors reads what testdata/vectors.py computed.
+func readVectors(t testing.TB) map[string]string {
 	b, err := os.ReadFile("testdata/vectors.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func vectors(t testing.TB) map[string]string {
 }
 
 func TestGoldenBytes(t *testing.T) {
-	want := vectors(t)
+	want := readVectors(t)
 	check := func(name string, got []byte) {
 		t.Helper()
 		if want[name] != hex.EncodeToString(got) {
@@ -114,7 +114,7 @@ func TestHMAC(t *testing.T) {
 	}
 }
 
-func refused(t *testing.T, what string, err error) {
+func wantRefused(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("%s: got %v, want %v", what, err, lcfs.Unauthenticated)
@@ -128,7 +128,7 @@ func TestTicket(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	_, _, err = testKeys("cs-2").OpenTicket(wire, testNow)
-	refused(t, "other server", err)
+	wantRefused(t, "other server", err)
 	common, other := NewCommon(testHour, testTicket()), testTicketKey().Server("cs-2", testHour)
 	if !bytes.Equal(common.For("cs-1"), wire) {
 		t.Errorf("made of what all have in common: %x, want %x", common.For("cs-1"), wire)
@@ -146,9 +146,9 @@ func TestTicket(t *testing.T) {
 		t.Errorf("got back %+v of hour %d", back, hour)
 	}
 	_, _, err = testKeys("cs-1").OpenTicket(wire, testNow.Add(5*time.Second))
-	refused(t, "expired", err)
+	wantRefused(t, "expired", err)
 	_, _, err = NewServerKeys("cs-1").OpenTicket(wire, testNow)
-	refused(t, "no keys yet", err)
+	wantRefused(t, "no keys yet", err)
 	for bit := range 8 * len(wire) {
 		// a changed ticket is refused, or its secret is one that nobody was told
 		bad := bytes.Clone(wire)
@@ -166,13 +166,13 @@ func TestCapability(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	_, _, err = testKeys("cs-2").OpenCapability(wire, testNow)
-	refused(t, "other server", err)
+	wantRefused(t, "other server", err)
 	_, _, err = testKeys("cs-1").OpenCapability(wire, testNow.Add(5*time.Second))
-	refused(t, "expired", err)
+	wantRefused(t, "expired", err)
 	foreign := NewServerKeys("cs-1")
 	foreign.Set(NewTicketKey().ServerKeys("cs-1", testNow)...)
 	_, _, err = foreign.OpenCapability(wire, testNow)
-	refused(t, "foreign cluster", err)
+	wantRefused(t, "foreign cluster", err)
 	for bit := range 8 * len(wire) {
 		bad := bytes.Clone(wire)
 		bad[bit/8] ^= 1 << (bit % 8)
@@ -221,7 +221,7 @@ func TestPermits(t *testing.T) {
 		if c.ok && err != nil {
 			t.Errorf("%s: %v", c.what, err)
 		} else if !c.ok {
-			refused(t, c.what, err)
+			wantRefused(t, c.what, err)
 		}
 	}
 }
@@ -271,7 +271,7 @@ func TestEndedSession(t *testing.T) {
 			opened++
 		}
 		_, _, err := told.OpenTicket(wire, now)
-		refused(t, fmt.Sprintf("the ticket after %d hours", hour), err)
+		wantRefused(t, fmt.Sprintf("the ticket after %d hours", hour), err)
 		if forgotten < 0 && len(told.ended) == 0 {
 			forgotten = hour
 		}
@@ -304,13 +304,13 @@ func TestReceipt(t *testing.T) {
 	if err := check(r, c.Session, c.Header, 7, 65600, testRoot); err != nil {
 		t.Error("leader:", err)
 	}
-	refused(t, "mount: other length", mountKey.Check(&r, 7, 65601, testRoot))
-	refused(t, "mount: other key", ReceiptKey{}.Check(&r, 7, 65600, testRoot))
-	refused(t, "other session", check(r, lcfs.SessionID{}, c.Header, 7, 65600, testRoot))
-	refused(t, "other header", check(r, c.Session, ChunkHeader{}, 7, 65600, testRoot))
-	refused(t, "other chunk", check(r, c.Session, c.Header, 8, 65600, testRoot))
-	refused(t, "other length", check(r, c.Session, c.Header, 7, 65601, testRoot))
-	refused(t, "other root", check(r, c.Session, c.Header, 7, 65600, lcfs.Hash{}))
+	wantRefused(t, "mount: other length", mountKey.Check(&r, 7, 65601, testRoot))
+	wantRefused(t, "mount: other key", ReceiptKey{}.Check(&r, 7, 65600, testRoot))
+	wantRefused(t, "other session", check(r, lcfs.SessionID{}, c.Header, 7, 65600, testRoot))
+	wantRefused(t, "other header", check(r, c.Session, ChunkHeader{}, 7, 65600, testRoot))
+	wantRefused(t, "other chunk", check(r, c.Session, c.Header, 8, 65600, testRoot))
+	wantRefused(t, "other length", check(r, c.Session, c.Header, 7, 65601, testRoot))
+	wantRefused(t, "other root", check(r, c.Session, c.Header, 7, 65600, lcfs.Hash{}))
 	for what, change := range map[string]func(*Receipt){
 		"other server": func(r *Receipt) { r.Server = "cs-2" },
 		"other epoch":  func(r *Receipt) { r.Epoch++ },
@@ -321,7 +321,7 @@ func TestReceipt(t *testing.T) {
 	} {
 		bad := r
 		change(&bad)
-		refused(t, what, check(bad, c.Session, c.Header, 7, 65600, testRoot))
+		wantRefused(t, what, check(bad, c.Session, c.Header, 7, 65600, testRoot))
 	}
 }
 

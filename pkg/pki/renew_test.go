@@ -26,7 +26,7 @@ func TestDue(t *testing.T) {
 		{"of a clock that is two years ahead", -2 * year, false, false},
 		{"of a clock that is twenty years ahead", -20 * year, true, false},
 	} {
-		cert := identity(t, ca, lcfs.RoleClient, "a").Cert.Leaf
+		cert := newIdentity(t, ca, lcfs.RoleClient, "a").Cert.Leaf
 		cert.NotBefore, cert.NotAfter = cert.NotBefore.Add(-c.age), cert.NotAfter.Add(-c.age)
 		if Due(cert, now) != c.due || Late(cert, now) != c.late {
 			t.Errorf("%s: due %v, late %v", c.what, Due(cert, now), Late(cert, now))
@@ -42,7 +42,7 @@ func TestDue(t *testing.T) {
 // shows the new certificates.
 func TestAdopt(t *testing.T) {
 	ca := newTestCA(t)
-	master, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleClient, "alice-1")
+	master, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleClient, "alice-1")
 	server, dialer := master.ServerTLS(), client.ClientTLS(lcfs.RoleMaster, "m-1")
 	dialer.ServerName = "m-1" // that of a session, if there were any
 	shown := func(s tls.ConnectionState) string { return s.PeerCertificates[0].SerialNumber.String() }
@@ -56,18 +56,18 @@ func TestAdopt(t *testing.T) {
 			t.Error("an old certificate is shown")
 		}
 		for _, i := range []*Identity{master, client} {
-			if err := i.Adopt(identity(t, ca, i.Role, i.ID), time.Now()); err != nil {
+			if err := i.Adopt(newIdentity(t, ca, i.Role, i.ID), time.Now()); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	before := client.Current()
-	refused(t, "somebody else's", client.Adopt(identity(t, ca, lcfs.RoleClient, "bob-1"), time.Now()))
+	wantRefused(t, "somebody else's", client.Adopt(newIdentity(t, ca, lcfs.RoleClient, "bob-1"), time.Now()))
 	early, err := ca.NewIdentity(lcfs.RoleClient, "alice-1", time.Now().Add(2*DefaultLife))
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused(t, "one of a clock that is wrong", client.Adopt(early, time.Now()))
+	wantRefused(t, "one of a clock that is wrong", client.Adopt(early, time.Now()))
 	if client.Current() != before {
 		t.Error("what was refused is shown")
 	}
@@ -94,7 +94,7 @@ func TestEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, _, err = ca.VerifyEnded(old.Cert.Leaf.Raw, foreign)
-	refused(t, "without its key", err)
+	wantRefused(t, "without its key", err)
 	_, _, err = newTestCA(t).VerifyEnded(old.Cert.Leaf.Raw, csr)
-	refused(t, "of another cluster", err)
+	wantRefused(t, "of another cluster", err)
 }

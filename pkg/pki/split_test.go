@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// greet accepts until l ends and answers each connection with name.
-func greet(l net.Listener, name string) (ended chan error) {
+// serveName accepts until l ends and answers each connection with name.
+func serveName(l net.Listener, name string) (ended chan error) {
 	ended = make(chan error, 1)
 	go func() {
 		for {
@@ -29,7 +29,7 @@ func greet(l net.Listener, name string) (ended chan error) {
 	return ended
 }
 
-func ask(addr net.Addr, cfg *tls.Config) (string, error) {
+func askServerName(addr net.Addr, cfg *tls.Config) (string, error) {
 	conn, err := tls.Dial("tcp", addr.String(), cfg)
 	if err != nil {
 		return "", err
@@ -41,13 +41,13 @@ func ask(addr net.Addr, cfg *tls.Config) (string, error) {
 
 func TestSplit(t *testing.T) {
 	ca := newTestCA(t)
-	server, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleMaster, "m-2")
+	server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleMaster, "m-2")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	grpc, raft := Split(l, server.ServerTLS(lcfs.RoleMaster))
-	grpcEnded, raftEnded := greet(grpc, "grpc"), greet(raft, "raft")
+	grpcEnded, raftEnded := serveName(grpc, "grpc"), serveName(raft, "raft")
 
 	// A silent peer delays no other peer.
 	silent, err := net.Dial("tcp", l.Addr().String())
@@ -58,15 +58,17 @@ func TestSplit(t *testing.T) {
 
 	for range 3 {
 		for proto, want := range map[string]string{ProtoGRPC: "grpc", ProtoRaft: "raft"} {
-			if got, err := ask(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "m-1", proto)); got != want || err != nil {
+			got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "m-1", proto))
+			if got != want || err != nil {
 				t.Errorf("%s: got %q, %v", proto, got, err)
 			}
 		}
 	}
-	if got, _ := ask(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", "http/1.1")); got != "" {
+	if got, _ := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", "http/1.1")); got != "" {
 		t.Errorf("an unknown protocol got %q", got)
 	}
-	if got, err := ask(l.Addr(), identity(t, ca, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, "")); err == nil {
+	if got, err := askServerName(l.Addr(),
+		newIdentity(t, ca, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, "")); err == nil {
 		t.Errorf("a wrong role got %q", got)
 	}
 
@@ -74,10 +76,10 @@ func TestSplit(t *testing.T) {
 	if err := <-raftEnded; !errors.Is(err, net.ErrClosed) {
 		t.Error(err)
 	}
-	if got, err := ask(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", ProtoRaft)); err == nil && got != "" {
+	if got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", ProtoRaft)); err == nil && got != "" {
 		t.Errorf("raft is closed and answers %q", got)
 	}
-	if got, err := ask(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "")); got != "grpc" || err != nil {
+	if got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "")); got != "grpc" || err != nil {
 		t.Errorf("grpc after raft has closed: %q, %v", got, err)
 	}
 	grpc.Close() // waits for everything, the silent one included
@@ -124,7 +126,7 @@ func TestSplitEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := newTestCA(t)
 		l := make(pipes)
-		grpc, raft, enrol := SplitEnrol(l, identity(t, ca, lcfs.RoleMaster, "m-1").ServerTLSEnrol())
+		grpc, raft, enrol := SplitEnrol(l, newIdentity(t, ca, lcfs.RoleMaster, "m-1").ServerTLSEnrol())
 		greet := func(cfg *tls.Config) *tls.Conn {
 			near, far := net.Pipe()
 			l <- near
@@ -135,7 +137,7 @@ func TestSplitEnds(t *testing.T) {
 			return conn
 		}
 		began := time.Now()
-		known := greet(identity(t, ca, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, ""))
+		known := greet(newIdentity(t, ca, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, ""))
 		if _, err := known.Read(make([]byte, 1)); err == nil || time.Since(began) != strangerLife {
 			t.Errorf("nobody takes it, and it ends after %v: %v", time.Since(began), err)
 		}

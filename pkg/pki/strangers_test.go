@@ -11,9 +11,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// visit lets a peer enter. ended gives the time from then until the server has closed the peer's
-// connection.
-func visit(s *Strangers) (g *Stranger, far net.Conn, ended func() time.Duration) {
+// admitStranger lets a peer enter. ended gives the time from then until the server has closed the
+// peer's connection.
+func admitStranger(s *Strangers) (g *Stranger, far net.Conn, ended func() time.Duration) {
 	near, far := net.Pipe()
 	g = s.Enter(near)
 	began, end := time.Now(), make(chan time.Duration, 1)
@@ -27,11 +27,11 @@ func visit(s *Strangers) (g *Stranger, far net.Conn, ended func() time.Duration)
 func TestStrangersEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(2, 5*time.Second)
-		g, _, ended := visit(s)
+		g, _, ended := admitStranger(s)
 		if after := ended(); after != 5*time.Second || g.Leave() {
 			t.Errorf("ended after %v", after)
 		}
-		g, far, ended := visit(s)
+		g, far, ended := admitStranger(s)
 		if !g.Leave() {
 			t.Error("no place")
 		}
@@ -45,7 +45,7 @@ func TestStrangersEnd(t *testing.T) {
 // A peer without a certificate may send little, and is disconnected when its time is up.
 func TestSplitStrangers(t *testing.T) {
 	ca := newTestCA(t)
-	server, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleMaster, "m-2")
+	server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleMaster, "m-2")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -93,18 +93,18 @@ func TestSplitStrangers(t *testing.T) {
 func TestStrangersMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(2, 5*time.Second)
-		_, _, first := visit(s)
-		second, farSecond, _ := visit(s)
+		_, _, first := admitStranger(s)
+		second, farSecond, _ := admitStranger(s)
 		began := time.Now()
-		third, farThird, _ := visit(s)
+		third, farThird, _ := admitStranger(s)
 		if waited := time.Since(began); waited != undisturbed || first() != undisturbed {
 			t.Errorf("the third has waited for %v", waited)
 		}
 		began = time.Now()
 		time.AfterFunc(10*time.Millisecond, func() { third.Leave(); farThird.Close() })
 		second.Leave()
-		_, _, _ = visit(s)
-		_, _, last := visit(s)
+		_, _, _ = admitStranger(s)
+		_, _, last := admitStranger(s)
 		if waited := time.Since(began); waited != 10*time.Millisecond {
 			t.Errorf("a place is free after %v", waited)
 		}
@@ -118,12 +118,12 @@ func TestStrangersMakeRoom(t *testing.T) {
 func TestStrangersWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(1, 5*time.Second)
-		busy, far, ended := visit(s)
+		busy, far, ended := admitStranger(s)
 		began := time.Now()
 		time.Sleep(undisturbed / 2)
 		busy.Works()
 		time.AfterFunc(time.Minute, busy.Waits)
-		_, _, last := visit(s)
+		_, _, last := admitStranger(s)
 		if after := ended(); after != time.Minute+undisturbed/2+undisturbed/2 || time.Since(began) != after {
 			t.Errorf("the first has to go after %v", after)
 		}
@@ -136,7 +136,7 @@ func TestStrangersWhileBusy(t *testing.T) {
 func TestStrangersWaitCalmly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(1, 5*time.Second)
-		busy, far, _ := visit(s)
+		busy, far, _ := admitStranger(s)
 		time.Sleep(undisturbed - 1)
 		busy.Works()
 		if pause := s.evictSlowest(); pause < time.Millisecond {
@@ -146,8 +146,8 @@ func TestStrangersWaitCalmly(t *testing.T) {
 	})
 }
 
-// hello returns what a client sends first.
-func hello(cfg *tls.Config) []byte {
+// clientHelloBytes returns what a client sends first.
+func clientHelloBytes(cfg *tls.Config) []byte {
 	near, far := net.Pipe()
 	go func() {
 		_ = tls.Client(near, cfg).Handshake()
@@ -164,11 +164,11 @@ func hello(cfg *tls.Config) []byte {
 func TestSplitDawdlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := newTestCA(t)
-		server, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleMaster, "m-2")
+		server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleMaster, "m-2")
 		l := make(pipes)
 		grpc, raft := Split(l, server.ServerTLS())
-		greet(grpc, "grpc")
-		greet(raft, "raft")
+		serveName(grpc, "grpc")
+		serveName(raft, "raft")
 		connect := func() net.Conn {
 			near, far := net.Pipe()
 			l <- near
@@ -178,7 +178,7 @@ func TestSplitDawdlers(t *testing.T) {
 			proto string
 			turns int
 		}{{ProtoGRPC, handshakes}, {ProtoRaft, raftHandshakes}} {
-			first := hello(client.ClientTLS(lcfs.RoleMaster, "", c.proto))
+			first := clientHelloBytes(client.ClientTLS(lcfs.RoleMaster, "", c.proto))
 			for range c.turns + 5 {
 				conn := connect()
 				go func() {

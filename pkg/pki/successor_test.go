@@ -20,11 +20,13 @@ func TestSuccessor(t *testing.T) {
 	if next.CID() != old.CID() || next.Fingerprint() == old.Fingerprint() {
 		t.Error("it is no other authority of the same cluster")
 	}
-	known, renewed := identity(t, old, lcfs.RoleClient, "alice-1"), identity(t, next, lcfs.RoleClient, "alice-1")
-	posing := promoted(t, old, known)
-	late, first := identity(t, old, lcfs.RoleMaster, "m-2"), identity(t, old, lcfs.RoleMaster, "m-1")
-	master := func(id string, own *Identity) *Identity { return informed(t, old, next, id, own, known, late, first) }
-	during, after := master("m-1", first), identity(t, next, lcfs.RoleMaster, "m-1")
+	known, renewed := newIdentity(t, old, lcfs.RoleClient, "alice-1"), newIdentity(t, next, lcfs.RoleClient, "alice-1")
+	posing := forgeMasterIdentity(t, old, known)
+	late, first := newIdentity(t, old, lcfs.RoleMaster, "m-2"), newIdentity(t, old, lcfs.RoleMaster, "m-1")
+	master := func(id string, own *Identity) *Identity {
+		return newInformedMaster(t, old, next, id, own, known, late, first)
+	}
+	during, after := master("m-1", first), newIdentity(t, next, lcfs.RoleMaster, "m-1")
 	ended, err := old.NewIdentity(lcfs.RoleMaster, "m-1", time.Now().Add(-2*DefaultLife))
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +63,7 @@ func TestSuccessor(t *testing.T) {
 	if serverErr != nil || clientErr != nil {
 		t.Errorf("an older release: server %v, client %v", serverErr, clientErr)
 	}
-	for _, forged := range []*Identity{identity(t, old, lcfs.RoleClient, "alice-1"), posing} {
+	for _, forged := range []*Identity{newIdentity(t, old, lcfs.RoleClient, "alice-1"), posing} {
 		_, _, serverErr, _ := handshake(t, during.ServerTLS(), forged.ClientTLS(lcfs.RoleMaster, ""))
 		if serverErr == nil {
 			t.Errorf("%s %s gets in with what a thief has made with the old authority", forged.Role, forged.ID)
@@ -77,11 +79,11 @@ func TestSuccessor(t *testing.T) {
 	}
 }
 
-// informed returns a master that has heard of the new authority, and knows some certificates of
-// the old one.
-func informed(t *testing.T, old, next *CA, id string, own *Identity, known ...*Identity) *Identity {
+// newInformedMaster returns a master that has heard of the new authority, and knows some
+// certificates of the old one.
+func newInformedMaster(t *testing.T, old, next *CA, id string, own *Identity, known ...*Identity) *Identity {
 	t.Helper()
-	i := identity(t, next, lcfs.RoleMaster, id)
+	i := newIdentity(t, next, lcfs.RoleMaster, id)
 	i.Former = &Former{CA: old.Cert(), Own: &own.Cert, Known: map[[32]byte]bool{}}
 	for _, k := range known {
 		i.Former.Known[Fingerprint(k.Cert.Leaf)], i.Former.Known[Holder(k.Cert.Leaf)] = true, true
@@ -89,8 +91,9 @@ func informed(t *testing.T, old, next *CA, id string, own *Identity, known ...*I
 	return i
 }
 
-// promoted is a member of the cluster that a thief of the authority's key has made a master.
-func promoted(t *testing.T, ca *CA, who *Identity) *Identity {
+// forgeMasterIdentity is a member of the cluster that a thief of the authority's key has made a
+// master.
+func forgeMasterIdentity(t *testing.T, ca *CA, who *Identity) *Identity {
 	t.Helper()
 	csr, err := who.CSR()
 	if err != nil {

@@ -25,7 +25,7 @@ func newTestCA(t testing.TB) *CA {
 	return ca
 }
 
-func identity(t testing.TB, ca *CA, role lcfs.Role, id string) *Identity {
+func newIdentity(t testing.TB, ca *CA, role lcfs.Role, id string) *Identity {
 	t.Helper()
 	i, err := ca.NewIdentity(role, id, time.Now())
 	if err != nil {
@@ -85,12 +85,12 @@ func TestTLSBothEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	misnamed := identity(t, ca, lcfs.RoleMaster, "m-1")
+	misnamed := newIdentity(t, ca, lcfs.RoleMaster, "m-1")
 	misnamed.Cert = tls.Certificate{Certificate: [][]byte{der, ca.cert.Raw}, PrivateKey: key}
 
-	master := identity(t, ca, lcfs.RoleMaster, "m-1")
-	cs := identity(t, ca, lcfs.RoleChunkserver, "cs-1")
-	client := identity(t, ca, lcfs.RoleClient, "alice-1")
+	master := newIdentity(t, ca, lcfs.RoleMaster, "m-1")
+	cs := newIdentity(t, ca, lcfs.RoleChunkserver, "cs-1")
+	client := newIdentity(t, ca, lcfs.RoleClient, "alice-1")
 	none := cs.ClientTLS(lcfs.RoleMaster, "")
 	none.GetClientCertificate = nil
 	// Each end has to refuse by itself what the other one would refuse.
@@ -112,13 +112,13 @@ func TestTLSBothEnds(t *testing.T) {
 		{"client has wrong role", master.ServerTLS(lcfs.RoleMaster, lcfs.RoleChunkserver),
 			client.ClientTLS(lcfs.RoleMaster, ""), false},
 		{"client of another cluster", master.ServerTLS(),
-			identity(t, foreign, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, ""), false},
+			newIdentity(t, foreign, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, ""), false},
 		{"client of a twin cluster", master.ServerTLS(),
-			identity(t, twin, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, ""), false},
+			newIdentity(t, twin, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, ""), false},
 		{"client of a twin cluster, which trusts everybody", master.ServerTLS(),
-			trusting(identity(t, twin, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, "")), false},
+			trusting(newIdentity(t, twin, lcfs.RoleMaster, "m-1").ClientTLS(lcfs.RoleMaster, "")), false},
 		{"server of a twin cluster, which trusts everybody",
-			trusting(identity(t, twin, lcfs.RoleMaster, "m-1").ServerTLS()), cs.ClientTLS(lcfs.RoleMaster, ""), false},
+			trusting(newIdentity(t, twin, lcfs.RoleMaster, "m-1").ServerTLS()), cs.ClientTLS(lcfs.RoleMaster, ""), false},
 		{"client expired", master.ServerTLS(), expired.ClientTLS(lcfs.RoleMaster, ""), false},
 		{"client without certificate", master.ServerTLS(), none, false},
 		{"client certified for another cluster", master.ServerTLS(), misnamed.ClientTLS(lcfs.RoleMaster, ""), false},
@@ -131,7 +131,7 @@ func TestTLSBothEnds(t *testing.T) {
 			true},
 		{"enrolment: wrong role", master.ServerTLSEnrol(lcfs.RoleClient), cs.ClientTLS(lcfs.RoleMaster, ""), false},
 		{"enrolment: foreign certificate", master.ServerTLSEnrol(),
-			identity(t, twin, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, ""), false},
+			newIdentity(t, twin, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, ""), false},
 		{"enrolment: at another cluster", master.ServerTLSEnrol(), EnrolTLS(foreign.Fingerprint()), false},
 		{"enrolment: at a chunkserver", cs.ServerTLSEnrol(), EnrolTLS(ca.Fingerprint()), false},
 	} {
@@ -144,7 +144,7 @@ func TestTLSBothEnds(t *testing.T) {
 
 func TestPeer(t *testing.T) {
 	ca := newTestCA(t)
-	master, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleClient, "alice-1")
+	master, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleClient, "alice-1")
 	serverCfg, clientCfg := master.ServerTLSEnrol(), client.ClientTLS(lcfs.RoleMaster, "m-1")
 	s, c, serverErr, clientErr := handshake(t, serverCfg, clientCfg)
 	if serverErr != nil || clientErr != nil {
@@ -158,7 +158,7 @@ func TestPeer(t *testing.T) {
 	}
 	s, _, _, _ = handshake(t, serverCfg, EnrolTLS(ca.Fingerprint()))
 	_, _, err := Peer(s)
-	refused(t, "no certificate", err)
+	wantRefused(t, "no certificate", err)
 }
 
 func TestIssueRefuses(t *testing.T) {
@@ -194,9 +194,9 @@ func TestNewIdentityRefuses(t *testing.T) {
 	}
 	other, _, _ := NewKeyAndCSR()
 	_, err = NewIdentity(other, der, ca.Cert().Raw)
-	refused(t, "another key", err)
+	wantRefused(t, "another key", err)
 	_, err = NewIdentity(key, der, foreign.Cert().Raw)
-	refused(t, "another CA", err)
+	wantRefused(t, "another CA", err)
 	if _, err = NewIdentity(key, der, der); !errors.Is(err, lcfs.Corrupt) {
 		t.Errorf("no CA: %v", err)
 	}
@@ -208,7 +208,7 @@ func TestCASurvivesMarshal(t *testing.T) {
 	if err != nil || again.CID() != ca.CID() || again.Fingerprint() != ca.Fingerprint() {
 		t.Fatal(again, err)
 	}
-	old, new := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, again, lcfs.RoleMaster, "m-2")
+	old, new := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, again, lcfs.RoleMaster, "m-2")
 	if _, _, serverErr, clientErr := handshake(t, old.ServerTLS(),
 		new.ClientTLS(lcfs.RoleMaster, "m-1")); serverErr != nil || clientErr != nil {
 		t.Error(serverErr, clientErr)
@@ -225,8 +225,8 @@ func TestSaveLoad(t *testing.T) {
 		t.Errorf("empty directory: %v", err)
 	}
 	ca := newTestCA(t)
-	identity(t, ca, lcfs.RoleClient, "before").Save(dir)
-	want := identity(t, ca, lcfs.RoleChunkserver, "cs-1")
+	newIdentity(t, ca, lcfs.RoleClient, "before").Save(dir)
+	want := newIdentity(t, ca, lcfs.RoleChunkserver, "cs-1")
 	if err := want.Save(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -260,7 +260,7 @@ func TestSaveLoad(t *testing.T) {
 func FuzzStoredSecrets(f *testing.F) {
 	ca := newTestCA(f)
 	dir := f.TempDir()
-	if err := identity(f, ca, lcfs.RoleMaster, "m").Save(dir); err != nil {
+	if err := newIdentity(f, ca, lcfs.RoleMaster, "m").Save(dir); err != nil {
 		f.Fatal(err)
 	}
 	file, err := os.ReadFile(filepath.Join(dir, IdentityFile))
@@ -285,7 +285,7 @@ func FuzzStoredSecrets(f *testing.F) {
 func TestTrustEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := newTestCA(t)
-		server, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleClient, "x")
+		server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleClient, "x")
 		for range 2 {
 			if err := server.Trusts(client.Cert.Leaf, x509.ExtKeyUsageClientAuth); err != nil {
 				t.Error(err)

@@ -50,8 +50,8 @@ func TestModel(t *testing.T) {
 				}
 				next += r.Len
 			}
-			check(t, seed, m.All(), model[:], lcfs.Range{Len: size})
-			check(t, seed, gone, before[:], r)
+			compareWithModel(t, seed, m.All(), model[:], lcfs.Range{Len: size})
+			compareWithModel(t, seed, gone, before[:], r)
 			q := lcfs.Range{Off: r.Off / 2, Len: r.Len + 20}
 			for _, g := range m.Gaps(q) {
 				for i := g.Off; i < min(size, g.End()); i++ {
@@ -70,8 +70,9 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// check compares items with the part r of the model; both must say the same of each offset.
-func check(t *testing.T, seed uint64, items []Item[run], model []int64, r lcfs.Range) {
+// compareWithModel compares items with the part r of the model; both must say the same of each
+// offset.
+func compareWithModel(t *testing.T, seed uint64, items []Item[run], model []int64, r lcfs.Range) {
 	t.Helper()
 	got := make([]int64, len(model))
 	last := int64(-1)

@@ -18,8 +18,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// sequence returns what testdata/vectors.py calls bytes(range(from, from+n)).
-func sequence(from, n int) []byte {
+// countingBytes returns what testdata/vectors.py calls bytes(range(from, from+n)).
+func countingBytes(from, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
 		b[i] = byte(from + i)
@@ -67,7 +67,8 @@ func TestVectors(t *testing.T) {
 
 func checkVectors(t *testing.T, check func(string, []byte, error),
 	opens func(string, []byte, func([]byte) ([]byte, error))) {
-	vid, key, fid := lcfs.VolumeID(sequence(0, 32)), [32]byte(sequence(32, 32)), lcfs.FID(sequence(64, 16))
+	vid, key := lcfs.VolumeID(countingBytes(0, 32)), [32]byte(countingBytes(32, 32))
+	fid := lcfs.FID(countingBytes(64, 16))
 	k, err := NewKeys(vid, 3, 5, &key)
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +78,7 @@ func checkVectors(t *testing.T, check func(string, []byte, error),
 	check("wrap", k.Wrap(3, 4, (*[32]byte)(&vid)), nil)
 
 	text := []byte(strings.Repeat("The quick brown fox jumps over the lazy dog. ", 5))
-	h := Header{Chunk: 0x0001000000000007, D: 3, E: 5, Suite: 1, Salt: lcfs.Salt(sequence(80, 16)),
+	h := Header{Chunk: 0x0001000000000007, D: 3, E: 5, Suite: 1, Salt: lcfs.Salt(countingBytes(80, 16)),
 		VID: [16]byte(vid[:])}
 	header := h.Append(nil)
 	check("header", header, nil)

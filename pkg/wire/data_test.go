@@ -131,9 +131,9 @@ func FuzzFailure(f *testing.F) {
 	})
 }
 
-// pair returns the two ends of a data connection, and what the client has on the wire when it has
-// sent bytes through tamper.
-func pair(t *testing.T, tamper func([]byte) []byte) (c, s *DataConn) {
+// newDataConnPair returns the two ends of a data connection, and what the client has on the wire
+// when it has sent bytes through tamper.
+func newDataConnPair(t *testing.T, tamper func([]byte) []byte) (c, s *DataConn) {
 	cid, now := lcfs.NewClusterID(), time.Now()
 	key := pki.NewTicketKey().Server("cs-1", pki.Hour(now))
 	keys := pki.NewServerKeys("cs-1")
@@ -167,7 +167,7 @@ func (c tampered) Write(b []byte) (int, error) {
 }
 
 func TestFramesArriveAsSent(t *testing.T) {
-	c, s := pair(t, func(b []byte) []byte { return b })
+	c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 	payload := bytes.Repeat([]byte("payload "), 1000)
 	go func() {
 		for i, op := range []DataOp{OpAppend, OpSync, OpData, OpClose} {
@@ -199,7 +199,7 @@ func TestTamperedFrames(t *testing.T) {
 	for _, op := range []DataOp{OpAppend, OpAppendRoot, OpData} {
 		for at := range FrameHeaderSize + pki.FrameMACSize + 20 {
 			pos := 0
-			c, s := pair(t, func(b []byte) []byte {
+			c, s := newDataConnPair(t, func(b []byte) []byte {
 				if i := at - pos; i >= 0 && i < len(b) {
 					b[i] ^= 1
 				}
@@ -241,7 +241,7 @@ func TestAppendAsServersKnowIt(t *testing.T) {
 		t.Errorf("a server of the first release: features %d, %v", features, err)
 	}
 	for _, roots := range []bool{false, true} {
-		c, s := pair(t, func(b []byte) []byte { return b })
+		c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 		c.roots = c.roots && roots
 		go func() {
 			_ = c.WriteAppend(Frame{}, make([]byte, 20), lcfs.Hash{1})
@@ -261,7 +261,7 @@ func TestAppendAsServersKnowIt(t *testing.T) {
 
 // A peer without the ticket's secret cannot make the server hold much memory.
 func TestLargeFirstFrame(t *testing.T) {
-	c, s := pair(t, func(b []byte) []byte { return b })
+	c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 	go func() { _ = c.WriteFrame(Frame{Op: OpAppend}, make([]byte, maxFirstPayload+1)) }()
 	if _, err := s.ReadFrame(time.Minute); !errors.Is(err, lcfs.Corrupt) {
 		t.Errorf("got %v", err)
@@ -271,12 +271,12 @@ func TestLargeFirstFrame(t *testing.T) {
 // A peer without a secret can connect, but not stay.
 func TestStranger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := pair(t, func(b []byte) []byte { return b })
+		c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 		if _, err := s.ReadFrame(0); !errors.Is(err, lcfs.Unavailable) {
 			t.Errorf("without a frame: %v", err)
 		}
 		c.Close()
-		c, s = pair(t, func(b []byte) []byte { return b })
+		c, s = newDataConnPair(t, func(b []byte) []byte { return b })
 		began, far := time.Now(), c.conn
 		go func() { // keeps sending
 			for range 50 {
@@ -290,7 +290,7 @@ func TestStranger(t *testing.T) {
 			t.Errorf("with a frame that trickles in: %v after %v", err, time.Since(began))
 		}
 		s.Close()
-		c, s = pair(t, func(b []byte) []byte { return b })
+		c, s = newDataConnPair(t, func(b []byte) []byte { return b })
 		go func() {
 			for i := range 2 {
 				time.Sleep(time.Duration(i) * time.Minute)

@@ -32,12 +32,12 @@ func TestOldFieldNames(t *testing.T) {
 // TestOldFieldsDecoded holds that a program reads a received field by either name, and may change
 // it by either name before it sends the message on.
 func TestOldFieldsDecoded(t *testing.T) {
-	k := sent(t, &Up{Body: &Up_KeepAlive{KeepAlive: &KeepAlive{Pending: 3, Returning: true}}}).GetKeepAlive()
+	k := roundTrip(t, &Up{Body: &Up_KeepAlive{KeepAlive: &KeepAlive{Pending: 3, Returning: true}}}).GetKeepAlive()
 	if k.Unsettled != 3 || k.GetUnsettled() != 3 || !k.Settling || !k.GetSettling() {
 		t.Errorf("got %d and %t", k.Unsettled, k.Settling)
 	}
 	k.Pending, k.Settling = 0, false
-	if k = sent(t, k); k.Pending != 0 || k.Unsettled != 0 || k.Returning || k.Settling {
+	if k = roundTrip(t, k); k.Pending != 0 || k.Unsettled != 0 || k.Returning || k.Settling {
 		t.Errorf("after a change: %v", k)
 	}
 	for _, c := range []struct {
@@ -49,9 +49,9 @@ func TestOldFieldsDecoded(t *testing.T) {
 		{func(r *ChunkRow) { r.Settled = 0 }, 0},
 		{func(r *ChunkRow) { r.Synced = 8 }, 8},
 	} {
-		r := sent(t, &Rows{Chunks: []*ChunkRow{{Synced: 7}}}).Chunks[0]
+		r := roundTrip(t, &Rows{Chunks: []*ChunkRow{{Synced: 7}}}).Chunks[0]
 		c.change(r)
-		if got := sent(t, r); r.GetSettled() != c.want || got.Settled != c.want || got.Synced != c.want {
+		if got := roundTrip(t, r); r.GetSettled() != c.want || got.Settled != c.want || got.Synced != c.want {
 			t.Errorf("got %d, and after sending %d and %d, want %d", r.GetSettled(), got.Settled, got.Synced, c.want)
 		}
 	}
@@ -60,8 +60,8 @@ func TestOldFieldsDecoded(t *testing.T) {
 	}
 }
 
-// sent returns a message as its receiver gets it.
-func sent[M proto.Message](t *testing.T, m M) M {
+// roundTrip returns a message as its receiver gets it.
+func roundTrip[M proto.Message](t *testing.T, m M) M {
 	t.Helper()
 	got := m.ProtoReflect().New().Interface().(M)
 	b, err := proto.Marshal(m)

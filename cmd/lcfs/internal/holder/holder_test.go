@@ -103,11 +103,11 @@ func fakeWorker(fd int) {
 			l.End() // the test is over
 			os.Exit(0)
 		}
-		obey(l, order)
+		runOrder(l, order)
 	}
 }
 
-func obey(l *Link, order string) {
+func runOrder(l *Link, order string) {
 	verb, arg, _ := strings.Cut(order, " ")
 	switch verb {
 	case "mount":
@@ -189,7 +189,7 @@ func newRig(t *testing.T, env ...string) *rig {
 		r.orders.Close()
 		_ = r.holder.Wait()
 	})
-	r.next()
+	r.readTakeover()
 	return r
 }
 
@@ -209,25 +209,25 @@ func (r *rig) must(err error) {
 	}
 }
 
-// next reads a report, and returns the takeover in it.
-func (r *rig) next() *Takeover {
+// readTakeover reads a report, and returns the takeover in it.
+func (r *rig) readTakeover() *Takeover {
 	r.Helper()
 	r.last = report{}
 	r.must(r.reports.Decode(&r.last))
 	return r.last.Greeting.Takeover
 }
 
-// do gives orders. The report after an order that ends a worker is that of the next one.
-func (r *rig) do(orders ...string) (last *Takeover) {
+// giveOrders gives orders. The report after an order that ends a worker is that of the next one.
+func (r *rig) giveOrders(orders ...string) (last *Takeover) {
 	r.Helper()
 	for _, order := range orders {
-		r.order(order)
-		last = r.next()
+		r.sendOrder(order)
+		last = r.readTakeover()
 	}
 	return last
 }
 
-func (r *rig) order(order string) {
+func (r *rig) sendOrder(order string) {
 	r.Helper()
 	_, err := fmt.Fprintf(r.orders, "%q\n", order)
 	r.must(err)
@@ -236,7 +236,7 @@ func (r *rig) order(order string) {
 func (r *rig) kill() *Takeover {
 	r.Helper()
 	r.must(syscall.Kill(r.last.PID, syscall.SIGKILL))
-	return r.next()
+	return r.readTakeover()
 }
 
 func (r *rig) wantLine(from *bufio.Reader, want string) {
@@ -269,7 +269,7 @@ func (r *rig) wantEnd(status int) {
 
 func TestCrashes(t *testing.T) {
 	r := newRig(t)
-	r.do("mount a", "mount b", "unknown", "serve", "status READY=1\n", "notify one\n")
+	r.giveOrders("mount a", "mount b", "unknown", "serve", "status READY=1\n", "notify one\n")
 	r.wantLine(r.manager, "READY=1\n")
 	r.wantLine(r.kernel, "one\n")
 	r.must(os.Remove(r.binary))
@@ -278,34 +278,34 @@ func TestCrashes(t *testing.T) {
 	if fmt.Sprint(r.last.Notes) != "[a b]" {
 		t.Errorf("the successor finds the notes %q", r.last.Notes)
 	}
-	r.do("write two\n", "serve")
+	r.giveOrders("write two\n", "serve")
 	r.wantLine(r.kernel, "two\n")
 
 	const panicked = "crashed with a panic or a fatal error"
-	r.wantTakeover(r.do("panic"), Takeover{Death: panicked, Fault: true})
-	r.wantTakeover(r.do("fail no key"), Takeover{Death: panicked, Fault: true, FailedStarts: 1})
+	r.wantTakeover(r.giveOrders("panic"), Takeover{Death: panicked, Fault: true})
+	r.wantTakeover(r.giveOrders("fail no key"), Takeover{Death: panicked, Fault: true, FailedStarts: 1})
 	r.wantTakeover(r.kill(), Takeover{Death: panicked, FailedStarts: 2})
 
-	r.do("serve", "unmount")
+	r.giveOrders("serve", "unmount")
 	r.wantLine(r.kernel, "") // closed, while the holder lives
 	if r.kill(); fmt.Sprint(r.last.Notes) != "[b]" {
 		t.Errorf("after an unmount the successor finds the notes %q", r.last.Notes)
 	}
-	r.do("serve")
-	r.order("end") // with the status of a panic
+	r.giveOrders("serve")
+	r.sendOrder("end") // with the status of a panic
 	r.wantEnd(2)
 }
 
 func TestFirstStartFails(t *testing.T) {
 	r := newRig(t)
-	r.do("mount a")
-	r.order("panic")
+	r.giveOrders("mount a")
+	r.sendOrder("panic")
 	r.wantEnd(2)
 }
 
 func TestReplace(t *testing.T) {
 	r := newRig(t)
-	r.do("mount a", "serve")
+	r.giveOrders("mount a", "serve")
 	wish, better := []byte("wish"), r.newBinary()
 	wantBinary := func(want string) {
 		t.Helper()
@@ -313,24 +313,24 @@ func TestReplace(t *testing.T) {
 			t.Fatalf("the worker runs %s, want %s", r.last.Binary, want)
 		}
 	}
-	r.wantTakeover(r.do("replace "+better), Takeover{Request: wish})
+	r.wantTakeover(r.giveOrders("replace "+better), Takeover{Request: wish})
 	wantBinary(better)
-	r.wantTakeover(r.do("fail too new"), Takeover{Request: wish, Rejection: "too new", FailedStarts: 1})
+	r.wantTakeover(r.giveOrders("fail too new"), Takeover{Request: wish, Rejection: "too new", FailedStarts: 1})
 	wantBinary(r.binary)
 
-	if got := r.do("serve", "replace /dev/null"); !strings.Contains(got.Rejection, "permission denied") {
+	if got := r.giveOrders("serve", "replace /dev/null"); !strings.Contains(got.Rejection, "permission denied") {
 		t.Errorf("after a file that cannot run, the takeover is %+v", got)
 	}
-	r.do("serve", "replace "+better, "serve")
+	r.giveOrders("serve", "replace "+better, "serve")
 	r.wantTakeover(r.kill(), Takeover{Death: "killed by SIGKILL"})
 	wantBinary(better)
 }
 
 func TestReplacementHangs(t *testing.T) {
 	r := newRig(t, "START_LIMIT=200ms")
-	r.do("mount a", "serve")
-	r.order("replace " + r.newBinary())
-	for r.next().Rejection == "" { // the new binary may report before it is killed
+	r.giveOrders("mount a", "serve")
+	r.sendOrder("replace " + r.newBinary())
+	for r.readTakeover().Rejection == "" { // the new binary may report before it is killed
 	}
 	if got := r.last.Greeting.Takeover.Rejection; r.last.Binary != r.binary || got != "it did not start within 200ms" {
 		t.Errorf("the worker runs %s, after %q", r.last.Binary, got)
@@ -341,36 +341,36 @@ func TestReplacementHangs(t *testing.T) {
 // the chance to flush, but only a few.
 func TestStop(t *testing.T) {
 	r := newRig(t)
-	r.do("mount a", "serve")
+	r.giveOrders("mount a", "serve")
 	r.must(r.holder.Process.Signal(syscall.SIGTERM))
-	r.wantTakeover(r.next(), Takeover{Death: "killed by SIGTERM"})
+	r.wantTakeover(r.readTakeover(), Takeover{Death: "killed by SIGTERM"})
 	if !r.last.Greeting.Stop {
 		t.Error("the successor is not told to stop")
 	}
-	r.do("fail once", "fail twice")
-	r.order("fail again")
+	r.giveOrders("fail once", "fail twice")
+	r.sendOrder("fail again")
 	r.wantEnd(gaveUp)
 }
 
 func TestForegroundHolderDies(t *testing.T) {
 	r := newRig(t)
-	r.do("mount a", "serve")
+	r.giveOrders("mount a", "serve")
 	r.must(r.holder.Process.Kill())
 	r.wantEnd(-1)
 }
 
 func TestBackgroundHolderDies(t *testing.T) {
 	r := newRig(t, "BACKGROUND=1")
-	r.do("mount a", "serve")
+	r.giveOrders("mount a", "serve")
 	first := r.holder.Process.Pid
 	if session, err := unix.Getsid(first); session != first {
 		t.Errorf("the holder is in session %d, %v", session, err)
 	}
 	r.must(r.holder.Process.Kill())
 	_ = r.holder.Wait()
-	r.do("notify alone\n", "mount b")
+	r.giveOrders("notify alone\n", "mount b")
 	r.wantLine(r.kernel, "alone\n")
-	for end := time.Now().Add(time.Minute); r.last.HolderPID == 0 || r.last.HolderPID == first; r.do("nothing") {
+	for end := time.Now().Add(time.Minute); r.last.HolderPID == 0 || r.last.HolderPID == first; r.giveOrders("nothing") {
 		if time.Sleep(20 * time.Millisecond); time.Now().After(end) {
 			t.Fatal("the worker gets no new holder")
 		}
@@ -379,9 +379,9 @@ func TestBackgroundHolderDies(t *testing.T) {
 	if fmt.Sprint(r.last.Notes) != "[a b]" {
 		t.Errorf("the successor finds the notes %q", r.last.Notes)
 	}
-	r.do("serve", "notify held\n")
+	r.giveOrders("serve", "notify held\n")
 	r.wantLine(r.kernel, "held\n")
-	r.order("end")
+	r.sendOrder("end")
 	r.wantEnd(-1)
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func (r *rig) score(pid int) (n int) {
+func (r *rig) oomScore(pid int) (n int) {
 	r.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid))
 	r.must(err)
@@ -19,17 +19,17 @@ func (r *rig) score(pid int) (n int) {
 // TestWorkerIsVictim checks what the OOM killer is told about a holder and its workers.
 func TestWorkerIsVictim(t *testing.T) {
 	r := newRig(t)
-	ours := r.score(os.Getpid())
+	ours := r.oomScore(os.Getpid())
 	if ours == exemptScore || ours == highestScore {
 		t.Skip("the test's own oom_score_adj leaves no choice")
 	}
-	r.do("mount first", "serve")
+	r.giveOrders("mount first", "serve")
 	r.kill()
-	if got := r.score(r.last.PID); got != highestScore {
+	if got := r.oomScore(r.last.PID); got != highestScore {
 		t.Errorf("a successor starts with %d", got)
 	}
-	r.do("serve")
-	if worker, holder := r.score(r.last.PID), r.score(r.last.HolderPID); worker != ours+1 || holder > ours {
+	r.giveOrders("serve")
+	if worker, holder := r.oomScore(r.last.PID), r.oomScore(r.last.HolderPID); worker != ours+1 || holder > ours {
 		t.Errorf("the worker has %d, the holder %d, and their parent %d", worker, holder, ours)
 	}
 }

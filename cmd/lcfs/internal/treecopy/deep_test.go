@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nest creates a chain of directories below path, and returns the deepest, to be closed.
-func nest(t *testing.T, path, name string, levels int) int {
+// makeNestedDirs creates a chain of directories below path, and returns the deepest, to be closed.
+func makeNestedDirs(t *testing.T, path, name string, levels int) int {
 	fd, err := unix.Open(path, unix.O_RDONLY, 0)
 	must(t, err)
 	for range levels {
@@ -29,11 +29,11 @@ func nest(t *testing.T, path, name string, levels int) int {
 // TestDeepLinks clones hard links whose paths are too long for the kernel.
 func TestDeepLinks(t *testing.T) {
 	from, to, name := t.TempDir(), t.TempDir(), strings.Repeat("n", 255)
-	deep := nest(t, from, name, 40)
+	deep := makeNestedDirs(t, from, name, 40)
 	defer unix.Close(deep)
 	must(t, errors.Join(unix.Mknodat(deep, "a", unix.S_IFREG|0o644, 0), unix.Linkat(deep, "a", deep, "b", 0)))
-	must(t, Clone(t.Context(), open(t, from), ".", open(t, to)))
-	clone := nest(t, to, name, 40)
+	must(t, Clone(t.Context(), openDir(t, from), ".", openDir(t, to)))
+	clone := makeNestedDirs(t, to, name, 40)
 	defer unix.Close(clone)
 	var st unix.Stat_t
 	if must(t, unix.Fstatat(clone, "b", &st, 0)); st.Nlink != 2 {
@@ -48,13 +48,13 @@ func TestDeepNames(t *testing.T) {
 		top := t.TempDir()
 		for _, middle := range []string{first, second} {
 			must(t, os.MkdirAll(top+"/"+name+"/"+middle, 0o755))
-			deep := nest(t, top+"/"+name+"/"+middle, name, 20)
+			deep := makeNestedDirs(t, top+"/"+name+"/"+middle, name, 20)
 			if middle == first {
 				must(t, unix.Mknodat(deep, "file", unix.S_IFREG|0o644, 0))
 			}
 			must(t, unix.Close(deep))
 		}
-		d := open(t, top)
+		d := openDir(t, top)
 		var age func(d *Dir, name string, st *unix.Stat_t) error
 		age = func(d *Dir, name string, st *unix.Stat_t) error {
 			must(t, unix.UtimesNanoAt(d.Fd(), name, make([]unix.Timespec, 2), 0))
@@ -83,11 +83,11 @@ func TestTooDeep(t *testing.T) {
 	}
 	dir := t.TempDir()
 	must(t, errors.Join(os.Mkdir(dir+"/from", 0o755), os.Mkdir(dir+"/to", 0o755)))
-	must(t, unix.Close(nest(t, dir+"/from", strings.Repeat("n", 255), maxDepth+10)))
-	d := open(t, dir)
+	must(t, unix.Close(makeNestedDirs(t, dir+"/from", strings.Repeat("n", 255), maxDepth+10)))
+	d := openDir(t, dir)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if err := Clone(t.Context(), d, "from", open(t, dir+"/to")); !errors.Is(err, errTooDeep) {
+	if err := Clone(t.Context(), d, "from", openDir(t, dir+"/to")); !errors.Is(err, errTooDeep) {
 		t.Errorf("the copy ends with %.300v", err)
 	}
 	if _, err := d.Survey(t.Context(), "from", nil, new(atomic.Int64)); !errors.Is(err, errTooDeep) {

@@ -15,7 +15,7 @@ import (
 // a part, with directories in which nobody may write. Two at once do not touch one another's.
 func TestDraft(t *testing.T) {
 	dir := t.TempDir()
-	d := open(t, dir)
+	d := openDir(t, dir)
 	names := func(want ...string) {
 		t.Helper()
 		list, err := os.ReadDir(dir)
@@ -42,7 +42,7 @@ func TestDraft(t *testing.T) {
 	}
 
 	killed := begin("new")
-	plant(t, filepath.Join(dir, killed.Name))
+	makeSampleTree(t, filepath.Join(dir, killed.Name))
 	must(t, os.Chmod(filepath.Join(dir, killed.Name), 0o500))
 	killed.lock.Close() // as when the process ends
 	names(".new.unfinished", ".new.unfinished-*")
@@ -75,7 +75,7 @@ func TestDraft(t *testing.T) {
 // successor's mark.
 func TestDraftWithLostLock(t *testing.T) {
 	dir := t.TempDir()
-	d := open(t, dir)
+	d := openDir(t, dir)
 	old, err := d.Draft(t.Context(), "new", nil)
 	must(t, err)
 	must(t, os.Mkdir(filepath.Join(dir, old.Name), 0o755))

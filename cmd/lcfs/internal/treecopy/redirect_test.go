@@ -27,7 +27,7 @@ func TestSourceExchanged(t *testing.T) {
 			if err := unix.Lsetxattr(from+"/closed", secret, []byte("x"), 0); err != nil {
 				t.Skip(err)
 			}
-			source, target := open(t, from), open(t, to)
+			source, target := openDir(t, from), openDir(t, to)
 			st, err := source.statExisting("mine")
 			must(t, err)
 			mine := sourceFile{dir: source, name: "mine", Stat_t: st}
@@ -38,7 +38,7 @@ func TestSourceExchanged(t *testing.T) {
 			switch kind {
 			case "directory": // the taken name fails between the content and the attributes
 				must(t, create(to+"/copy"))
-				must(t, c.copyDirContent(t.Context(), mine, open(t, to+"/copy"), true))
+				must(t, c.copyDirContent(t.Context(), mine, openDir(t, to+"/copy"), true))
 			case "restored":
 				must(t, create(to+"/mine"))
 				is, err := target.statExisting("mine")
@@ -70,7 +70,7 @@ func TestLinkRedirected(t *testing.T) {
 	must(t, errors.Join(os.WriteFile(from+"/a", nil, 0o644), os.Link(from+"/a", from+"/b"),
 		os.WriteFile(closed+"/a", []byte("closed"), 0o644), os.Mkdir(to+"/sub", 0o755)))
 	c := NewCopier(func(err error) { t.Error(err) })
-	must(t, c.Copy(t.Context(), open(t, from), "a", open(t, to+"/sub"), "a"))
+	must(t, c.Copy(t.Context(), openDir(t, from), "a", openDir(t, to+"/sub"), "a"))
 	must(t, errors.Join(os.Rename(to+"/sub", to+"/moved"), os.Symlink(closed, to+"/sub")))
 
 	events, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
@@ -78,7 +78,7 @@ func TestLinkRedirected(t *testing.T) {
 	defer unix.Close(events)
 	_, err = unix.InotifyAddWatch(events, closed+"/a", unix.IN_ATTRIB) // a new link causes this event
 	must(t, err)
-	must(t, c.Copy(t.Context(), open(t, from), "b", open(t, to), "b"))
+	must(t, c.Copy(t.Context(), openDir(t, from), "b", openDir(t, to), "b"))
 	if n, _ := unix.Read(events, make([]byte, 4096)); n > 0 {
 		t.Error("the closed file has had a name in the user's directory")
 	}

@@ -29,7 +29,7 @@ func TestRestoreElsewhere(t *testing.T) {
 			must(t, os.Symlink(dir+"/others", dir+"/now/sub"))
 		}
 	}}
-	if err := r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")); err != nil {
+	if err := r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")); err != nil {
 		t.Log(err)
 	}
 	if !moved {
@@ -60,7 +60,7 @@ func TestRestoreOnlyPlanned(t *testing.T) {
 			t.Log(err)
 			failed++
 		}), Dry: dry, Plan: plan, Kept: ".kept", Told: func(Outcome, string) {}}
-		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
 		return failed
 	}
 	if n := run(true); n > 0 {
@@ -73,7 +73,7 @@ func TestRestoreOnlyPlanned(t *testing.T) {
 		t.Errorf("%d files were refused, not 3", n)
 	}
 	got := map[string]bool{}
-	for path := range tree(t, dir+"/now") {
+	for path := range describeTree(t, dir+"/now") {
 		got[path] = true
 	}
 	if want := map[string]bool{"": true, "/planned": true, "/sub": true, "/sub/moved": true, "/away": true,
@@ -108,7 +108,7 @@ func TestRestoreSameTime(t *testing.T) {
 		got := map[string]Outcome{}
 		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Compared: Comparisons{}, Kept: ".kept",
 			Told: func(o Outcome, path string) { got[filepath.Base(path)] = o }}
-		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
 		if !maps.Equal(got, want) {
 			t.Errorf("the outcomes are %v, not %v", got, want)
 		}

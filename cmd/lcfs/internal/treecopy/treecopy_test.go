@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func open(t *testing.T, path string) *Dir {
+func openDir(t *testing.T, path string) *Dir {
 	t.Helper()
 	d, err := Open(path)
 	must(t, err)
@@ -40,8 +40,8 @@ func open(t *testing.T, path string) *Dir {
 const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x02\x00\x04\x00\xd2\x04\x00\x00" +
 	"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x10\x00\x05\x00\xff\xff\xff\xff" + "\x20\x00\x00\x00\xff\xff\xff\xff"
 
-// plant makes a tree with one of everything.
-func plant(t *testing.T, dir string) {
+// makeSampleTree makes a tree with one of everything.
+func makeSampleTree(t *testing.T, dir string) {
 	t.Helper()
 	must(t, os.MkdirAll(dir+"/sub/deep", 0o755))
 	must(t, os.WriteFile(dir+"/file", []byte("content"), 0o640))
@@ -77,8 +77,8 @@ func plant(t *testing.T, dir string) {
 	t.Cleanup(func() { _ = os.Chmod(dir+"/sub", 0o755) })
 }
 
-// tree describes everything below dir. Files with several names have the first of them.
-func tree(t *testing.T, dir string) map[string]string {
+// describeTree describes everything below dir. Files with several names have the first of them.
+func describeTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all, names := map[string]string{}, map[uint64]string{}
 	must(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -135,18 +135,18 @@ func wantTree(t *testing.T, got, want map[string]string) {
 // its own.
 func TestCopy(t *testing.T) {
 	dir := t.TempDir()
-	plant(t, dir+"/src")
+	makeSampleTree(t, dir+"/src")
 	must(t, os.Mkdir(dir+"/in", 0o777|os.ModeSetgid))
 	_ = unix.Setxattr(dir+"/in", acls[1], []byte(acl), 0)
 	c := NewCopier(func(err error) { t.Error(err) })
-	must(t, c.Copy(context.Background(), open(t, dir), "src", open(t, dir+"/in"), "copy"))
+	must(t, c.Copy(context.Background(), openDir(t, dir), "src", openDir(t, dir+"/in"), "copy"))
 	t.Cleanup(func() { _ = os.Chmod(dir+"/in/copy/sub", 0o755) })
-	want := tree(t, dir+"/src")
-	wantTree(t, tree(t, dir+"/in/copy"), want)
+	want := describeTree(t, dir+"/src")
+	wantTree(t, describeTree(t, dir+"/in/copy"), want)
 	if n := c.Files.Load(); int(n) != len(want) {
 		t.Errorf("%d files counted, not %d", n, len(want))
 	}
-	if err := c.Copy(context.Background(), open(t, dir), "src", open(t, dir+"/in"), "copy"); !os.IsExist(err) {
+	if err := c.Copy(context.Background(), openDir(t, dir), "src", openDir(t, dir+"/in"), "copy"); !os.IsExist(err) {
 		t.Errorf("a copy over another: %v", err)
 	}
 }
@@ -155,10 +155,10 @@ func TestCopy(t *testing.T) {
 // another type. The present files are kept.
 func TestRestore(t *testing.T) {
 	dir := t.TempDir()
-	plant(t, dir+"/past")
-	want := tree(t, dir+"/past")
+	makeSampleTree(t, dir+"/past")
+	want := describeTree(t, dir+"/past")
 	c := NewCopier(func(err error) { t.Error(err) })
-	must(t, c.Copy(context.Background(), open(t, dir), "past", open(t, dir), "now"))
+	must(t, c.Copy(context.Background(), openDir(t, dir), "past", openDir(t, dir), "now"))
 	now := dir + "/now"
 	must(t, os.Chmod(now+"/sub", 0o755))
 	t.Cleanup(func() { _ = os.Chmod(now+"/sub", 0o755) })
@@ -170,7 +170,7 @@ func TestRestore(t *testing.T) {
 	must(t, os.WriteFile(now+"/new", []byte("new"), 0o600))
 	plan := Plan{}
 	for _, dry := range []bool{true, false} {
-		before := tree(t, now)
+		before := describeTree(t, now)
 		outcomes := map[string]Outcome{}
 		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Dry: dry, Plan: plan, Kept: ".kept",
 			Told: func(o Outcome, path string) {
@@ -178,16 +178,16 @@ func TestRestore(t *testing.T) {
 					outcomes[strings.TrimPrefix(path, now)] = o
 				}
 			}}
-		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, now)))
+		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, now)))
 		if want := (map[string]Outcome{"/sub/symlink": Back, "/sub/deep": Back, "/sub/script": Replaced,
 			"/sparse": Replaced, "/sub": Permitted}); !maps.Equal(outcomes, want) {
 			t.Errorf("dry %v: %v, not %v", dry, outcomes, want)
 		}
 		if dry {
-			wantTree(t, tree(t, now), before)
+			wantTree(t, describeTree(t, now), before)
 		}
 	}
-	after := tree(t, now)
+	after := describeTree(t, now)
 	for path, content := range map[string]string{"/sparse.kept": `"other content"`, "/new": `"new"`,
 		"/sub/script.kept/new": "mode 40", "/sub/deep/link": `"content"`} {
 		if !strings.Contains(after[path], content) {
@@ -215,7 +215,7 @@ func TestRestoreLinks(t *testing.T) {
 		must(t, os.WriteFile(dir+"/now"+name, []byte("other content"), 0o640))
 	}
 	r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Kept: ".kept", Told: func(Outcome, string) {}}
-	must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+	must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
 	for _, name := range names {
 		var st unix.Stat_t
 		must(t, unix.Lstat(dir+"/now"+name, &st))
@@ -237,14 +237,14 @@ func TestRestorePath(t *testing.T) {
 		var told []string
 		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Dry: dry, Plan: plan,
 			Told: func(o Outcome, path string) { told = append(told, fmt.Sprint(o, path)) }}
-		must(t, r.Path(context.Background(), open(t, dir+"/past"), open(t, dir+"/now"), []string{"a", "b", "file"}))
+		must(t, r.Path(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now"), []string{"a", "b", "file"}))
 		if want := fmt.Sprint(Back, dir+"/now/a/b/file"); len(told) != 1 || told[0] != want {
 			t.Errorf("dry %v: told %q", dry, told)
 		}
 	}
-	want := tree(t, dir+"/past")
+	want := describeTree(t, dir+"/past")
 	delete(want, "/a/other")
-	got := tree(t, dir+"/now")
+	got := describeTree(t, dir+"/now")
 	for path, w := range want { // times of directories are new
 		if path != "" && strings.Split(got[path], ", changed")[0] != strings.Split(w, ", changed")[0] {
 			t.Errorf("%s\n is %s\nnot %s", path, got[path], w)
@@ -263,7 +263,7 @@ func TestRestoreKilled(t *testing.T) {
 		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Kept: ".until-",
 			Now: fmt.Sprint(time.Now().UnixNano()), Told: func(Outcome, string) {}}
 		r.Whole = true
-		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
 		return
 	}
 	const files = 200
@@ -287,7 +287,7 @@ func TestRestoreKilled(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	}
-	got, want := tree(t, dir+"/now"), tree(t, dir+"/past")
+	got, want := describeTree(t, dir+"/now"), describeTree(t, dir+"/past")
 	for path, w := range want {
 		if got[path] != w && strings.HasPrefix(w, "mode 100") {
 			t.Errorf("%s is not as it was: %.100s", path, got[path])
