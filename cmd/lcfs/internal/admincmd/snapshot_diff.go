@@ -53,15 +53,16 @@ file with several names may be shown under only one of them. A project whose sna
 			if err != nil {
 				return target.ExplainNoProcess(path, q, err)
 			}
-			if q.From = from; to != "now" {
-				q.To = to
+			last := to
+			if to == "now" {
+				last = ""
 			}
-			list := []fs.Difference{}
-			if err := target.Post(cmd.Context(), p, "changes", q, &list); err != nil {
+			list, err := target.WarnIfSlow(p).Diff(cmd.Context(), q, from, last)
+			if err != nil {
 				return cli.Fail("compare "+from+" and "+to, err, diffRemedies[lcfs.KindOf(err)])
 			}
 			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(append([]fs.Difference{}, list...))
 			}
 			return printDifferences(cmd.OutOrStdout(), list)
 		},

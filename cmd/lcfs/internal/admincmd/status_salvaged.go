@@ -32,8 +32,8 @@ func (s *statusReport) findSalvagedDirs(ctx context.Context) []string {
 			if !ours || asked[p.Volume] {
 				continue
 			}
-			var dirs []string
-			if p.Call(ctx, "salvaged", daemon.Request{Mount: point}, &dirs) != nil {
+			dirs, err := p.SalvagedDirs(ctx, daemon.Request{Mount: point})
+			if err != nil {
 				continue
 			}
 			asked[p.Volume] = true

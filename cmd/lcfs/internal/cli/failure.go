@@ -61,7 +61,7 @@ func InnermostError(err error) error {
 }
 
 // Fail wraps err in a failure: what names the attempted action, and remedy the way out. If err
-// already ends in "; REMEDY", that remedy wins, because it comes from nearer the fault.
+// already has a remedy, that one wins, because it comes from nearer the fault.
 func Fail(what string, err error, remedy string) error {
 	if err == nil {
 		return nil
@@ -70,10 +70,10 @@ func Fail(what string, err error, remedy string) error {
 	if errors.As(err, &f) {
 		return f
 	}
-	why := Reason(err)
+	why, own := splitReason(err)
 	switch {
-	case IsInterrupted(err) || strings.Contains(why, "; "):
-		remedy = ""
+	case IsInterrupted(err) || own != "":
+		remedy = own
 	case remedy == "":
 		remedy = remedyFor(err)
 	}

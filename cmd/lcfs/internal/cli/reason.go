@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -27,33 +26,32 @@ func IsInterrupted(err error) bool {
 	return errors.Is(err, context.Canceled)
 }
 
-// Reason returns the cause in err, without the chain of operations, which a person does not need.
+// Reason returns the cause in err and that cause's remedy, without the chain of operations, which a
+// person does not need.
 func Reason(err error) string {
+	why, remedy := splitReason(err)
+	if remedy != "" {
+		why += "; " + remedy
+	}
+	return why
+}
+
+// splitReason returns the cause in err, and the remedy that came with it, or "".
+func splitReason(err error) (why, remedy string) {
 	if IsInterrupted(err) {
-		return "interrupted"
+		return "interrupted", ""
 	}
-	kind := lcfs.KindOf(err)
-	var e *lcfs.Error
-	for errors.As(err, &e) && e.Err != nil {
-		err = e.Err
+	cause := err
+	for e := (*lcfs.Error)(nil); errors.As(cause, &e) && e.Err != nil; {
+		cause = e.Err
 	}
-	if name := (*net.DNSError)(nil); errors.As(err, &name) {
-		return "the address of " + name.Name + " is not known"
+	if name := (*net.DNSError)(nil); errors.As(cause, &name) {
+		return "the address of " + name.Name + " is not known", ""
 	}
-	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "dial" && at.Addr != nil {
-		return at.Addr.String() + ": " + InnermostError(err).Error()
+	if at := (*net.OpError)(nil); errors.As(cause, &at) && at.Op == "dial" && at.Addr != nil {
+		return at.Addr.String() + ": " + InnermostError(cause).Error(), ""
 	}
-	text := err.Error()
-	if why := wire.NoAnswer(err); why != "" {
-		text = why
-	}
-	if i := strings.LastIndex(text, kind.Error()+": "); i >= 0 { // a server's error, which arrived as text
-		return text[i+len(kind.Error()+": "):]
-	}
-	if strings.HasSuffix(text, ": "+kind.Error()) { // an error without a cause
-		return kind.Error()
-	}
-	return text
+	return wire.Explain(err)
 }
 
 // remedyFor returns the default remedy for an error, used if the command has no better one.

@@ -95,7 +95,7 @@ func (c *controller) discardDraft(ctx context.Context, in *treecopy.Dir, id stri
 	keep bool) error {
 	if p, err := c.store.findProcess(ctx); err == nil && !keep {
 		if tag, err := temporarySnapshotTag(in, id); err == nil {
-			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
+			_ = p.client.DropTemporarySnapshot(ctx, p.request, tag) // there may be none; that of another mount expires
 		}
 	}
 	return draft.Discard()
@@ -117,7 +117,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 		return err
 	}
 	// a sync that ends with its job would fail the other jobs
-	sync := c.syncs.beginJob(func(context.Context) error { return p.sync(c.life) })
+	sync := c.syncs.beginJob(func(context.Context) error { return p.client.Sync(c.life, p.request) })
 	_, sourceID := o.source()
 	if sourceID != "" && o.Cut == "" {
 		if err := c.checkSource(ctx, p, &o); err != nil {
@@ -149,7 +149,8 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 	}
 	if o.in == volumes {
 		quota := o.size.chooseQuota(o.Bytes)
-		if err := p.setProject(ctx, project, fs.ProjectChange{Bytes: &quota, Files: o.Rules.Files}); err != nil {
+		if err := p.client.SetProject(ctx, p.request, project,
+			fs.ProjectChange{Bytes: &quota, Files: o.Rules.Files}); err != nil {
 			return err
 		}
 	}
@@ -221,7 +222,7 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 		return err
 	}
 	if o.Cut == "" {
-		if o.Cut, err = p.takeTemporary(ctx, tag); err != nil {
+		if o.Cut, err = p.client.TakeTemporarySnapshot(ctx, p.request, tag); err != nil {
 			return err
 		}
 		o.Created = time.Now().UTC()
@@ -235,7 +236,7 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 	}
 	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
 	// session has then lasted, too: an 'lcfs sync' may have taken the report of its end.
-	if lost := p.dropTemporary(context.WithoutCancel(ctx), tag); lost != nil {
+	if lost := p.client.DropTemporarySnapshot(context.WithoutCancel(ctx), p.request, tag); lost != nil {
 		return retryableError(fmt.Errorf("the temporary snapshot may have ended during the copy: %w", lost))
 	} else if err != nil {
 		return err

@@ -139,7 +139,7 @@ func (c *controller) expandVolume(ctx context.Context, id string, size sizeRange
 	} else if project.Bytes.Limit == 0 { // an operator has removed the quota
 		return quota, nil
 	}
-	if err = p.setProject(ctx, project.ID, fs.ProjectChange{Bytes: &quota}); err == nil {
+	if err = p.client.SetProject(ctx, p.request, project.ID, fs.ProjectChange{Bytes: &quota}); err == nil {
 		c.Log.Info("volume expanded", "id", id, "bytes", quota)
 	}
 	return quota, err

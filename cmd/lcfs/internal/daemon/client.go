@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // Client sends requests to another process that serves mounts. State is that process's first
@@ -22,7 +23,11 @@ type Client struct {
 	path string // of the socket
 	http *http.Client
 	State
+	// OnSlow, if set, is called once for each request that has no answer after slowAfter.
+	OnSlow func()
 }
+
+const slowAfter = 10 * time.Second
 
 var (
 	// ErrNotMounted means that a path is in no lcfs mount.
@@ -184,15 +189,18 @@ func connect(ctx context.Context, path string) (*Client, error) {
 	return c, err
 }
 
-// Call sends the named request to the process; control.go lists the names. The answer is decoded
-// into result, which may be nil. If the process dies or is replaced, Call asks its successor, and c
+// call sends the named request to the process; control.go lists the names. The answer is decoded
+// into result, which may be nil. If the process dies or is replaced, call asks its successor, and c
 // stands for the successor from then on. Errors: ErrNoAnswer, ErrOlder, or the process's error with
 // its kind.
-func (c *Client) Call(ctx context.Context, name string, q Request, result any) error {
+func (c *Client) call(ctx context.Context, name string, q Request, result any) error {
 	const mostWorkers = 10 // the request itself may be what makes them fail
+	if c.OnSlow != nil {
+		defer time.AfterFunc(slowAfter, c.OnSlow).Stop()
+	}
 	for try := 1; ; try++ {
 		err := c.sendRequest(ctx, http.MethodPost, name, &q, result)
-		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) {
+		if !errors.Is(err, ErrNoAnswer) || changesKeys(name) {
 			return err
 		}
 		if found := c.followSuccessor(ctx); errors.Is(ctx.Err(), context.Canceled) {
@@ -207,10 +215,6 @@ func (c *Client) Call(ctx context.Context, name string, q Request, result any) e
 	}
 }
 
-// keyChanges lists the requests that only a person may repeat.
-var keyChanges = []string{"key-rotate", "key-add", "key-add-reader", "key-add-manager", "key-add-no-manager",
-	"key-add-own-manager"}
-
 // followSuccessor waits for the end of a pause, and points c at the worker that has taken over. It
 // reports false if there is none.
 func (c *Client) followSuccessor(ctx context.Context) bool {
@@ -222,7 +226,7 @@ func (c *Client) followSuccessor(ctx context.Context) bool {
 	}
 	next := firstOrNil(findProcesses(ctx, "*", func(p *Client) bool { return p.Lineage == c.Lineage }))
 	if next != nil {
-		*c = *next
+		c.path, c.http, c.State = next.path, next.http, next.State
 	}
 	return next != nil
 }
@@ -245,14 +249,14 @@ func (c *Client) sendRequest(ctx context.Context, method, name string, q *Reques
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusMethodNotAllowed { // an unknown POST matches only the route for GET
-		return ErrOlder
+		return lcfs.WithRemedy(ErrOlder, "unmount, and mount again")
 	}
 	var a reply
 	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 	if a.Error != "" {
-		return &lcfs.Error{Op: name, Kind: a.Kind, Err: errors.New(a.Error)}
+		return &lcfs.Error{Op: name, Kind: a.Kind, Err: wire.RemoteError(a.Kind, a.Error)}
 	}
 	if result == nil || a.Result == nil {
 		return nil

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"lcfs/pkg/lcfs"
 )
 
 // TestOlderProcess asks a process of a release that did not know the question.
@@ -19,7 +21,7 @@ func TestOlderProcess(t *testing.T) {
 		_ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", srv.Listener.Addr().String())
 	}}}}
-	if err := c.Call(t.Context(), "key-list", Request{}, nil); !errors.Is(err, ErrOlder) {
+	if err := c.call(t.Context(), "key-list", Request{}, nil); !errors.Is(err, ErrOlder) || lcfs.RemedyOf(err) == "" {
 		t.Errorf("got %v", err)
 	}
 }

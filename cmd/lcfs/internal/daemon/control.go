@@ -192,11 +192,11 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},
-	"key-add":             keyAddHandler((*fs.Volume).AddSlot),
-	"key-add-reader":      keyAddHandler((*fs.Volume).AddReader),
-	"key-add-manager":     managerRightHandler(true),
-	"key-add-no-manager":  managerRightHandler(false),
-	"key-add-own-manager": keyAddHandler((*fs.Volume).SetOwnManager),
+	string(ReadsAndWrites):     keyAddHandler((*fs.Volume).AddSlot),
+	string(OnlyReads):          keyAddHandler((*fs.Volume).AddReader),
+	string(ManagesProjects):    managerRightHandler(true),
+	string(ManagesNoProjects):  managerRightHandler(false),
+	string(ManagesOwnProjects): keyAddHandler((*fs.Volume).SetOwnManager),
 }
 
 func keyAddHandler(add func(v *fs.Volume, ctx context.Context, label, recipient,

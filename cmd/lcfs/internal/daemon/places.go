@@ -24,8 +24,8 @@ type place struct {
 // after the mount that it covers.
 func listPlaces(kind string) []place { return listPlacesOf("/proc/self", kind) }
 
-// listPlacesOf is places for the process with this directory in /proc. It reads fields 1, 3 to 5
-// and, after "-", 1 to 3 of mountinfo, proc(5).
+// listPlacesOf is listPlaces for the process with this directory in /proc. It reads fields 1, 3 to
+// 5 and, after "-", 1 to 3 of mountinfo, proc(5).
 func listPlacesOf(process, kind string) []place {
 	b, err := os.ReadFile(process + "/mountinfo")
 	if err != nil {

@@ -61,7 +61,7 @@ func (c *Client) Replace(ctx context.Context) (r Replacement, err error) {
 		return r, ErrInside
 	}
 	q := Request{ID: rand.Text(), Binary: &Binary{Path: []byte(path), Device: st.Dev, Inode: st.Ino}}
-	err = c.Call(ctx, "replace", q, &r)
+	err = c.call(ctx, "replace", q, &r)
 	return r, err
 }
 

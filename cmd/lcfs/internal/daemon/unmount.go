@@ -24,7 +24,7 @@ func (c *Client) Unmount(ctx context.Context, point string) (copies []Copy, err 
 		}
 		q.Again = err == nil // otherwise the worker tries, also with fusermount3
 	}
-	err = c.Call(ctx, "umount", q, &copies)
+	err = c.call(ctx, "umount", q, &copies)
 	if q.Again && errors.Is(err, ErrNoAnswer) { // the process has ended with its last mount
 		return nil, nil
 	}

@@ -25,8 +25,8 @@ For a chunk with shards, it shows the code, and the shard that each server has.`
 			if err != nil {
 				return err
 			}
-			var info fs.Info
-			if err := target.Post(cmd.Context(), p, "info", q, &info); err != nil {
+			info, err := p.Info(cmd.Context(), q)
+			if err != nil {
 				return cli.Fail("look at "+args[0], err, "")
 			}
 			if asJSON {

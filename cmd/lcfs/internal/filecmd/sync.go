@@ -29,7 +29,7 @@ filesystems like this one; fsync(2) of a file works as usual.`,
 			if err != nil {
 				return target.ExplainNoProcess(path, q, err)
 			}
-			return cli.Fail("sync "+path, target.Post(cmd.Context(), p, "sync", q, nil), "see the log of the mount")
+			return cli.Fail("sync "+path, target.WarnIfSlow(p).Sync(cmd.Context(), q), "see the log of the mount")
 		},
 	}
 }

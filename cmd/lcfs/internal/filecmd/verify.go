@@ -79,30 +79,31 @@ func verifyPath(ctx context.Context, path string) (v fs.Verification, unread int
 	if err != nil {
 		return v, 0, err
 	}
-	var all fs.Contents
-	if err := target.Post(ctx, p, "contents", q, &all); err != nil {
+	all, err := p.Contents(ctx, q)
+	if err != nil {
 		return v, 0, err
 	}
 	v.Files, v.Faults = all.Files, append([]string{}, all.Faults...)
 	err = verifyChunks(ctx, p, q, &all, &v)
 	if err == nil {
-		err = addFilesInChunks(ctx, p, q, &v, "damaged", v.Lost, "has bytes that no copy has right")
+		err = addFilesInChunks(ctx, q, &v, p.DamagedFiles, v.Lost, "has bytes that no copy has right")
 	}
 	if err == nil {
-		err = addFilesInChunks(ctx, p, q, &v, "files-in", v.Away, "has bytes that cannot be checked now")
+		err = addFilesInChunks(ctx, q, &v, p.FilesIn, v.Away, "has bytes that cannot be checked now")
 	}
 	return v, len(all.Faults), err
 }
 
 // addFilesInChunks asks the mount which files have bytes in the chunks, and adds a line to v for
 // each file.
-func addFilesInChunks(ctx context.Context, p *daemon.Client, q daemon.Request, v *fs.Verification, ask string,
+func addFilesInChunks(ctx context.Context, q daemon.Request, v *fs.Verification,
+	listFiles func(context.Context, daemon.Request, []lcfs.ChunkID) ([]string, error),
 	chunks []lcfs.ChunkID, what string) error {
 	const atOnce = 1 << 15 // chunks in one request, whose size is limited
 	named := map[string]bool{}
-	for q.Chunks = range slices.Chunk(chunks, atOnce) {
-		var files []string
-		if err := target.Post(ctx, p, ask, q, &files); err != nil {
+	for part := range slices.Chunk(chunks, atOnce) {
+		files, err := listFiles(ctx, q, part)
+		if err != nil {
 			return err
 		}
 		for _, name := range files {
@@ -125,15 +126,14 @@ func verifyChunks(ctx context.Context, p *daemon.Client, q daemon.Request, all *
 	var workers sync.WaitGroup
 	for range max(all.AtOnce, 1) {
 		workers.Go(func() {
+			own := *p // a Client changes when it follows a successor
 			mu.Lock()
 			defer mu.Unlock()
 			for next < len(all.Chunks) && ctx.Err() == nil {
-				mine := q
-				mine.Chunks = all.Chunks[next : next+1]
+				chunk := all.Chunks[next : next+1]
 				next++
 				mu.Unlock()
-				var found fs.Verification
-				err := target.Post(ctx, p, "verify", mine, &found)
+				found, err := own.Verify(ctx, q, chunk)
 				mu.Lock()
 				if err != nil {
 					cancel(err) // the first error counts

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/pkg/lcfs"
 )
@@ -39,19 +39,18 @@ and change or delete only those that its key has created.`,
 			if err != nil {
 				return err
 			}
-			q.Path = strings.Join([]string{label, args[0], args[1]}, " ")
-			call := "key-add"
+			right := daemon.ReadsAndWrites
 			switch {
 			case reads:
-				call = "key-add-reader"
+				right = daemon.OnlyReads
 				if err := refuseFirstReleaseMounts(cmd.Context(), p, q, "add the key"); err != nil {
 					return err
 				}
 			case projects != "":
-				call = projectRightCalls[projects]
+				right = projectRights[projects]
 			}
 			err = changeKeyring(cmd.Context(), "add the key",
-				func(ctx context.Context) error { return target.Post(ctx, p, call, q, nil) })
+				func(ctx context.Context) error { return p.AddKey(ctx, q, right, label, args[0], args[1]) })
 			if lcfs.KindOf(err) == lcfs.Invalid {
 				return cli.Fail("add the key", err, "copy the whole line that the other machine has printed")
 			}
@@ -75,8 +74,8 @@ and change or delete only those that its key has created.`,
 // projectRight is the value of --projects: "true", "false", "own", or "" without the flag.
 type projectRight string
 
-var projectRightCalls = map[projectRight]string{"true": "key-add-manager", "false": "key-add-no-manager",
-	"own": "key-add-own-manager"}
+var projectRights = map[projectRight]daemon.KeyRight{"true": daemon.ManagesProjects,
+	"false": daemon.ManagesNoProjects, "own": daemon.ManagesOwnProjects}
 
 func (r *projectRight) String() string { return string(*r) }
 func (r *projectRight) Type() string   { return "right" }

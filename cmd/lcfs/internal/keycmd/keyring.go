@@ -8,8 +8,6 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
-	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/fs"
 )
 
 // keyGrace is how long a command still waits for a change of the keyring after an interruption.
@@ -44,8 +42,8 @@ func keysUnchangedError(what string) error {
 // refuseFirstReleaseMounts returns an error if the first release has mounts of the volume. They do
 // not say which member they belong to, so the change would end them.
 func refuseFirstReleaseMounts(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
-	var old []fs.Place
-	if err := target.Post(ctx, p, "key-nameless", q, &old); ctx.Err() != nil {
+	old, err := p.FirstReleaseMounts(ctx, q)
+	if ctx.Err() != nil {
 		return keysUnchangedError(what)
 	} else if err != nil {
 		return cli.Fail(what, err, "")

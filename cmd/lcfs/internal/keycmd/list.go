@@ -29,8 +29,8 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 			if err != nil {
 				return err
 			}
-			var slots []fs.Slot
-			if err := target.Post(cmd.Context(), p, "key-list", q, &slots); err != nil {
+			slots, err := p.ListKeys(cmd.Context(), q)
+			if err != nil {
 				return cli.Fail("list the keys", err, "")
 			}
 			if asJSON {

@@ -48,22 +48,23 @@ earlier.` + rotationText,
 			if err != nil {
 				return err
 			}
-			var slots []fs.Slot
-			if err := target.Post(cmd.Context(), p, "key-list", q, &slots); err != nil {
+			slots, err := p.ListKeys(cmd.Context(), q)
+			if err != nil {
 				return cli.Fail("find the keys", err, "")
 			}
 			var gone []fs.Slot
+			var recipients []string
 			for _, name := range args {
 				s, err := slotOf(slots, name)
 				if err != nil {
 					return err
 				}
-				if !slices.Contains(q.Recipients, s.Recipient) {
+				if !slices.Contains(recipients, s.Recipient) {
 					// a slot may be named twice, by label and by recipient
-					gone, q.Recipients = append(gone, s), append(q.Recipients, s.Recipient)
+					gone, recipients = append(gone, s), append(recipients, s.Recipient)
 				}
 			}
-			if err := r.changeKey(cmd.Context(), p, q, "remove "+strings.Join(args, ", ")); err != nil {
+			if err := r.changeKey(cmd.Context(), p, q, recipients, "remove "+strings.Join(args, ", ")); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -104,7 +105,7 @@ func keyRotateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.changeKey(cmd.Context(), p, q, "change the key"); err != nil {
+			if err := r.changeKey(cmd.Context(), p, q, nil, "change the key"); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -120,13 +121,14 @@ func keyRotateCommand() *cobra.Command {
 
 // changeKey asks the process behind a mount to change the key. Without --force it refuses if the
 // change would end mounts of the first release.
-func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
+func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Request, remove []string,
+	what string) error {
 	if !r.force {
 		if err := refuseFirstReleaseMounts(ctx, p, q, what); err != nil {
 			return err
 		}
 	}
-	err := changeKeyring(ctx, what, func(ctx context.Context) error { return target.Post(ctx, p, "key-rotate", q, nil) })
+	err := changeKeyring(ctx, what, func(ctx context.Context) error { return p.RotateKey(ctx, q, remove) })
 	return cli.Fail(what, err, "run this on the machine that made the volume, and see 'lcfs key list'")
 }
 

@@ -111,7 +111,8 @@ func askClusterIDAt(ctx context.Context, addr string) (string, error) {
 		}
 	}
 	if ctx.Err() != nil {
-		return "", lcfs.Errorf("connect", lcfs.KindOf(ctx.Err()), "%s does not answer; see its log, or start it again", addr)
+		return "", lcfs.Errorf("connect", lcfs.KindOf(ctx.Err()), "%s does not answer", addr).
+			WithRemedy("see its log, or start it again")
 	}
-	return "", lcfs.Errorf("connect", lcfs.Unavailable, "%s is no master; correct the address", addr)
+	return "", lcfs.Errorf("connect", lcfs.Unavailable, "%s is no master", addr).WithRemedy("correct the address")
 }

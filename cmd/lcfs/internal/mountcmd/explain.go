@@ -96,7 +96,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership.Membership
 func (o *mountOptions) suggestMove(err error) error {
 	var f *cli.Failure
 	noted := slices.Concat(membership.MastersOfJoinedClusters(o.stateDir)...)
-	if lcfs.KindOf(err) == lcfs.Unavailable && errors.As(err, &f) && f.Remedy != "" &&
+	if lcfs.KindOf(err) == lcfs.Unavailable && errors.As(err, &f) && lcfs.RemedyOf(err) == "" &&
 		slices.ContainsFunc(o.masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
 		f.Remedy += "; if the masters have moved, name a new one with --master HOST"
 	}

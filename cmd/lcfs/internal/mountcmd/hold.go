@@ -43,14 +43,13 @@ func (o *mountOptions) startOrHold(ctx context.Context, log *slog.Logger, manage
 // the kernel has aborted the mount, and errReleased after an unmount. When ctx ends, hold has the
 // mount removed and flushed.
 func (o *mountOptions) hold(ctx context.Context) error {
-	owner, q := daemon.Owner(context.WithoutCancel(ctx), o.dataDir), daemon.Request{Mount: o.point}
+	owner := daemon.Owner(context.WithoutCancel(ctx), o.dataDir)
 	if owner == nil {
 		return nil
 	}
-	var stopped bool
-	err := owner.Call(ctx, "hold", q, &stopped)
+	stopped, err := owner.HoldMount(ctx, o.point)
 	if ctx.Err() != nil {
-		stopped, err = false, owner.Call(context.WithoutCancel(ctx), "release", q, nil)
+		stopped, err = false, owner.ReleaseMount(context.WithoutCancel(ctx), o.point)
 	}
 	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
 	case ctx.Err() == nil && (stopped || gone):
@@ -64,20 +63,12 @@ func (o *mountOptions) hold(ctx context.Context) error {
 // attach asks the process that runs on the data directory to mount at o.point, too. done is false
 // if there is no such process. If the process is ending, attach waits for it.
 func (o *mountOptions) attach(ctx context.Context) (done bool, err error) {
-	call, q := "mount", daemon.Request{Mount: o.point}
-	if o.show.MapsOwners() {
-		call, q.Show = "mount-with-owners", &o.show
-	} else if o.show.NoSnapshots {
-		call, q.Show = "mount-without-snapshots", &o.show
-	} else if o.show.ReadOnly || o.show.Source != "" || len(o.show.Kernel) > 0 {
-		call, q.Show = "mount-as", &o.show
-	}
 	for told := false; ; {
 		owner := daemon.Owner(ctx, o.dataDir)
 		if owner == nil {
 			return false, nil
 		}
-		err := target.Post(ctx, owner, call, q, nil)
+		err := target.WarnIfSlow(owner).AddMount(ctx, o.point, o.show)
 		if errors.Is(err, daemon.ErrOlder) {
 			return true, cli.Fail("mount at "+o.point, daemon.ErrOlder,
 				"unmount the other mounts of "+o.dataDir+" first, or upgrade them with 'lcfs mount --replace'")

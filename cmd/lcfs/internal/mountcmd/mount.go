@@ -328,7 +328,8 @@ func mountErrorAt(ctx context.Context, path string) error {
 	if err != nil {
 		return nil
 	}
-	return p.Call(ctx, "info", q, nil)
+	_, err = p.Info(ctx, q)
+	return err
 }
 
 // refuseNestedDirs refuses a mount point inside the data directory, and the reverse: the filesystem

@@ -66,7 +66,7 @@ func replaceWorker(cmd *cobra.Command, p *daemon.Client) error {
 	case errors.Is(err, daemon.ErrInside):
 		return cli.Fail(what, err, "copy the program elsewhere, and run the copy")
 	case cli.IsInterrupted(err):
-		return cli.Fail(what, errors.New("interrupted; the mount goes on, with the old or the new worker"), "")
+		return cli.Fail(what, errors.New("interrupted"), "the mount goes on, with the old or the new worker")
 	case errors.Is(err, daemon.ErrNoAnswer):
 		return cli.Fail(what, daemon.ErrNoAnswer, "see the log of the mount")
 	case err != nil:

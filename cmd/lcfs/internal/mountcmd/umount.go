@@ -36,9 +36,7 @@ until they are gone.`,
 			if q.Path != "" {
 				return cli.Fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
-			slow := target.SayIfSlow()
 			copies, err := p.Unmount(cmd.Context(), q.Mount)
-			slow.Stop()
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return cli.Fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
 					"find it with "+cli.QuoteCommand("fuser -vm", args[0]))

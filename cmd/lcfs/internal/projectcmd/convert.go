@@ -16,7 +16,6 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/process"
-	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/pkg/fault"
@@ -223,7 +222,7 @@ func (c *conversion) pathOf(below string) string { return cli.Escape(filepath.Jo
 
 // syncMount makes the mount's changes durable, including those through mappings.
 func (c *conversion) syncMount(ctx context.Context) error {
-	return cli.Fail(c.what, target.Post(ctx, c.parent.process, "sync", c.parent.request, nil), "")
+	return cli.Fail(c.what, c.parent.process.Sync(ctx, c.parent.request), "")
 }
 
 // surveyTree flushes the mount, so that no pending write changes a time later, and walks a tree.

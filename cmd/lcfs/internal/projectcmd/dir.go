@@ -46,6 +46,7 @@ func openProjectDir(ctx context.Context, what, path string) (d *projectDir, err 
 	if d.process, d.request, err = daemon.ServingDir(ctx, d.path); err != nil {
 		return nil, target.ExplainNoProcess(cli.Escape(d.path), d.request, err)
 	}
+	target.WarnIfSlow(d.process)
 	if fs.InSnapshots(d.ino()) {
 		return nil, cli.Fail(what, errors.New("the path leads into the snapshots, which never change"),
 			"give a directory outside them")
@@ -97,19 +98,15 @@ func (d *projectDir) refuseTop() error {
 		"give a directory below it")
 }
 
-func (d *projectDir) post(ctx context.Context, call string, r daemon.ProjectRequest, result any) error {
-	q := d.request
-	r.Dir = d.ino()
-	q.Project = r
-	err := target.Post(ctx, d.process, call, q, result)
+func (d *projectDir) explainRefusal(err error) error {
 	return cli.Fail(d.what, err, projectRemedies[lcfs.KindOf(err)])
 }
 
 // readProjects renews d.list. To find the paths, the mount lists all directories above the
 // projects.
-func (d *projectDir) readProjects(ctx context.Context, paths bool) error {
-	d.list = daemon.ProjectList{}
-	return d.post(ctx, "project-list", daemon.ProjectRequest{Paths: paths}, &d.list)
+func (d *projectDir) readProjects(ctx context.Context, paths bool) (err error) {
+	d.list, err = d.process.ListProjects(ctx, d.request, paths)
+	return d.explainRefusal(err)
 }
 
 // findProject returns a project as it is now.
@@ -143,22 +140,22 @@ func (d *projectDir) createProject(ctx context.Context, name string, mode uint32
 	}
 	umask := unix.Umask(0)
 	unix.Umask(umask)
-	var id lcfs.ProjectID
 	who := fs.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), Umask: uint32(umask)}
-	r := daemon.ProjectRequest{Name: []byte(name), Mode: mode, Who: who, Change: c}
-	if err := d.post(ctx, "project-create", r, &id); err != nil {
-		return fs.Project{}, err
+	r := daemon.ProjectRequest{Dir: d.ino(), Name: []byte(name), Mode: mode, Who: who, Change: c}
+	id, err := d.process.CreateProject(ctx, d.request, r)
+	if err != nil {
+		return fs.Project{}, d.explainRefusal(err)
 	}
 	return d.findProject(ctx, id)
 }
 
 func (d *projectDir) changeProject(ctx context.Context, id lcfs.ProjectID, c fs.ProjectChange) (fs.Project, error) {
-	if err := d.post(ctx, "project-set", daemon.ProjectRequest{ID: id, Change: c}, nil); err != nil {
-		return fs.Project{}, err
+	if err := d.process.SetProject(ctx, d.request, id, c); err != nil {
+		return fs.Project{}, d.explainRefusal(err)
 	}
 	return d.findProject(ctx, id)
 }
 
 func (d *projectDir) deleteProject(ctx context.Context, id lcfs.ProjectID) error {
-	return d.post(ctx, "project-delete", daemon.ProjectRequest{ID: id}, nil)
+	return d.explainRefusal(d.process.DeleteProject(ctx, d.request, id))
 }

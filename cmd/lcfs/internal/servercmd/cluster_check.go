@@ -65,23 +65,25 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 	data := filepath.Dir(p.master.Dir)
 	switch {
 	case p.keepVolume && !master.Exists(p.master.Dir):
-		return fmt.Errorf("%s has no volume to keep; give --master-dir DATA-DIR/master, or leave out --keep-volume", data)
+		return lcfs.WithRemedy(fmt.Errorf("%s has no volume to keep", data),
+			"give --master-dir DATA-DIR/master, or leave out --keep-volume")
 	case !p.hasOwnVolume():
 		return nil
 	case !p.keepVolume:
-		return fmt.Errorf("this machine has a volume of its own in %s; "+
-			"add --keep-volume to make it the cluster's volume, or --master-dir DIR to leave it alone", data)
+		return lcfs.WithRemedy(fmt.Errorf("this machine has a volume of its own in %s", data),
+			"add --keep-volume to make it the cluster's volume, or --master-dir DIR to leave it alone")
 	}
 	if _, done, err := target.MasterIn(p.cmd, p.master.Dir).DialLocal(); err == nil {
 		if done(); !systemd.Running(ctx, settings.UnitOf(lcfs.RoleMaster)) {
-			return fmt.Errorf("the volume in %s is mounted; unmount it with 'lcfs umount' first", data)
+			return lcfs.WithRemedy(fmt.Errorf("the volume in %s is mounted", data),
+				"unmount it with 'lcfs umount' first")
 		}
 	}
 	for _, line := range settings.ReadFstab() {
 		if slices.Contains(settings.DirsOfMount(p.newRoot(), line), data) &&
 			(!line.Network() || data != settings.DefaultDataDir()) {
-			return fmt.Errorf("the line for %s in /etc/fstab would break the next boot; give it the option _netdev "+
-				"and no data-dir, then run this again", line.Point)
+			return lcfs.WithRemedy(fmt.Errorf("the line for %s in /etc/fstab would break the next boot", line.Point),
+				"give it the option _netdev and no data-dir, then run this again")
 		}
 	}
 	_, err := host.CheckDisk(p.master.Dir)
@@ -169,7 +171,8 @@ func (p *machinePlan) checkPorts(ctx context.Context, role lcfs.Role) error {
 // checkNewDisk refuses a directory in which a new server cannot keep its data.
 func (p *machinePlan) checkNewDisk(dir string, d host.Disk) error {
 	if d.Free < leastRoom {
-		return fmt.Errorf("its disk has only %s free; make room for %s at least", cli.Size(d.Free), cli.Size(leastRoom))
+		return lcfs.WithRemedy(fmt.Errorf("its disk has only %s free", cli.Size(d.Free)),
+			"make room for %s at least", cli.Size(leastRoom))
 	}
 	if d.InRAM {
 		p.say("Note: %s is in memory. A restart of this machine will lose its content.", dir)
@@ -178,8 +181,8 @@ func (p *machinePlan) checkNewDisk(dir string, d host.Disk) error {
 	for _, e := range entries {
 		// After an interrupted run, the server itself tells its own leftovers from other files.
 		if !p.resumed && e.Name() != lostFound {
-			return fmt.Errorf("it has other files, such as %q; choose an empty directory, such as %s", e.Name(),
-				filepath.Join(dir, "lcfs"))
+			return lcfs.WithRemedy(fmt.Errorf("it has other files, such as %q", e.Name()),
+				"choose an empty directory, such as %s", filepath.Join(dir, "lcfs"))
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/systemd"
+	"lcfs/pkg/lcfs"
 )
 
 func ReadFstab() []systemd.Line {
@@ -73,8 +74,8 @@ func RefuseUnmountedDisk(dir string) error {
 	}
 	defer f.Close()
 	if point := findUnmountedDisk(f, dir, daemon.Mounted); point != "" {
-		return fmt.Errorf("%s is on a disk that is not mounted; run %s, then run this command again", dir,
-			cli.QuoteCommand("mount", point))
+		return lcfs.WithRemedy(fmt.Errorf("%s is on a disk that is not mounted", dir),
+			"run %s, then run this command again", cli.QuoteCommand("mount", point))
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func (a *Master) useMount(p *daemon.Client) error {
 	case p.DataDir != "":
 		a.dataDir, a.masters = p.DataDir, nil
 	case p.IdentityDir == "":
-		return explainOlderProcess(daemon.ErrOlder)
+		return cli.Fail("ask the process behind the mount", daemon.ErrOlder, "unmount, and mount again")
 	case runs && local == clusterID(p):
 		a.masters = nil
 	default:

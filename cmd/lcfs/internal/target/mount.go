@@ -8,40 +8,28 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/fs"
 )
 
-// Post sends a request to the process behind a mount, and prints a hint if the answer takes long.
-func Post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
-	defer SayIfSlow().Stop()
-	return explainOlderProcess(p.Call(ctx, name, q, result))
-}
-
-// SayIfSlow returns a timer that tells the person about a request that takes long.
-func SayIfSlow() *time.Timer {
-	return time.AfterFunc(10*time.Second, func() {
+// WarnIfSlow makes p tell the person about requests that take long, and returns p.
+func WarnIfSlow(p *daemon.Client) *daemon.Client {
+	p.OnSlow = func() {
 		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
-	})
-}
-
-// explainOlderProcess adds a remedy if the process is of an earlier release. It returns other
-// errors unchanged.
-func explainOlderProcess(err error) error {
-	if errors.Is(err, daemon.ErrOlder) {
-		return cli.Fail("ask the process behind the mount", err, "unmount, and mount again")
 	}
-	return err
+	return p
 }
 
 // FindProcess finds the process behind the mount that contains path, and builds a request about
 // path.
 func FindProcess(ctx context.Context, path string) (*daemon.Client, daemon.Request, error) {
 	p, q, err := daemon.Serving(ctx, path)
-	return p, q, ExplainNoProcess(path, q, err)
+	if err != nil {
+		return nil, q, ExplainNoProcess(path, q, err)
+	}
+	return WarnIfSlow(p), q, nil
 }
 
 // ExplainNoProcess explains why there is no process to ask about a path.

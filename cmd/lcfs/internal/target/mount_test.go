@@ -6,16 +6,7 @@ import (
 	"testing"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/daemon"
 )
-
-// TestOlderProcess says what to do if the process behind a mount does not know a question.
-func TestOlderProcess(t *testing.T) {
-	err := cli.Fail("find the keys", explainOlderProcess(daemon.ErrOlder), "")
-	if !strings.Contains(err.Error(), "older release") || !strings.Contains(err.Error(), "mount again") {
-		t.Errorf("it says %v", err)
-	}
-}
 
 // TestNamesInRemedies pastes the command of a remedy into a shell, which must get just the path.
 func TestNamesInRemedies(t *testing.T) {

@@ -61,14 +61,13 @@ func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Reques
 		i = slices.IndexFunc(all, func(p *daemon.Client) bool { return isCreator(ctx, p) })
 	}
 	p := all[max(i, 0)]
-	return p, daemon.Request{Mount: p.Mounts[0]}, nil
+	return WarnIfSlow(p), daemon.Request{Mount: p.Mounts[0]}, nil
 }
 
 // isCreator reports whether a process has mounted with the identity that made the volume.
 func isCreator(ctx context.Context, p *daemon.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	var slots []fs.Slot
-	return p.Call(ctx, "key-list", daemon.Request{Mount: p.Mounts[0]}, &slots) == nil &&
-		slices.ContainsFunc(slots, func(s fs.Slot) bool { return s.Here && s.Owner })
+	slots, err := p.ListKeys(ctx, daemon.Request{Mount: p.Mounts[0]})
+	return err == nil && slices.ContainsFunc(slots, func(s fs.Slot) bool { return s.Here && s.Owner })
 }

@@ -1,0 +1,163 @@
+package daemon
+
+import (
+	"context"
+	"strings"
+
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+// This file has a method for each request that control.go serves, but for Unmount and Replace. q
+// names the mount and a path in it, as Serving returns them. The errors are those of Client.call.
+
+// fetch sends a request, and returns its answer.
+func fetch[T any](ctx context.Context, c *Client, name string, q Request) (result T, err error) {
+	err = c.call(ctx, name, q, &result)
+	return result, err
+}
+
+// AddMount has the process mount its volume at point, too. The error has kind Busy if the process
+// is ending, and is ErrOlder if the process would ignore one of the options.
+func (c *Client) AddMount(ctx context.Context, point string, how Showing) error {
+	name, q := "mount", Request{Mount: point, Show: &how}
+	switch {
+	case how.MapsOwners():
+		name = "mount-with-owners"
+	case how.NoSnapshots:
+		name = "mount-without-snapshots"
+	case how.ReadOnly || how.Source != "" || len(how.Kernel) > 0:
+		name = "mount-as"
+	default:
+		q.Show = nil
+	}
+	return c.call(ctx, name, q, nil)
+}
+
+// HoldMount returns when the mount at point is over, and reports whether to mount again.
+func (c *Client) HoldMount(ctx context.Context, point string) (again bool, err error) {
+	return fetch[bool](ctx, c, "hold", Request{Mount: point})
+}
+
+// ReleaseMount removes and flushes the mount at point, even if programs use it.
+func (c *Client) ReleaseMount(ctx context.Context, point string) error {
+	return c.call(ctx, "release", Request{Mount: point}, nil)
+}
+
+// Sync is fs.Volume.Sync.
+func (c *Client) Sync(ctx context.Context, q Request) error { return c.call(ctx, "sync", q, nil) }
+
+// Info is fs.Volume.Info.
+func (c *Client) Info(ctx context.Context, q Request) (fs.Info, error) {
+	return fetch[fs.Info](ctx, c, "info", q)
+}
+
+// Contents is fs.Volume.Contents.
+func (c *Client) Contents(ctx context.Context, q Request) (fs.Contents, error) {
+	return fetch[fs.Contents](ctx, c, "contents", q)
+}
+
+// Verify is fs.Volume.Verify.
+func (c *Client) Verify(ctx context.Context, q Request, chunks []lcfs.ChunkID) (fs.Verification, error) {
+	q.Chunks = chunks
+	return fetch[fs.Verification](ctx, c, "verify", q)
+}
+
+// DamagedFiles is fs.Volume.Damaged.
+func (c *Client) DamagedFiles(ctx context.Context, q Request, chunks []lcfs.ChunkID) ([]string, error) {
+	q.Chunks = chunks
+	return fetch[[]string](ctx, c, "damaged", q)
+}
+
+// FilesIn is fs.Volume.FilesIn.
+func (c *Client) FilesIn(ctx context.Context, q Request, chunks []lcfs.ChunkID) ([]string, error) {
+	q.Chunks = chunks
+	return fetch[[]string](ctx, c, "files-in", q)
+}
+
+// SalvagedDirs is fs.Volume.Salvaged.
+func (c *Client) SalvagedDirs(ctx context.Context, q Request) ([]string, error) {
+	return fetch[[]string](ctx, c, "salvaged", q)
+}
+
+// Diff is fs.Volume.Diff.
+func (c *Client) Diff(ctx context.Context, q Request, from, to string) ([]fs.Difference, error) {
+	q.From, q.To = from, to
+	return fetch[[]fs.Difference](ctx, c, "changes", q)
+}
+
+// TakeTemporarySnapshot returns the snapshot's path below any directory.
+func (c *Client) TakeTemporarySnapshot(ctx context.Context, q Request, tag string) (path string, err error) {
+	q.From = tag
+	return fetch[string](ctx, c, "snapshot-take-temporary", q)
+}
+
+// DropTemporarySnapshot fails if the snapshot has gone earlier.
+func (c *Client) DropTemporarySnapshot(ctx context.Context, q Request, tag string) error {
+	q.From = tag
+	return c.call(ctx, "snapshot-drop-temporary", q, nil)
+}
+
+// ListProjects returns the projects of the volume. q is from ServingDir.
+func (c *Client) ListProjects(ctx context.Context, q Request, withPaths bool) (ProjectList, error) {
+	q.Project.Paths = withPaths
+	return fetch[ProjectList](ctx, c, "project-list", q)
+}
+
+// CreateProject makes the directory r.Name in r.Dir, as a project.
+func (c *Client) CreateProject(ctx context.Context, q Request, r ProjectRequest) (lcfs.ProjectID, error) {
+	q.Project = r
+	return fetch[lcfs.ProjectID](ctx, c, "project-create", q)
+}
+
+// SetProject is fs.Volume.SetProject.
+func (c *Client) SetProject(ctx context.Context, q Request, id lcfs.ProjectID, change fs.ProjectChange) error {
+	q.Project.ID, q.Project.Change = id, change
+	return c.call(ctx, "project-set", q, nil)
+}
+
+// DeleteProject is fs.Volume.DeleteProject.
+func (c *Client) DeleteProject(ctx context.Context, q Request, id lcfs.ProjectID) error {
+	q.Project.ID = id
+	return c.call(ctx, "project-delete", q, nil)
+}
+
+// ListKeys is fs.Volume.Slots.
+func (c *Client) ListKeys(ctx context.Context, q Request) ([]fs.Slot, error) {
+	return fetch[[]fs.Slot](ctx, c, "key-list", q)
+}
+
+// FirstReleaseMounts is fs.Volume.Nameless.
+func (c *Client) FirstReleaseMounts(ctx context.Context, q Request) ([]fs.Place, error) {
+	return fetch[[]fs.Place](ctx, c, "key-nameless", q)
+}
+
+// RotateKey changes the volume's key, and removes the members with these recipients.
+func (c *Client) RotateKey(ctx context.Context, q Request, remove []string) error {
+	q.Recipients = remove
+	return c.call(ctx, "key-rotate", q, nil)
+}
+
+// KeyRight says what a member may do. Each right has a request of its own, so that an older process
+// refuses a right that it does not know.
+type KeyRight string
+
+// The rights for AddKey. The last three also change the right of an existing member.
+const (
+	ReadsAndWrites     KeyRight = "key-add"
+	OnlyReads          KeyRight = "key-add-reader"
+	ManagesProjects    KeyRight = "key-add-manager"
+	ManagesOwnProjects KeyRight = "key-add-own-manager"
+	ManagesNoProjects  KeyRight = "key-add-no-manager"
+)
+
+// AddKey lets a member open the volume.
+func (c *Client) AddKey(ctx context.Context, q Request, right KeyRight, label, recipient, member string) error {
+	q.Path = strings.Join([]string{label, recipient, member}, " ")
+	return c.call(ctx, string(right), q, nil)
+}
+
+// changesKeys reports whether a request is one that only a person may repeat.
+func changesKeys(name string) bool {
+	return name == "key-rotate" || strings.HasPrefix(name, string(ReadsAndWrites))
+}
