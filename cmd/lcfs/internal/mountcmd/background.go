@@ -2,6 +2,7 @@ package mountcmd
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -16,9 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/cmd/lcfs/internal/systemd"
 )
 
 // The background process ends its report to the starting process with one of these lines.
@@ -27,26 +29,20 @@ const (
 	failedMark = "\x00failed " // followed by the reason, on the same line
 )
 
-// background starts this program again as a holder, and returns when its worker has
-// mounted. If a process already runs on the same data directory, background asks that process to
-// mount instead.
-func (o *mountOptions) background(cmd *cobra.Command) error {
+// mountInBackground starts this program again as a holder, and returns when its worker has mounted.
+// If a process already runs on the same data directory, that process mounts instead.
+func (o *mountOptions) mountInBackground(cmd *cobra.Command) error {
 	if os.Getpid() == 1 {
 		return cli.UsageError(cmd, "the container would end with this command, and the mount with it: add -f")
 	}
 	if o.hasOwnCluster() {
-		if done, err := o.attach(cmd.Context()); done {
+		if done, err := o.attachToRunning(cmd.Context()); done {
 			return err
 		}
 	}
-	options := []string{"--foreground", "--ready-fd", "3"}
-	var token string
-	var err error
-	if o.join != "" {
-		if token, err = membership.ReadToken(cmd.Context(), o.join); err != nil {
-			return err
-		}
-		options = append(options, "--join", "-")
+	checked, err := o.encode()
+	if err != nil {
+		return cli.Fail("start in the background", err, "")
 	}
 	log, err := openLog(o.point)
 	if err != nil {
@@ -67,30 +63,18 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 		return cli.Fail("start in the background", err, "")
 	}
 	scope, mounted := o.orderShutdown(cmd)
-	args := slices.Concat(scope, []string{self}, withFlags(os.Args, options...)[1:])
+	args := slices.Concat(scope, []string{self}, withFlags(os.Args, "--foreground", "--ready-fd", "3")[1:])
 	child := exec.Command(args[0], args[1:]...)
-	child.ExtraFiles, child.Stderr = []*os.File{w}, log
-	if token != "" {
-		child.Stdin = strings.NewReader(token)
-	}
+	child.ExtraFiles, child.Stdin, child.Stderr = []*os.File{w}, bytes.NewReader(checked), log
 	if err := child.Start(); err != nil {
 		return cli.Fail("start in the background", err, "")
 	}
 	w.Close()
-	if err := o.follow(cmd, child, r, log.Name()); err != nil {
+	if err := o.awaitReady(cmd, child, r, log.Name()); err != nil {
 		return err
 	}
 	mounted()
 	return nil
-}
-
-// withFlags returns a command line with more flags, which go in front of a "--".
-func withFlags(args []string, flags ...string) []string {
-	end := len(args)
-	if i := slices.Index(args, "--"); i > 0 {
-		end = i
-	}
-	return slices.Concat(args[:end], flags, args[end:])
 }
 
 // closeCallersFilesOnExec keeps child processes from inheriting the files that the caller of this
@@ -107,8 +91,9 @@ func closeCallersFilesOnExec() error {
 	return err
 }
 
-// follow prints the messages of the background process until that process is ready or has failed.
-func (o *mountOptions) follow(cmd *cobra.Command, child *exec.Cmd, r *os.File, log string) error {
+// awaitReady prints the messages of the background process until that process is ready or has
+// failed.
+func (o *mountOptions) awaitReady(cmd *cobra.Command, child *exec.Cmd, r *os.File, log string) error {
 	// a signal to this process must end the child, too; only Ctrl-C reaches both by itself
 	defer context.AfterFunc(cmd.Context(), func() { _ = child.Process.Signal(syscall.SIGTERM) })()
 	lines := bufio.NewScanner(r)
@@ -139,4 +124,41 @@ func openLog(point string) (*os.File, error) {
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	return f, cli.Fail("open log", err, "make the file writable")
+}
+
+// orderShutdown prepares a background mount for the shutdown of the machine. The mount's process
+// must be started with the command line in scope, which may be empty. The caller calls mounted once
+// the mount is there. A failure only causes a warning, because the mount works all the same.
+func (o *mountOptions) orderShutdown(cmd *cobra.Command) (scope []string, mounted func()) {
+	caller := systemd.FindCaller()
+	if caller == systemd.Unmanaged || caller == systemd.Service {
+		return nil, func() {}
+	}
+	m := systemd.Mount{Point: o.point, Dirs: []string{o.stateDir}, Network: o.netdev}
+	if o.hasOwnCluster() {
+		m.Dirs = append(m.Dirs, o.dataDir)
+	}
+	lines := settings.ReadFstab()
+	if i := slices.IndexFunc(lines, func(l systemd.Line) bool { return l.Point == o.point }); i >= 0 {
+		m.Network = lines[i].Network()
+		if !m.Network && !o.hasOwnCluster() {
+			cmd.PrintErrf("lcfs: the line for %s in /etc/fstab mounts a cluster without the option _netdev, so the "+
+				"next boot can fail; add _netdev to the line, then run 'systemctl daemon-reload'\n", o.point)
+		}
+	} else if caller == systemd.Session && !o.hasOwnCluster() {
+		m.Network = true
+	}
+	warn := func(err error) {
+		if err != nil && cmd.Context().Err() == nil {
+			cmd.PrintErrf("lcfs: tell systemd of the mount at %s: %v; unmount it before you shut the machine down\n",
+				o.point, err)
+		}
+	}
+	scope, err := m.Scope(cmd.Context())
+	warn(err)
+	return scope, func() {
+		if byMount8 := o.netdev && o.Show.Source != ""; m.Network && !byMount8 {
+			warn(m.MarkNetwork(cmd.Context(), daemon.Source(o.point)))
+		}
+	}
 }

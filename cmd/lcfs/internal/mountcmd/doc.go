@@ -1,3 +1,18 @@
 // Package mountcmd has the commands mount and umount, and the programs that mount(8) and systemd
 // call under other names.
+//
+// A mount passes these files in order:
+//
+//	the typed command  command.go, check.go, background.go
+//	the holder         command.go, holder.go
+//	the worker         command.go, holder.go, worker.go, then package daemon
+//
+// The checks run once, and their result is a mountSettings, the only input of a worker. The typed
+// command writes it to the standard input of the first worker. With -f the typed command is the
+// holder, which stays small, so the first worker checks. A successor reads the settings that the
+// first worker has left with the holder. If another process runs the cluster in the data directory,
+// attach.go asks that process to mount instead.
+//
+// Holders of earlier releases start this program as a worker, and the reverse. So the hidden flags
+// stay, the holder's command line gains no flag, and the JSON of mountSettings only gains fields.
 package mountcmd

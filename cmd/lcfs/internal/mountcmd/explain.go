@@ -16,9 +16,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// explain turns a failure in the process behind mounts into a message with a remedy. The message
-// may go to another command, which has asked that process for a further mount.
-func (o *mountOptions) explain(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
+// explainFailure turns a failure in the process behind mounts into a message with a remedy. The
+// message may go to another command, which has asked that process for a further mount.
+func (s *mountSettings) explainFailure(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
 	const lost = "changes that were not synced are lost; see the log"
 	switch f.Step {
 	case daemon.Listen:
@@ -30,7 +30,7 @@ func (o *mountOptions) explain(ctx context.Context, m *membership.Membership, f 
 		}
 		return cli.Fail("make control socket", f.Err, "")
 	case daemon.OpenVolume:
-		return o.explainOpen(ctx, m, f)
+		return s.explainOpen(ctx, m, f)
 	case daemon.TakePlace:
 		return cli.Fail("mount at "+f.At, f.Err, "unmount it first, or choose another directory")
 	case daemon.Mount:
@@ -38,7 +38,7 @@ func (o *mountOptions) explain(ctx context.Context, m *membership.Membership, f 
 			return cli.Fail("mount at "+f.At, errors.New("the kernel does not let this process mount"),
 				"give a container --privileged, or --cap-add sys_admin and no AppArmor rule against mounting")
 		}
-		if o.show.Others && !cli.IsRoot() {
+		if s.Show.Others && !cli.IsRoot() {
 			return cli.Fail("mount at "+f.At, f.Err,
 				"leave out --allow-other, or as root add the line 'user_allow_other' to /etc/fuse.conf")
 		}
@@ -59,7 +59,7 @@ func (o *mountOptions) explain(ctx context.Context, m *membership.Membership, f 
 	return f.Err
 }
 
-func (o *mountOptions) explainOpen(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
+func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
 	const what = "open the volume"
 	strange := lcfs.KindOf(f.Err) == lcfs.Unauthenticated
 	switch {
@@ -72,8 +72,8 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership.Membership
 			"docs/TROUBLE.md; this machine's keyring is "+filepath.Join(m.Dir, membership.KeyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
-		if !o.hasOwnCluster() && o.memberDir == "" {
-			again = "mount here with " + membership.FormatMountFlags(o.stateDir, f.Masters)
+		if !s.hasOwnCluster() && s.identityDir == "" {
+			again = "mount here with " + membership.FormatMountFlags(s.stateDir, f.Masters)
 		}
 		return cli.Fail(what, errors.New("this machine has no key for it"),
 			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s', or here 'lcfs key restore' "+
@@ -93,11 +93,11 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership.Membership
 
 // suggestMove adds a remedy to the failure of a mount that found no master at the addresses that
 // this machine has noted: the masters may have been restored elsewhere.
-func (o *mountOptions) suggestMove(err error) error {
+func (s *mountSettings) suggestMove(err error) error {
 	var f *cli.Failure
-	noted := slices.Concat(membership.MastersOfJoinedClusters(o.stateDir)...)
+	noted := slices.Concat(membership.MastersOfJoinedClusters(s.stateDir)...)
 	if lcfs.KindOf(err) == lcfs.Unavailable && errors.As(err, &f) && lcfs.RemedyOf(err) == "" &&
-		slices.ContainsFunc(o.masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
+		slices.ContainsFunc(s.Masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
 		f.Remedy += "; if the masters have moved, name a new one with --master HOST"
 	}
 	return err

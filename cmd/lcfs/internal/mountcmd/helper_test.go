@@ -46,10 +46,10 @@ func TestTableOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"noexec", "noatime", `context="a:b:c0,c1"`}; !slices.Equal(o.show.Kernel, want) {
-		t.Errorf("the kernel gets %q, want %q", o.show.Kernel, want)
+	if want := []string{"noexec", "noatime", `context="a:b:c0,c1"`}; !slices.Equal(o.Show.Kernel, want) {
+		t.Errorf("the kernel gets %q, want %q", o.Show.Kernel, want)
 	}
-	if !o.show.ReadOnly || o.memory != "512M" || o.stateDir != "/keys" || o.wait.Minutes() != 5 || !o.show.Others {
+	if !o.Show.ReadOnly || o.memory != "512M" || o.stateDir != "/keys" || o.Wait.Minutes() != 5 || !o.Show.Others {
 		t.Errorf("the settings are %+v", o)
 	}
 	for option, want := range map[string]string{

@@ -23,8 +23,8 @@ import (
 // holderName is the name of a holder in ps and top. Its worker has the program's name.
 const holderName = "lcfs-holder"
 
-// runHolder makes this process the holder of a mount. The worker gets the same command line, and
-// does all that the command line asks for. runHolder returns only if it has given up; otherwise the
+// runHolder makes this process the holder of a mount. The worker gets the same command line and
+// standard input. runHolder returns only if it has given up; otherwise the
 // process ends as its last worker did.
 func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	holder.SetName(holderName)
@@ -80,42 +80,37 @@ func counterpartCommand(flag string) func(fd int) []string {
 	return func(fd int) []string { return withFlags(args, fmt.Sprintf("--%s=%d", flag, fd)) }
 }
 
-// runWorker makes this process the first worker of its holder, or a successor.
-func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
+// connectHolder connects a worker to its holder. From then on the context of cmd also ends if the
+// holder was told to stop, and messages for the service manager go through the holder, because the
+// manager listens only to the process that it has started.
+func connectHolder(cmd *cobra.Command, fd int) (link *holder.Link, done func(), err error) {
 	holder.SetName(filepath.Base(os.Args[0]))
-	if err := o.connectHolder(); err != nil {
-		return cli.Fail("reach the holder of the mount", err, "")
+	if link, err = holder.Connect(fd); err != nil {
+		return nil, nil, cli.Fail("reach the holder of the mount", err, "")
+	}
+	if link.Greeting.Service {
+		process.ReachManagerThrough(link)
 	}
 	ctx, stop := context.WithCancel(cmd.Context())
-	if o.link.Greeting.Stop {
+	if link.Greeting.Stop {
 		stop()
 	}
-	defer stop()
-	defer context.AfterFunc(ctx, o.link.Stopping)()
+	forget := context.AfterFunc(ctx, link.Stopping)
 	cmd.SetContext(ctx)
-	if o.link.Greeting.Background {
-		go o.link.KeepHeld(counterpartCommand(holder.WorkerFDFlag), process.NewLog(cmd))
+	if link.Greeting.Background {
+		go link.KeepHeld(counterpartCommand(holder.WorkerFDFlag), process.NewLog(cmd))
 	}
-	if o.link.Greeting.Takeover == nil {
-		err := o.start(cmd, point)
-		o.link.End() // not deferred: after a panic the mount needs a successor
-		return err
-	}
-	s, err := o.resume(cmd)
-	if err != nil {
-		o.link.Failed(cli.OneLine(err))
-		return err
-	}
-	err = s.Wait(ctx)
-	o.link.End()
-	return err
+	return link, func() {
+		forget()
+		stop()
+	}, nil
 }
 
-// connectHolder connects to the holder. Messages for the service manager go through the holder from
-// then on, because the manager listens only to the process that it has started.
-func (o *mountOptions) connectHolder() (err error) {
-	if o.link, err = holder.Connect(o.holderFD); err == nil && o.link.Greeting.Service {
-		process.ReachManagerThrough(o.link)
+// withFlags returns a command line with more flags, which go in front of a "--".
+func withFlags(args []string, flags ...string) []string {
+	end := len(args)
+	if i := slices.Index(args, "--"); i > 0 {
+		end = i
 	}
-	return err
+	return slices.Concat(args[:end], flags, args[end:])
 }

@@ -25,12 +25,12 @@ func (o *mountOptions) remountAt(cmd *cobra.Command, path string) error {
 	if q.Path != "" {
 		return cli.Fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
-	if _, given := o.given["snapshots"]; given && o.show.NoSnapshots != p.HidesSnapshots(q.Mount) {
+	if _, given := o.Given["snapshots"]; given && o.Show.NoSnapshots != p.HidesSnapshots(q.Mount) {
 		return cli.Fail(what, errors.New("a remount cannot turn its snapshots "+o.snapshots), "unmount it, then mount it again")
 	}
-	delete(o.given, "snapshots")
-	options := o.show.Kernel
-	if o.show.ReadOnly {
+	delete(o.Given, "snapshots")
+	options := o.Show.Kernel
+	if o.Show.ReadOnly {
 		options = append(options, "ro")
 	} else if p.OnlyReads(q.Mount) {
 		return cli.Fail(what, errors.New("it was mounted read-only, and cannot begin to write"),
@@ -47,10 +47,10 @@ func (o *mountOptions) remountAt(cmd *cobra.Command, path string) error {
 		return cli.Fail(what, err, "unmount it, then mount it with the other options")
 	}
 	// mount(8) repeats all options of /etc/fstab
-	maps.DeleteFunc(o.given, func(name, value string) bool { was, ok := p.Given[name]; return ok && was == value })
-	if len(o.given) > 0 {
+	maps.DeleteFunc(o.Given, func(name, value string) bool { was, ok := p.Given[name]; return ok && was == value })
+	if len(o.Given) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "lcfs: %s: done; if you have changed %s, unmount it and mount it again for that\n",
-			what, strings.Join(slices.Sorted(maps.Keys(o.given)), ", "))
+			what, strings.Join(slices.Sorted(maps.Keys(o.Given)), ", "))
 	}
 	return nil
 }

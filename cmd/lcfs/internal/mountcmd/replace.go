@@ -117,10 +117,10 @@ func replaceAllWorkers(cmd *cobra.Command) error {
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
-func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (version string,
+func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (version string,
 	err error) {
-	var settings json.RawMessage
-	if err := o.link.Process().ReadNote(settingsNote, &settings); err != nil {
+	var kept json.RawMessage
+	if err := w.link.Process().ReadNote(settingsNote, &kept); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
@@ -133,9 +133,9 @@ func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, mounts 
 	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
 		args = append(args, "--map-user=1:1")
 	}
-	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", o.point)...)
+	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", w.point)...)
 	var said bytes.Buffer
-	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(settings), &said
+	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(kept), &said
 	out, err := probe.Output()
 	if ctx.Err() != nil {
 		return "", fmt.Errorf("it did not start within %v", probeLimit)
@@ -149,16 +149,16 @@ func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, mounts 
 // answerProbe shows that this program could take over a mount with the settings on its standard
 // input. It changes nothing, and prints its version.
 func answerProbe(cmd *cobra.Command) error {
-	var settings mountSettings
-	if err := json.NewDecoder(cmd.InOrStdin()).Decode(&settings); err != nil {
-		return cli.Fail("read the settings of the mount", err, "")
+	s, err := decodeSettings(cmd.InOrStdin())
+	if err != nil {
+		return err
 	}
 	points, err := process.ReadFaults()
 	if err == nil {
 		err = cli.Fail("start", points.At("takeover.probe"), "")
 	}
 	if err == nil {
-		_, err = membership.RefuseExpired(settings.load())
+		_, err = membership.RefuseExpired(s.loadMembership())
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), cli.Version())

@@ -39,7 +39,7 @@ func TestSnapshotsSetting(t *testing.T) {
 		got := "on"
 		if err := o.parseSnapshots(cmd); err != nil {
 			got = "refused"
-		} else if o.show.NoSnapshots {
+		} else if o.Show.NoSnapshots {
 			got = "off"
 		}
 		if said.Len() > 0 {

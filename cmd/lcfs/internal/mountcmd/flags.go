@@ -1,8 +1,10 @@
 package mountcmd
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,23 +22,23 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.dataDir, "data-dir", settings.DefaultDataDir(), "data of the mount's own cluster")
 	settings.DeclareStateDir(cmd, &o.stateDir)
-	settings.DeclareMasters(cmd, &o.masters)
-	membership.DeclareJoin(cmd, &o.join, lcfs.RoleClient)
+	settings.DeclareMasters(cmd, &o.Masters)
+	membership.DeclareJoin(cmd, &o.Join, lcfs.RoleClient)
 	settings.DeclareIfNew(cmd, &o.ifNew, "--join")
 	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
-	f.StringVar(&o.zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
+	f.StringVar(&o.Zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
-	f.IntVar(&o.replicas, "replicas", lcfs.DefaultReplicas,
+	f.IntVar(&o.Replicas, "replicas", lcfs.DefaultReplicas,
 		"copies of each chunk, for a new cluster of the mount's own")
-	f.BoolVar(&o.show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
+	f.BoolVar(&o.Show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
 	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
-	f.BoolVar(&o.show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")
-	f.Var(idMapValue{&o.show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
-	f.Var(idMapValue{&o.show.MapGroups}, "map-group", "like --map-user, for a group")
-	f.DurationVar(&o.wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
-	f.BoolVar(&o.show.Debug, "debug-fuse", false, "log each request of the kernel")
-	f.StringVar(&o.metrics, "metrics", "", "HOST:PORT to serve /metrics of this mount at, for Prometheus")
-	f.StringVar(&o.pprof, "pprof", "", "HOST:PORT to serve profiles of the process at, for developers")
+	f.BoolVar(&o.Show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")
+	f.Var(idMapValue{&o.Show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
+	f.Var(idMapValue{&o.Show.MapGroups}, "map-group", "like --map-user, for a group")
+	f.DurationVar(&o.Wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
+	f.BoolVar(&o.Show.Debug, "debug-fuse", false, "log each request of the kernel")
+	f.StringVar(&o.Metrics, "metrics", "", "HOST:PORT to serve /metrics of this mount at, for Prometheus")
+	f.StringVar(&o.Pprof, "pprof", "", "HOST:PORT to serve profiles of the process at, for developers")
 	f.BoolVarP(&o.foreground, "foreground", "f", false, "stay in the foreground and log to stderr")
 	f.BoolVar(&o.replace, "replace", false, "let this program take over an existing mount, without unmounting")
 	f.BoolVar(&o.all, "all", false, "with --replace, in place of MOUNTPOINT: all your mounts of other clusters; for root, all users'")
@@ -46,7 +48,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.IntVar(&o.workerFD, holder.WorkerFDFlag, 0, "")
 	f.BoolVar(&o.probe, holder.ProbeFlag, false, "")
 	// hidden flags for mount(8); see helper.go
-	f.StringVar(&o.show.Source, "source", "", "")
+	f.StringVar(&o.Show.Source, "source", "", "")
 	f.BoolVar(&o.sloppy, "sloppy", false, "")
 	f.BoolVar(&o.fake, "fake", false, "")
 	for _, name := range []string{"ready-fd", holder.HolderFDFlag, holder.WorkerFDFlag, holder.ProbeFlag, "source", "sloppy", "fake"} {
@@ -54,20 +56,6 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	}
 	f.VarP(&tableOptions{o, cmd}, "options", "o",
 		"options as in /etc/fstab: ro, noexec, … and these flags as KEY=VALUE")
-}
-
-// parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting that is
-// neither a switch nor a mistyped "off" names a directory for that command.
-func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
-	switch on, ok := cli.ReadSwitch(o.snapshots); {
-	case ok:
-		o.show.NoSnapshots = !on
-	case settings.OnCommandLine(cmd, "snapshots"), cli.NearestWord(o.snapshots, []string{"off"}) != "":
-		return cli.UsageError(cmd, "--snapshots cannot be %q: want on or off", o.snapshots)
-	case !strings.HasPrefix(o.snapshots, "."):
-		cmd.PrintErrf("lcfs: warning: the setting snapshots is %q, not off, so the mount shows the snapshots\n", o.snapshots)
-	}
-	return nil
 }
 
 // tableOptions is the value of -o: options in the syntax of /etc/fstab.
@@ -98,11 +86,11 @@ func (t *tableOptions) Set(list string) error {
 			t.o.netdev = true
 		case slices.Contains(forOthers, name), strings.HasPrefix(strings.ToLower(name), "x-"):
 		case option == "ro", option == "rw":
-			t.o.show.ReadOnly = option == "ro"
+			t.o.Show.ReadOnly = option == "ro"
 		case option == "remount":
 			t.o.remount = true
 		case fs.KernelOption(option):
-			t.o.show.Kernel = append(t.o.show.Kernel, option)
+			t.o.Show.Kernel = append(t.o.Show.Kernel, option)
 		case f != nil && (!settings.CommandLineOnly[f.Name] || f.Name == "config"):
 			if !valued && f.NoOptDefVal == "" {
 				return fmt.Errorf("%s wants a value: %[1]s=…", name)
@@ -113,10 +101,10 @@ func (t *tableOptions) Set(list string) error {
 			if err := t.cmd.Flags().Set(f.Name, value); err != nil {
 				return fmt.Errorf("%s cannot be %q: %v", name, value, cli.InnermostError(err))
 			}
-			if t.o.given == nil {
-				t.o.given = map[string]string{}
+			if t.o.Given == nil {
+				t.o.Given = map[string]string{}
 			}
-			t.o.given[name] = value
+			t.o.Given[name] = value
 		case !t.o.sloppy:
 			return fmt.Errorf("there is no option %q", name)
 		}
@@ -133,4 +121,33 @@ func splitOptions(list string) []string {
 		}
 		return r == ',' && !quoted
 	})
+}
+
+// idMapValue is the value of --map-user and --map-group. Each use of the flag adds pairs.
+type idMapValue struct{ pairs *fs.IDMap }
+
+// String returns the pairs as Set reads them.
+func (v idMapValue) String() string {
+	var list []string
+	for _, p := range *v.pairs {
+		list = append(list, fmt.Sprintf("%d:%d", p.Stored, p.Local))
+	}
+	return strings.Join(list, ",")
+}
+
+// Type returns the name of the value in the help.
+func (v idMapValue) Type() string { return "STORED:LOCAL" }
+
+// Set parses a list of pairs.
+func (v idMapValue) Set(list string) error {
+	for pair := range strings.SplitSeq(list, ",") {
+		first, second, _ := strings.Cut(strings.TrimSpace(pair), ":")
+		stored, err1 := strconv.ParseUint(first, 10, 32)
+		local, err2 := strconv.ParseUint(second, 10, 32)
+		if err1 != nil || err2 != nil {
+			return errors.New("want the number in the volume and that on this machine, such as 1000:1001")
+		}
+		*v.pairs = append(*v.pairs, fs.IDPair{Stored: uint32(stored), Local: uint32(local)})
+	}
+	return v.pairs.Check()
 }

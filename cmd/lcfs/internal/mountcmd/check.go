@@ -16,143 +16,24 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"lcfs/chunkserver"
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
-	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
-	"lcfs/fs"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/embedded"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
 
-// mountOptions holds the arguments of `lcfs mount`.
-type mountOptions struct {
-	point      string
-	dataDir    string
-	stateDir   string
-	masters    []string
-	join       string
-	ifNew      bool // join only if this machine has not joined yet
-	keysFrom   string
-	zone       string
-	memory     string
-	limit      int64 // memory, parsed into bytes; 0 = no limit
-	replicas   int
-	snapshots  string // on or off; see parseSnapshots
-	show       daemon.Showing
-	wait       time.Duration // how long to wait for masters that do not answer
-	pprof      string
-	metrics    string
-	shown      *fs.Metrics // served at the address in metrics
-	foreground bool
-	sloppy     bool              // ignore unknown options
-	fake       bool              // only check that the mount would work
-	netdev     bool              // -o has _netdev
-	remount    bool              // change the options of an existing mount
-	given      map[string]string // settings that came with -o, as they were written
-	replace    bool              // replace the worker of an existing mount
-	all        bool              // of all mounts
-	probe      bool              // only check that this program could replace a worker
-	readyFD    int
-	holderFD   int          // a worker's socket to its holder
-	workerFD   int          // the socket of a holder that a worker has started
-	link       *holder.Link // a worker's connection to its holder
-	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
-	blank string
-	// memberDir is set if the masters are those of this machine's cluster, not of an option.
-	memberDir string
-	// starter is the pipe to the process that started this one in the background, or nil.
-	starter *os.File
-}
-
-// hasOwnCluster reports whether the mount runs its own cluster.
-func (o *mountOptions) hasOwnCluster() bool { return len(o.masters) == 0 && o.join == "" }
-
-func mountCommand() *cobra.Command {
-	o := &mountOptions{}
-	cmd := &cobra.Command{
-		Use:   "mount MOUNTPOINT",
-		Short: "Mount the filesystem",
-		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
-missing directory in /mnt or /media is created.
-
-On a machine of a cluster ('lcfs cluster'), this mounts the cluster's volume. Elsewhere, or with --data-dir, the mount
-starts a cluster of its own, and the next mount finds the same files. With --master, the command mounts an existing
-cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
-cluster of its own only if --data-dir is given.
-
-With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
-still takes snapshots, and other mounts show them.
-
-If you have the uid 1000 on other machines and 1001 on this one, mount with --map-user 1000:1001. Your files are then
-yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000.
-
-A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
-programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
-way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
-cluster of its own is only named, as its data cannot go back to an older version.`,
-		Example: `  lcfs mount /mnt/data
-  lcfs mount --data-dir ~/private ~/files
-  lcfs mount --join - /mnt/team
-  lcfs mount --master host-a:9400,host-b:9400 /mnt/team
-  lcfs mount --snapshots=off /mnt/export
-  lcfs mount --replace /mnt/team`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if o.replace || o.all {
-				return o.checkReplace(cmd, args)
-			}
-			for _, name := range []string{"join", "master", "data-dir", "state-dir", "keys-from"} {
-				if f := cmd.Flags().Lookup(name); !f.Changed || strings.Trim(f.Value.String(), "[]") != "" {
-					continue
-				}
-				if o.blank = "--" + name; name != "join" && name != "master" {
-					return cli.UsageError(cmd, "%s is empty", o.blank)
-				}
-			}
-			return cli.ExactArgs(1, "one MOUNTPOINT")(cmd, args)
-		},
-		// only start reads the configuration
-		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
-		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case o.all:
-				return replaceAllWorkers(cmd)
-			case o.replace:
-				return replaceWorkerAt(cmd, args[0])
-			case o.probe:
-				return answerProbe(cmd)
-			case o.holderFD > 0:
-				return o.runWorker(cmd, args[0])
-			case o.foreground && !o.remount && !o.fake:
-				return o.runHolder(cmd)
-			}
-			return o.start(cmd, args[0])
-		},
+// checkAndMount reads the configuration, checks the mount, and calls mount once o.mountSettings is
+// complete. If mount fails, it removes a mount point that it has created.
+func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount func() error) (err error) {
+	if err := settings.Configure(cmd); err != nil {
+		return err
 	}
-	o.declareFlags(cmd)
-	return cmd
-}
-
-// start does what the command line and the configuration ask for. It runs in the command that a
-// person has typed, and in the first worker.
-func (o *mountOptions) start(cmd *cobra.Command, point string) error {
-	if o.readyFD > 0 {
-		o.starter = os.NewFile(uintptr(o.readyFD), "ready")
-		unix.CloseOnExec(o.readyFD)
-	}
-	err := settings.Configure(cmd)
-	if err == nil {
-		err = o.run(cmd, point)
-	}
-	if err != nil && o.starter != nil {
-		fmt.Fprintln(o.starter, failedMark+cli.OneLine(err))
-	}
-	return err
-}
-
-func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
 	if err := o.parseSnapshots(cmd); err != nil {
 		return err
 	}
@@ -172,25 +53,37 @@ func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
 	if err := o.check(cmd); err != nil || o.fake {
 		return err
 	}
-	if o.starter == nil {
-		warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
+	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
+	if o.Join != "" {
+		if o.Join, err = membership.ReadToken(cmd.Context(), o.Join); err != nil {
+			return err
+		}
 	}
-	if o.foreground {
-		return o.serve(cmd)
+	o.Verbose, _ = cmd.Flags().GetBool("verbose")
+	return mount()
+}
+
+// parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting that is
+// neither a switch nor a mistyped "off" names a directory for that command.
+func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
+	switch on, ok := cli.ReadSwitch(o.snapshots); {
+	case ok:
+		o.Show.NoSnapshots = !on
+	case settings.OnCommandLine(cmd, "snapshots"), cli.NearestWord(o.snapshots, []string{"off"}) != "":
+		return cli.UsageError(cmd, "--snapshots cannot be %q: want on or off", o.snapshots)
+	case !strings.HasPrefix(o.snapshots, "."):
+		cmd.PrintErrf("lcfs: warning: the setting snapshots is %q, not off, so the mount shows the snapshots\n", o.snapshots)
 	}
-	return o.background(cmd)
+	return nil
 }
 
 // check refuses a mount that cannot work, before anything is started.
 func (o *mountOptions) check(cmd *cobra.Command) (err error) {
-	if o.limit, err = memoryLimit(o.memory); err != nil {
+	if o.MemoryLimit, err = memoryLimit(o.memory); err != nil {
 		return cli.UsageError(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
 	}
-	if o.limit == 0 {
-		o.limit = process.LimitForSmallCgroup(process.CgroupLimit())
-	}
-	if o.replicas < 1 || o.replicas > lcfs.MaxReplicas {
-		return cli.UsageError(cmd, "--replicas cannot be %d: want 1 to %d", o.replicas, lcfs.MaxReplicas)
+	if o.Replicas < 1 || o.Replicas > lcfs.MaxReplicas {
+		return cli.UsageError(cmd, "--replicas cannot be %d: want 1 to %d", o.Replicas, lcfs.MaxReplicas)
 	}
 	if err := unix.Access("/dev/fuse", unix.R_OK|unix.W_OK); err != nil {
 		return cli.Fail("use /dev/fuse", err,
@@ -393,23 +286,18 @@ func warnOfHiddenFiles(w io.Writer, point string) {
 		"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
 }
 
-// Commands returns the commands that mount and unmount.
-func Commands() []*cobra.Command {
-	return []*cobra.Command{mountCommand(), umountCommand(), beforeSleepCommand()}
-}
-
 // skipJoin turns a mount with --join and --if-new into a mount of the cluster, if this machine has
 // joined it before. The token says which cluster is meant. Its file may be gone by now; then the
 // mount takes the only cluster that the machine has joined.
 func (o *mountOptions) skipJoin(ctx context.Context) error {
-	if !o.ifNew || o.join == "" {
+	if !o.ifNew || o.Join == "" {
 		return nil
 	}
 	var dir string
-	text, err := membership.ReadToken(ctx, o.join)
+	text, err := membership.ReadToken(ctx, o.Join)
 	if err == nil {
-		t, _ := pki.ParseToken(text) // readToken has checked it
-		o.join, dir = text, filepath.Join(o.stateDir, t.CID.String())
+		t, _ := pki.ParseToken(text) // ReadToken has checked it
+		o.Join, dir = text, filepath.Join(o.stateDir, t.CID.String())
 	} else if all := settings.ListMembershipDirs(o.stateDir); len(all) == 1 &&
 		len(membership.MastersOfJoinedClusters(o.stateDir)) == 1 && ctx.Err() == nil {
 		dir = all[0]
@@ -423,10 +311,10 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if o.join, o.memberDir = "", dir; len(o.masters) == 0 {
-		o.masters = m.Masters
+	if o.Join, o.identityDir = "", dir; len(o.Masters) == 0 {
+		o.Masters = m.Masters
 	}
-	if len(o.masters) == 0 {
+	if len(o.Masters) == 0 {
 		return cli.Fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
 	}
 	return nil
@@ -435,7 +323,7 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 // useKeyDir makes a mount with --keys-from use the membership in that directory.
 func (o *mountOptions) useKeyDir() error {
 	what := "use the keys in " + o.keysFrom
-	if o.join != "" {
+	if o.Join != "" {
 		return cli.Fail(what, errors.New("--join would make other keys"), "leave out --join or --keys-from")
 	}
 	if err := settings.MakeAbsolute(&o.keysFrom); err != nil {
@@ -451,30 +339,80 @@ func (o *mountOptions) useKeyDir() error {
 	if given.Keys.Volume == (lcfs.VolumeID{}) { // the mount would make a volume, and keep its root key
 		return cli.Fail(what, errors.New("the key names no volume"), "give a directory that 'lcfs key create' has made")
 	}
-	o.memberDir = filepath.Join(o.stateDir, given.Identity.CID.String())
+	o.identityDir = filepath.Join(o.stateDir, given.Identity.CID.String())
 	if !o.fake {
-		if given, err = membership.AdoptKeyDir(given, o.memberDir); err != nil {
+		if given, err = membership.AdoptKeyDir(given, o.identityDir); err != nil {
 			return cli.Fail(what, err, "choose another --state-dir")
 		}
 	}
-	if len(o.masters) == 0 {
-		o.masters = given.Masters
+	if len(o.Masters) == 0 {
+		o.Masters = given.Masters
 	}
-	if len(o.masters) == 0 {
+	if len(o.Masters) == 0 {
 		return cli.Fail(what, errors.New("the directory names no master"), "give --master HOST")
 	}
 	return nil
 }
 
-// warnOfRequestTimeout names the setting with which Linux 6.14 and later limits the time of each
-// FUSE request. The maximum has precedence over the default.
-func warnOfRequestTimeout(say func(string, ...any)) {
-	for _, name := range []string{"max_request_timeout", "default_request_timeout"} {
-		value, _ := os.ReadFile("/proc/sys/fs/fuse/" + name) // an older kernel has no limit
-		if seconds := strings.TrimSpace(string(value)); seconds != "" && seconds != "0" {
-			say("lcfs: fs.fuse.%[1]s is %[2]s, so the kernel ends this mount if one program waits too long for a lock "+
-				"or for the servers; run 'sysctl fs.fuse.%[1]s=0', and mount again", name, seconds)
-			return
+// useMachineCluster makes a mount without options mount the volume of this machine's cluster. If
+// the machine runs a master and has no identity for mounts yet, it gets one from that master.
+func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
+	if !o.hasOwnCluster() || o.blank != "" || cmd.Flags().Changed("data-dir") {
+		return nil
+	}
+	cid := membership.ClusterOfMachine(cmd, o.stateDir)
+	services := cli.IsRoot() && settings.HasServices()
+	if cid == (lcfs.ClusterID{}) {
+		if !services || embedded.Exists(o.dataDir) {
+			return nil
+		}
+		return cli.Fail("mount at "+o.point, errors.New("this machine has services of a cluster, but their data or that of "+
+			"its own volume is missing"), "mount the missing disk, or choose a volume with --master HOST or --data-dir DIR")
+	}
+	dir := filepath.Join(o.stateDir, cid.String())
+	masterDir, disk := settings.ServerDirs(cmd)
+	m := &membership.Membership{Dir: dir}
+	var err error
+	if slices.Contains(settings.ListMembershipDirs(o.stateDir), dir) {
+		m, err = membership.Load(dir)
+	} else if o.fake || !chunkserver.Exists(disk) && !services {
+		return nil // the master may be that of a mount's own cluster, in its first start
+	} else if m, err = o.joinOwnMaster(cmd, masterDir); errors.Is(err, lcfs.NotFound) {
+		err = cli.Fail("mount at "+o.point, errors.New("this machine serves a cluster, but may not mount its volume yet"),
+			"run 'lcfs token create --role client' on a master, and "+cli.QuoteCommand("lcfs mount --join -", o.point)+" here")
+	}
+	if err != nil {
+		return err
+	}
+	// The chunkserver hears of every change of the masters.
+	if identity, err := pki.Load(disk); err == nil && identity.CID == cid {
+		o.Masters, _ = chunkserver.KnownMasters(disk)
+	}
+	for _, addr := range m.Masters {
+		if !slices.Contains(o.Masters, addr) {
+			o.Masters = append(o.Masters, addr)
 		}
 	}
+	if o.identityDir = dir; len(o.Masters) == 0 {
+		return cli.Fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
+	}
+	return nil
+}
+
+// joinOwnMaster enrols this machine as a client, through the control socket of its master. The
+// error has kind NotFound if no master runs in dir.
+func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membership.Membership, error) {
+	text, err := target.MasterIn(cmd, dir).CreateToken(cmd.Context(), lcfs.RoleMachine, time.Minute, 1)
+	if err != nil {
+		return nil, err
+	}
+	t, err := pki.ParseToken(text)
+	if err != nil {
+		return nil, err
+	}
+	m, err := membership.Join(cmd.Context(), o.stateDir, t)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.MarkJoined()
 }

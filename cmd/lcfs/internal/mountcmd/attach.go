@@ -1,0 +1,68 @@
+package mountcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/wait"
+	"lcfs/pkg/lcfs"
+)
+
+// errReleased means that a service's mount has ended in another process, and the service is done.
+var errReleased = errors.New("the mount has ended")
+
+// holdMount waits while another process serves the mount. It returns nil if that process has ended
+// or the kernel has aborted the mount, and errReleased after an unmount. When ctx ends, holdMount
+// has the mount removed and flushed.
+func (s *mountSettings) holdMount(ctx context.Context) error {
+	owner := daemon.Owner(context.WithoutCancel(ctx), s.dataDir)
+	if owner == nil {
+		return nil
+	}
+	stopped, err := owner.HoldMount(ctx, s.point)
+	if ctx.Err() != nil {
+		stopped, err = false, owner.ReleaseMount(context.WithoutCancel(ctx), s.point)
+	}
+	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
+	case ctx.Err() == nil && (stopped || gone):
+		return nil
+	case err == nil, gone, errors.Is(err, daemon.ErrOlder): // an older process keeps the mount until an unmount
+		return errReleased
+	}
+	return cli.Fail("unmount "+s.point, err, "")
+}
+
+// attachToRunning asks the process that runs on the data directory to mount at s.point, too. done
+// is false if there is no such process. If the process is ending, attachToRunning waits for it.
+func (s *mountSettings) attachToRunning(ctx context.Context) (done bool, err error) {
+	for told := false; ; {
+		owner := daemon.Owner(ctx, s.dataDir)
+		if owner == nil {
+			return false, nil
+		}
+		err := target.WarnIfSlow(owner).AddMount(ctx, s.point, s.Show)
+		if errors.Is(err, daemon.ErrOlder) {
+			return true, cli.Fail("mount at "+s.point, daemon.ErrOlder,
+				"unmount the other mounts of "+s.dataDir+" first, or upgrade them with 'lcfs mount --replace'")
+		}
+		if lcfs.KindOf(err) != lcfs.Busy && !errors.Is(err, daemon.ErrNoAnswer) {
+			return true, cli.Fail("mount at "+s.point, err, "")
+		}
+		if !told {
+			told = true
+			fmt.Fprintf(os.Stderr, "waiting for the process that still uses %s\n", s.dataDir)
+		}
+		if wait.Sleep(ctx, 200*time.Millisecond) != nil {
+			return true, cli.Fail("mount at "+s.point, ctx.Err(), "")
+		}
+	}
+}
+
+// errAttached means that another process runs the cluster, and has made this mount, too.
+var errAttached = errors.New("mounted by another process")

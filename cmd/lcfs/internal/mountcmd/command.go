@@ -1,0 +1,125 @@
+package mountcmd
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+)
+
+// Commands returns the commands that mount and unmount.
+func Commands() []*cobra.Command {
+	return []*cobra.Command{mountCommand(), umountCommand(), beforeSleepCommand()}
+}
+
+// mountOptions holds the arguments of `lcfs mount`. Only the embedded settings reach a worker.
+type mountOptions struct {
+	mountSettings
+
+	// The checks turn these into settings.
+	ifNew     bool // join only if this machine has not joined yet
+	keysFrom  string
+	memory    string
+	snapshots string // on or off; see parseSnapshots
+	blank     string // "--join" or "--master" if that flag was empty, as with an unset shell variable
+
+	// These come from mount(8).
+	sloppy  bool // ignore unknown options
+	fake    bool // only check that the mount would work
+	netdev  bool // -o has _netdev
+	remount bool // change the options of an existing mount
+
+	// These choose what the process does.
+	foreground bool
+	replace    bool // replace the worker of an existing mount
+	all        bool // of all mounts
+	probe      bool // only check that this program could replace a worker
+	readyFD    int  // the pipe to the typed command, in the processes that it has started
+	holderFD   int  // a worker's socket to its holder
+	workerFD   int  // the socket of a holder that a worker has started
+}
+
+func mountCommand() *cobra.Command {
+	o := &mountOptions{}
+	cmd := &cobra.Command{
+		Use:   "mount MOUNTPOINT",
+		Short: "Mount the filesystem",
+		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
+missing directory in /mnt or /media is created.
+
+On a machine of a cluster ('lcfs cluster'), this mounts the cluster's volume. Elsewhere, or with --data-dir, the mount
+starts a cluster of its own, and the next mount finds the same files. With --master, the command mounts an existing
+cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
+cluster of its own only if --data-dir is given.
+
+With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
+still takes snapshots, and other mounts show them.
+
+If you have the uid 1000 on other machines and 1001 on this one, mount with --map-user 1000:1001. Your files are then
+yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000.
+
+A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
+programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
+way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
+cluster of its own is only named, as its data cannot go back to an older version.`,
+		Example: `  lcfs mount /mnt/data
+  lcfs mount --data-dir ~/private ~/files
+  lcfs mount --join - /mnt/team
+  lcfs mount --master host-a:9400,host-b:9400 /mnt/team
+  lcfs mount --snapshots=off /mnt/export
+  lcfs mount --replace /mnt/team`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if o.replace || o.all {
+				return o.checkReplace(cmd, args)
+			}
+			for _, name := range []string{"join", "master", "data-dir", "state-dir", "keys-from"} {
+				if f := cmd.Flags().Lookup(name); !f.Changed || strings.Trim(f.Value.String(), "[]") != "" {
+					continue
+				}
+				if o.blank = "--" + name; name != "join" && name != "master" {
+					return cli.UsageError(cmd, "%s is empty", o.blank)
+				}
+			}
+			return cli.ExactArgs(1, "one MOUNTPOINT")(cmd, args)
+		},
+		// only checkAndMount reads the configuration
+		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case o.all:
+				return replaceAllWorkers(cmd)
+			case o.replace:
+				return replaceWorkerAt(cmd, args[0])
+			case o.probe:
+				return answerProbe(cmd)
+			case o.holderFD > 0:
+				return o.runWorker(cmd, args[0])
+			case o.foreground && !o.remount && !o.fake:
+				return o.runHolder(cmd)
+			}
+			return o.checkAndMount(cmd, args[0], func() error { return o.mountInBackground(cmd) })
+		},
+	}
+	o.declareFlags(cmd)
+	return cmd
+}
+
+// runWorker makes this process the first worker of its holder, or a successor.
+func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
+	link, done, err := connectHolder(cmd, o.holderFD)
+	if err != nil {
+		return err
+	}
+	defer done()
+	switch {
+	case link.Greeting.Takeover != nil:
+		return serveAsSuccessor(cmd, link)
+	case o.readyFD > 0:
+		err = serveForStarter(cmd, link, o.readyFD)
+	default:
+		err = o.checkAndMount(cmd, point, func() error { return serveFirstMount(cmd, link, o.mountSettings, nil) })
+	}
+	link.End() // not deferred: after a panic the mount needs a successor
+	return err
+}
