@@ -71,6 +71,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 		filecmd.Commands(),
 		keycmd.Commands())...)
 	c.AddCommand(manualCommand(), versionCommand())
+	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)
 	return c
 }

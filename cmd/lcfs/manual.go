@@ -160,7 +160,11 @@ func (p *page) writeOptions(flags *pflag.FlagSet) {
 		if value != "" {
 			name += " " + cmp.Or(map[string]string{"int": "N", "duration": "TIME"}[value], "VALUE")
 		}
-		if d := strings.Trim(f.DefValue, "[]"); value != "" && d != "" && d != "0" {
+		d := strings.Trim(f.DefValue, "[]")
+		if value == "duration" && d == "0" { // see cli.AcceptAllSpellings
+			d = "0s"
+		}
+		if value != "" && d != "" && d != "0" {
 			usage += " (default " + rootsOwn.Replace(d) + ")"
 		}
 		p.writeLine(".TP\n.B %s\n%s", escapeRoff(name), escapeRoff(usage))

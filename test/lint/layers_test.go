@@ -39,7 +39,7 @@ var layers = []struct {
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {

@@ -56,7 +56,7 @@ func TestSetCoding(t *testing.T) {
 		!strings.Contains(got, `"coding":"on","coding-after":"0s"`) {
 		t.Errorf("with --json the settings are %s", got)
 	}
-	for setting, why := range map[string]string{"coding=yes": "want off, on", "coding-after=7": "such as 30m, 24h or 7d",
+	for setting, why := range map[string]string{"coding=maybe": "want off, on", "coding-after=7": "such as 30m, 24h or 7d",
 		"coding-after=-1h": "from 0 to 365d", "coding-after=366d": "from 0 to 365d"} {
 		if got := h.refused(t, 1, "set", setting); !strings.Contains(got, why) {
 			t.Errorf("set %s: %s", setting, got)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"lcfs/internal/units"
 	"lcfs/master/internal/backups"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/report"
@@ -93,6 +94,11 @@ type settingsChange struct {
 
 // parseSetting adds one setting to a change.
 func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
+	if on, ok := units.ParseSwitch(value); ok {
+		if word := map[bool]string{true: "on", false: "off"}[on]; slices.Contains(options[key], word) {
+			value = word
+		}
+	}
 	var err error
 	ok, want := true, "a number"
 	switch allowed := options[key]; {
@@ -102,7 +108,7 @@ func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 		next.settings.MinReplicas, err = parseCount(value)
 	case key == "erase-after":
 		var d time.Duration
-		d, err = time.ParseDuration(value)
+		d, ok = units.ParseDuration(value)
 		next.settings.EraseAfter, want = int64(d), "a time such as 20s"
 	case times[key] != 0:
 		var d time.Duration
@@ -143,4 +149,15 @@ func (l *Leader) checkChange(next *settingsChange) error {
 func parseCount(text string) (uint8, error) {
 	n, err := strconv.ParseUint(text, 10, 8)
 	return uint8(n), err
+}
+
+const (
+	maxAge  = 365 * units.Day
+	wantAge = "a time from 0 to 365d, such as 30m, 24h or 7d"
+)
+
+// parseAge reads a time from 0 to maxAge.
+func parseAge(text string) (age time.Duration, ok bool) {
+	age, ok = units.ParseDuration(text)
+	return age.Round(time.Millisecond), ok && age >= 0 && age <= maxAge
 }

@@ -11,6 +11,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/wire"
 )
 
@@ -56,11 +57,11 @@ func describeCodingOn(s *status.Cluster, after time.Duration) (text string) {
 	if n, _ := fmt.Sscanf(k.Code, "%d+%d", &data, &parity); n == 2 && data > 0 {
 		which := "Closed chunks"
 		if after > 0 {
-			which = "Chunks that have been closed for " + cli.DescribeAge(after)
+			which = "Chunks that have been closed for " + describeExactDuration(after)
 		}
 		text = fmt.Sprintf("%s become %s shards in the background; 'lcfs status' shows the progress.\n"+
 			"A byte then takes %.3g bytes on the disks instead of %d, and %s may be lost, as with copies.\n",
-			which, cli.Escape(k.Code), float64(data+parity)/float64(data), s.Chunks.Wanted, cli.Count(parity, "chunkserver"))
+			which, cli.Escape(k.Code), float64(data+parity)/float64(data), s.Chunks.Wanted, units.Count(parity, "chunkserver"))
 	}
 	if k.Hindrance != "" {
 		text += fmt.Sprintf("Coding is held up, as %s; %s.\n", cli.Escape(k.Hindrance), cli.Escape(k.Remedy))
@@ -112,4 +113,17 @@ func (s *statusReport) printCoding(w io.Writer) {
 	if len(whole) > 0 {
 		fmt.Fprintf(w, "  not coded: %s\n", strings.Join(whole, ", "))
 	}
+}
+
+// describeExactDuration formats a duration exactly, in the largest unit that divides it.
+func describeExactDuration(d time.Duration) string {
+	for _, unit := range []struct {
+		name string
+		is   time.Duration
+	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
+		if d%unit.is == 0 {
+			return units.Count(int(d/unit.is), unit.name)
+		}
+	}
+	return d.String()
 }

@@ -3,10 +3,8 @@ package admincmd
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
@@ -34,12 +32,10 @@ with a new token, an empty directory and another name. Run this on a master.`,
 			if err != nil {
 				return explainDrainFailure(args[0], wire.FromStatus(err))
 			}
-			terminal := term.IsTerminal(int(os.Stderr.Fd()))
+			line := cli.NewProgressLine(cmd.ErrOrStderr())
 			for {
 				p, err := stream.Recv()
-				if terminal {
-					fmt.Fprint(cmd.ErrOrStderr(), "\r\x1b[K")
-				}
+				line.Clear()
 				if err != nil {
 					return explainDrainFailure(args[0], wire.FromStatus(err))
 				}
@@ -47,9 +43,7 @@ with a new token, an empty directory and another name. Run this on a master.`,
 					fmt.Fprintf(cmd.OutOrStdout(), "%s has left the cluster: stop it, as a service with 'systemctl disable --now', and remove its data\n", args[0])
 					return nil
 				}
-				if terminal {
-					fmt.Fprintf(cmd.ErrOrStderr(), "%d chunks to copy", p.Left)
-				}
+				line.Show("%d chunks to copy", p.Left)
 			}
 		},
 	}

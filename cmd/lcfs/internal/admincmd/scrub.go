@@ -2,12 +2,9 @@ package admincmd
 
 import (
 	"fmt"
-	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
@@ -34,16 +31,16 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 			if err != nil {
 				return cli.Fail("scrub", wire.FromStatus(err), "")
 			}
-			began := time.Now()
+			began, line := time.Now(), cli.NewProgressLine(cmd.ErrOrStderr())
 			for {
 				p, err := stream.Recv()
 				if err != nil {
 					return cli.Fail("scrub", wire.FromStatus(err), "run it again")
 				}
-				if term.IsTerminal(int(os.Stderr.Fd())) {
-					showScrub(cmd.ErrOrStderr(), p, time.Since(began))
-				}
+				line.Show("%3d%%  %d of %d copies, %s, %d damaged%s", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
+					cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(time.Since(began), p.Read, p.Total))
 				if p.Done {
+					line.Clear()
 					fmt.Fprintf(cmd.OutOrStdout(), "%d copies of chunks read, %s: %d damaged, %d not reached\n", p.Read,
 						cli.Size(p.Bytes), p.Damaged, p.Unreachable)
 					return scrubExitError(p)
@@ -53,15 +50,6 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 	}
 	a.DeclareFlags(cmd)
 	return cmd
-}
-
-// showScrub redraws the progress line.
-func showScrub(w io.Writer, p *wire.ScrubProgress, took time.Duration) {
-	fmt.Fprintf(w, "\r%3d%%  %d of %d copies, %s, %d damaged%s\x1b[K", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
-		cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(took, p.Read, p.Total))
-	if p.Done {
-		fmt.Fprint(w, "\r\x1b[K")
-	}
 }
 
 func scrubExitError(p *wire.ScrubProgress) error {

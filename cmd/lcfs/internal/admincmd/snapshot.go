@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -151,7 +152,7 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 		} else if strings.HasPrefix(s.Name, "-") {
 			stays = "temporary: goes by itself"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), cli.Age(now.Sub(s.Taken)), cli.Size(uint64(s.Bytes)), stays)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), describeSnapshotAge(now.Sub(s.Taken)), cli.Size(uint64(s.Bytes)), stays)
 	}
 	return t.Flush()
 }
@@ -201,7 +202,7 @@ the schedule, run this on a master.`,
 			values := map[string]string{}
 			for _, arg := range args {
 				key, value, ok := strings.Cut(arg, "=")
-				if arg == "off" && len(args) == 1 {
+				if on, isSwitch := units.ParseSwitch(arg); isSwitch && !on && len(args) == 1 {
 					values = map[string]string{"hourly": "0", "daily": "0", "weekly": "0"}
 				} else if !ok {
 					return cli.UsageError(cmd, "%q is not KEY=VALUE", arg)
@@ -244,4 +245,17 @@ the schedule, run this on a master.`,
 var scheduleRemedies = map[lcfs.Kind]string{
 	lcfs.Invalid:     "see 'lcfs snapshot schedule --help'",
 	lcfs.Unsupported: snapshotRemedies[lcfs.Unsupported],
+}
+
+// describeSnapshotAge formats the age of a snapshot for people.
+func describeSnapshotAge(d time.Duration) string {
+	for _, u := range []struct {
+		of   time.Duration
+		name string
+	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
+		if n := int(d / u.of); n > 0 {
+			return units.Count(n, u.name)
+		}
+	}
+	return "now"
 }

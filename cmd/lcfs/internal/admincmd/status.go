@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -31,7 +32,7 @@ func describeLeft(bytes, seconds int64, rate uint64) string {
 		text += fmt.Sprintf(" at %s/s", cli.Size(rate))
 	}
 	if seconds > 0 {
-		text += ", which takes " + cli.RoughDuration(time.Duration(seconds)*time.Second)
+		text += ", which takes " + units.RoughDuration(time.Duration(seconds)*time.Second)
 	}
 	return text
 }
@@ -241,11 +242,11 @@ func (s *statusReport) describeChunks() string {
 func (s *statusReport) describeLevel(level, wanted int) string {
 	switch {
 	case s.Coding.HasShards() && level < wanted && len(s.Chunks.Groups) > 0:
-		return fmt.Sprintf("%d of %s to spare", level-1, cli.Count(wanted-1, "server"))
+		return fmt.Sprintf("%d of %s to spare", level-1, units.Count(wanted-1, "server"))
 	case s.Coding.HasShards() && level == 1:
 		return "no server to spare"
 	case s.Coding.HasShards():
-		return cli.Count(level-1, "server") + " to spare"
+		return units.Count(level-1, "server") + " to spare"
 	case level < wanted:
 		return fmt.Sprintf("%d of %d copies", level, wanted)
 	case wanted == 1:

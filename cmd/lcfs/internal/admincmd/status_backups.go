@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/units"
 )
 
 // printSnapshots prints the number of snapshots, and the room that they take.
@@ -29,10 +30,10 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 func (s *statusReport) printBackups(w io.Writer, now time.Time) {
 	var parts []string
 	if b := s.Backups.Automatic; b != nil {
-		parts = append(parts, fmt.Sprintf("automatic %s ago, on %s", cli.RoughDuration(max(0, now.Sub(b.Time))), cli.Escape(string(b.Master))))
+		parts = append(parts, fmt.Sprintf("automatic %s ago, on %s", units.RoughDuration(max(0, now.Sub(b.Time))), cli.Escape(string(b.Master))))
 	}
 	if b := s.Backups.Manual; b != nil {
-		parts = append(parts, fmt.Sprintf("by 'lcfs backup' %s ago", cli.RoughDuration(max(0, now.Sub(b.Time)))))
+		parts = append(parts, fmt.Sprintf("by 'lcfs backup' %s ago", units.RoughDuration(max(0, now.Sub(b.Time)))))
 	}
 	if s.Backups.HeldBytes > 0 {
 		parts = append(parts, cli.Size(uint64(s.Backups.HeldBytes))+" of old chunks stay for them")

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/units"
 )
 
 // TestStatusEscapesText does so for the texts in the status.
@@ -74,7 +74,7 @@ func TestStatusText(t *testing.T) {
 	}
 	for d, want := range map[time.Duration]string{90 * time.Second: "90 s", 3 * time.Minute: "3 min", 5 * time.Hour: "5 h",
 		50 * time.Hour: "2 days"} {
-		if got := cli.RoughDuration(d); got != want {
+		if got := units.RoughDuration(d); got != want {
 			t.Errorf("%v is %q, want %q", d, got, want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -79,7 +80,7 @@ all machines have joined or a token has leaked. Machines that have joined stay; 
 			if err != nil {
 				return cli.Fail("revoke the tokens", wire.FromStatus(err), "")
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "revoked %s\n", cli.Count(int(reply.Revoked), "token"))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "revoked %s\n", units.Count(int(reply.Revoked), "token"))
 			return err
 		},
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -39,10 +38,3 @@ func NewGroup(name, short string) *cobra.Command {
 }
 
 var CompleteDir = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
-
-// ReadSwitch also reads the words that a configuration file has for a switch.
-func ReadSwitch(value string) (on, ok bool) {
-	on, ok = map[string]bool{"on": true, "true": true, "yes": true,
-		"off": false, "false": false, "no": false}[strings.ToLower(strings.TrimSpace(value))]
-	return on, ok
-}

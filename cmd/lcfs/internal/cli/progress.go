@@ -7,8 +7,30 @@ import (
 	"os"
 	"time"
 
+	"lcfs/internal/units"
+
 	"golang.org/x/term"
 )
+
+// ProgressLine is a line on the terminal that a command redraws. Without a terminal it shows
+// nothing.
+type ProgressLine struct{ w io.Writer }
+
+// NewProgressLine returns the line that is drawn on w, which stands for the standard error.
+func NewProgressLine(w io.Writer) ProgressLine {
+	if !term.IsTerminal(int(os.Stderr.Fd())) {
+		w = io.Discard
+	}
+	return ProgressLine{w}
+}
+
+// Show replaces the text of the line.
+func (l ProgressLine) Show(format string, args ...any) {
+	fmt.Fprintf(l.w, "\r"+format+"\x1b[K", args...)
+}
+
+// Clear empties the line for other output.
+func (l ProgressLine) Clear() { l.Show("") }
 
 // ShowProgress shows a line on a terminal, and renews it every second until end is called.
 func ShowProgress(ctx context.Context, warn io.Writer, line func() string) (end func()) {
@@ -18,12 +40,12 @@ func ShowProgress(ctx context.Context, warn io.Writer, line func() string) (end 
 		defer close(ended)
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
-		for terminal := term.IsTerminal(int(os.Stderr.Fd())); terminal; {
+		for shown := NewProgressLine(warn); ; {
 			select {
 			case <-tick.C:
-				fmt.Fprintf(warn, "\r%s\x1b[K", line())
+				shown.Show("%s", line())
 			case <-ctx.Done():
-				fmt.Fprint(warn, "\r\x1b[K")
+				shown.Clear()
 				return
 			}
 		}
@@ -40,7 +62,7 @@ func DescribeTimeLeft(took time.Duration, done, all uint64) string {
 	if took < 3*time.Second || done == 0 || done >= all {
 		return ""
 	}
-	return ", " + RoughDuration(time.Duration(float64(took)/float64(done)*float64(all-done))) + " left"
+	return ", " + units.RoughDuration(time.Duration(float64(took)/float64(done)*float64(all-done))) + " left"
 }
 
 // Patience is how long a command looks for a cluster.

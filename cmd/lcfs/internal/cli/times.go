@@ -2,10 +2,10 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -15,22 +15,17 @@ const snapshotNames = "2006-01-02_15.04"
 // ParseMoment parses a time as a person writes it. A day stands for its end.
 func ParseMoment(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
-	switch when {
+	switch strings.ToLower(when) {
 	case "now", "today":
 		return now, nil
 	case "yesterday":
 		return today.Add(-time.Second), nil
 	}
-	units := map[string]time.Duration{"m": time.Minute, "h": time.Hour}
-	days := map[string]int{"d": 1, "w": 7}
-	if n, err := strconv.Atoi(when[:len(when)-1]); err == nil && n >= 0 {
-		unit := when[len(when)-1:]
-		if d, ok := units[unit]; ok {
-			return now.Add(-time.Duration(n) * d), nil
+	if d, ok := units.ParseDuration(when); ok && d >= 0 {
+		if d%units.Day == 0 && strings.ContainsAny(when, "dwDW") { // the same hour, also across a change of the clocks
+			return now.AddDate(0, 0, -int(d/units.Day)), nil
 		}
-		if d, ok := days[unit]; ok {
-			return now.AddDate(0, 0, -n*d), nil
-		}
+		return now.Add(-d), nil
 	}
 	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.RFC3339} {
 		if t, err := time.ParseInLocation(layout, when, now.Location()); err == nil {
@@ -53,7 +48,7 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 // ParseSince parses the value of --since. A day stands for its beginning.
 func ParseSince(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
-	switch when {
+	switch strings.ToLower(when) {
 	case "":
 		return now, lcfs.Errorf("read time", lcfs.Invalid, "it is empty")
 	case "today":
@@ -63,9 +58,6 @@ func ParseSince(when string, now time.Time) (time.Time, error) {
 	}
 	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
 		return t, nil
-	}
-	if d, err := time.ParseDuration(when); err == nil && d >= 0 {
-		return now.Add(-d), nil
 	}
 	return ParseMoment(when, now)
 }

@@ -24,6 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
+	"lcfs/internal/units"
 )
 
 // filesShown is the number of files that are listed before the command asks for confirmation.
@@ -59,7 +60,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 			if r.from == "" {
 				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time")
 			}
-			if _, ok := cli.ReadSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
+			if _, ok := units.ParseSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
 			}
 			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
@@ -101,7 +102,7 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 	if err := r.confirmAndRestore(ctx, all); err != nil || len(r.lacking) == 0 {
 		return err
 	}
-	return cli.Fail("bring back files", fmt.Errorf("the snapshot lacks %s, see above", cli.Count(len(r.lacking), "project")),
+	return cli.Fail("bring back files", fmt.Errorf("the snapshot lacks %s, see above", units.Count(len(r.lacking), "project")),
 		"'ls' of "+r.dir+" in a project shows the snapshots that have it")
 }
 

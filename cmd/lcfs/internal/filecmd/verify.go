@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -42,8 +42,8 @@ is damaged, or some bytes have no replica left.`,
 				err = cli.PrintJSON(cmd.OutOrStdout(), v)
 			} else {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(),
-					"%s, %s, %s: %d good, %d damaged, %d not reached\n", cli.Count(v.Files, "file"),
-					cli.Count(v.Chunks, "chunk"), cli.Count(v.Good+v.Damaged+v.Missing, "replica"), v.Good, v.Damaged, v.Missing)
+					"%s, %s, %s: %d good, %d damaged, %d not reached\n", units.Count(v.Files, "file"),
+					units.Count(v.Chunks, "chunk"), units.Count(v.Good+v.Damaged+v.Missing, "replica"), v.Good, v.Damaged, v.Missing)
 				for _, line := range v.Faults {
 					fmt.Fprintln(os.Stderr, cli.Escape(line))
 				}
@@ -122,7 +122,8 @@ func verifyChunks(ctx context.Context, p *daemon.Client, q daemon.Request, all *
 	defer cancel(nil)
 	var mu sync.Mutex // guards v
 	next := 0         // guarded by mu
-	began, shown := time.Now(), term.IsTerminal(int(os.Stderr.Fd()))
+	began, line := time.Now(), cli.NewProgressLine(os.Stderr)
+	defer line.Clear()
 	var workers sync.WaitGroup
 	for range max(all.AtOnce, 1) {
 		workers.Go(func() {
@@ -140,17 +141,12 @@ func verifyChunks(ctx context.Context, p *daemon.Client, q daemon.Request, all *
 					return
 				}
 				v.Add(found)
-				if shown {
-					n := len(all.Chunks)
-					fmt.Fprintf(os.Stderr, "\r%3d%%  %d of %d chunks, %d damaged%s\x1b[K", 100*v.Chunks/n, v.Chunks, n,
-						v.Damaged, cli.DescribeTimeLeft(time.Since(began), uint64(v.Chunks), uint64(n)))
-				}
+				n := len(all.Chunks)
+				line.Show("%3d%%  %d of %d chunks, %d damaged%s", 100*v.Chunks/n, v.Chunks, n,
+					v.Damaged, cli.DescribeTimeLeft(time.Since(began), uint64(v.Chunks), uint64(n)))
 			}
 		})
 	}
 	workers.Wait()
-	if shown {
-		fmt.Fprint(os.Stderr, "\r\x1b[K")
-	}
 	return context.Cause(ctx)
 }

@@ -10,6 +10,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -81,7 +82,7 @@ func (r *projectRight) String() string { return string(*r) }
 func (r *projectRight) Type() string   { return "right" }
 
 func (r *projectRight) Set(s string) error {
-	if all, err := strconv.ParseBool(s); err == nil {
+	if all, ok := units.ParseSwitch(s); ok {
 		s = strconv.FormatBool(all)
 	} else if s != "own" {
 		return errors.New("want true, false or own")

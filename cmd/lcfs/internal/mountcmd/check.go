@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/embedded"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
@@ -66,7 +67,7 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 // parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting that is
 // neither a switch nor a mistyped "off" names a directory for that command.
 func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
-	switch on, ok := cli.ReadSwitch(o.snapshots); {
+	switch on, ok := units.ParseSwitch(o.snapshots); {
 	case ok:
 		o.Show.NoSnapshots = !on
 	case settings.OnCommandLine(cmd, "snapshots"), cli.NearestWord(o.snapshots, []string{"off"}) != "":
@@ -78,9 +79,13 @@ func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
 }
 
 // check refuses a mount that cannot work, before anything is started.
-func (o *mountOptions) check(cmd *cobra.Command) (err error) {
-	if o.MemoryLimit, err = memoryLimit(o.memory); err != nil {
-		return cli.UsageError(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
+func (o *mountOptions) check(cmd *cobra.Command) error {
+	if o.memory != "" {
+		var ok bool
+		o.MemoryLimit, ok = units.ParseSize(o.memory, 1024)
+		if !ok || o.MemoryLimit < process.LeastMemory || o.MemoryLimit == math.MaxInt64 {
+			return cli.UsageError(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
+		}
 	}
 	if o.Replicas < 1 || o.Replicas > lcfs.MaxReplicas {
 		return cli.UsageError(cmd, "--replicas cannot be %d: want 1 to %d", o.Replicas, lcfs.MaxReplicas)
@@ -240,26 +245,6 @@ func refuseNestedDirs(point, data string) error {
 			"choose a mount point and a --data-dir of which neither is in the other")
 	}
 	return nil
-}
-
-// memoryLimit parses 512M, 2G or a number of bytes.
-func memoryLimit(s string) (int64, error) {
-	if s == "" {
-		return 0, nil
-	}
-	number := strings.TrimSuffix(strings.TrimSuffix(strings.ToUpper(s), "B"), "I")
-	shift := map[string]uint{"K": 10, "M": 20, "G": 30}[number[max(0, len(number)-1):]]
-	if shift > 0 {
-		number = number[:len(number)-1]
-	}
-	n, err := strconv.ParseInt(number, 10, 32)
-	if shift == 0 {
-		n, err = strconv.ParseInt(number, 10, 64)
-	}
-	if n <<= shift; err == nil && n < process.LeastMemory {
-		err = strconv.ErrRange
-	}
-	return n, err
 }
 
 // warnOfHiddenFiles warns that a mount at point will hide the files in that directory.

@@ -18,6 +18,7 @@ import (
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
+	"lcfs/internal/units"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 )
@@ -269,7 +270,7 @@ func (c *conversion) cloneContent(ctx context.Context, p fs.Project, old *treeco
 func (c *conversion) warnOfDifferences(ctx context.Context, old *treecopy.Survey) {
 	if linked := old.LinkedOutside(); len(linked) > 0 {
 		fmt.Fprintf(c.warn, "lcfs: warning: hard links cannot cross the border of a project, so names outside "+
-			"no longer show changes of %s, such as %s\n", cli.Count(len(linked), "file"), c.pathOf(linked[0]))
+			"no longer show changes of %s, such as %s\n", units.Count(len(linked), "file"), c.pathOf(linked[0]))
 	}
 	const compare = "compare the old directory with the project before you remove it"
 	if now, err := c.surveyTree(ctx, "looks for late changes", c.swap.Hidden, old); err != nil {

@@ -3,8 +3,6 @@ package projectcmd
 import (
 	"errors"
 	"fmt"
-	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -13,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/fs"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -46,45 +45,38 @@ func declareRuleFlags(cmd *cobra.Command, c *fs.ProjectChange) {
 		"a name for events, metrics and the web page; unlike the path, the masters can read it")
 }
 
-var numberWithUnit = regexp.MustCompile(`^(\d+(?:\.\d+)?|\.\d+) *([kmgtp]?)(ib|i|b|)$`)
-
-// parseLimit reads a number with a unit, or "none" as 0. bases has the factor between two units for
-// each allowed ending, and want describes the allowed texts.
-func parseLimit(text string, bases map[string]int64, want string) (int64, error) {
-	text = strings.ToLower(strings.TrimSpace(text))
-	if text == "none" {
-		return 0, nil
-	}
-	m := numberWithUnit.FindStringSubmatch(text)
-	if m == nil || bases[m[3]] == 0 || m[2] == "" && strings.HasPrefix(m[3], "i") {
-		return 0, errors.New(want)
-	}
-	exact, _ := new(big.Rat).SetString(m[1])
-	if m[2] != "" {
-		for range strings.Index("kmgtp", m[2]) + 1 {
-			exact.Mul(exact, big.NewRat(bases[m[3]], 1))
-		}
-	}
-	switch n := new(big.Int).Quo(exact.Num(), exact.Denom()); {
-	case m[2] == "" && !exact.IsInt(): // the unit is probably missing
-		return 0, errors.New(want)
-	case n.Sign() == 0:
-		return 0, errors.New("want at least 1, or none for no limit")
-	case n.Cmp(big.NewInt(lcfs.MaxQuota)) > 0:
-		return 0, errors.New("want less, or none for no limit")
-	default:
-		return n.Int64(), nil
-	}
-}
-
-// parseQuota reads units as GNU programs do.
 func parseQuota(text string) (int64, error) {
-	return parseLimit(text, map[string]int64{"": 1024, "i": 1024, "ib": 1024, "b": 1000},
-		"want a size such as 500G, 1.5T or 2TB, or none")
+	n, ok := units.ParseSize(text, 1000)
+	return checkLimit(text, n, ok, "want a size such as 500G, 1.5T or 2TB, or none")
 }
 
 func parseFiles(text string) (int64, error) {
-	return parseLimit(text, map[string]int64{"": 1000}, "want a number such as 5000, 50k or 1M, or none")
+	n, ok := units.ParseCount(text)
+	return checkLimit(text, n, ok, "want a number such as 5000, 50k or 1M, or none")
+}
+
+// checkLimit returns the limit n that was parsed from text, or 0 for "none". want describes the
+// allowed texts.
+func checkLimit(text string, n int64, parsed bool, want string) (int64, error) {
+	switch {
+	case strings.EqualFold(strings.TrimSpace(text), "none"):
+		return 0, nil
+	case !parsed:
+		return 0, errors.New(want)
+	case n == 0:
+		return 0, errors.New("want at least 1, or none for no limit")
+	case n > lcfs.MaxQuota:
+		return 0, errors.New("want less, or none for no limit")
+	}
+	return n, nil
+}
+
+func parseSwitch(text string) (bool, error) {
+	on, ok := units.ParseSwitch(text)
+	if !ok {
+		return false, errors.New("want on or off")
+	}
+	return on, nil
 }
 
 func parseReplicas(text string) (int, error) {
@@ -96,13 +88,6 @@ func parseReplicas(text string) (int, error) {
 		return 0, fmt.Errorf("want a number from 1 to %d, or default", lcfs.MaxReplicas)
 	}
 	return n, nil
-}
-
-func parseSwitch(text string) (bool, error) {
-	if text = strings.ToLower(text); text != "on" && text != "off" {
-		return false, errors.New("want on or off")
-	}
-	return text == "on", nil
 }
 
 func parseLabel(text string) (string, error) {

@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -167,7 +168,7 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 		return err
 	}
 	p.say("\nThe cluster runs. On each further machine, run 'sudo lcfs cluster join' and paste this token.\n"+
-		"Keep it secret: it admits %s within %s, the first two as masters.\n", cli.Count(int(uses), "machine"), cli.RoughDuration(ttl))
+		"Keep it secret: it admits %s within %s, the first two as masters.\n", units.Count(int(uses), "machine"), units.RoughDuration(ttl))
 	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
 		return cli.Fail("print the token", err, "make another with 'lcfs token create'")
 	}

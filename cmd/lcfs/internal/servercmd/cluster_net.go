@@ -10,6 +10,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/internal/units"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -32,7 +33,7 @@ func (p *machinePlan) checkClock(answered time.Time, r *wire.PrecheckReply) (pro
 	}
 	if gap > maxClockGap {
 		return []string{fmt.Sprintf("this machine's clock is %s %s that of %s: set both, as with 'timedatectl set-ntp true'",
-			cli.RoughDuration(gap), how, cli.Escape(r.Master))}
+			units.RoughDuration(gap), how, cli.Escape(r.Master))}
 	}
 	p.say("Checked: the token is good, and the clocks agree.")
 	return nil
@@ -70,7 +71,7 @@ func (p *machinePlan) checkOutgoing(ctx context.Context, r *wire.PrecheckReply) 
 		}
 	}
 	if len(problems) == 0 {
-		p.say("Checked: this machine reaches %s.", cli.Count(len(r.Servers), "server"))
+		p.say("Checked: this machine reaches %s.", units.Count(len(r.Servers), "server"))
 	}
 	return problems
 }

@@ -21,6 +21,7 @@ import (
 	"lcfs/embedded"
 	"lcfs/fs"
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -228,7 +229,7 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 			return nil, cli.Fail("ask for the status", errors.Join(ctx.Err(), err), "")
 		}
 		if time.Since(began) > limit {
-			return nil, cli.Fail("wait until "+awaited, fmt.Errorf("%s have passed", cli.RoughDuration(limit)),
+			return nil, cli.Fail("wait until "+awaited, fmt.Errorf("%s have passed", units.RoughDuration(limit)),
 				"see 'lcfs status' and \"journalctl -u 'lcfs-*'\"; the services keep trying")
 		}
 		if awaited != said && time.Since(began) > time.Second {

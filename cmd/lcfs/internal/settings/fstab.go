@@ -1,9 +1,7 @@
 package settings
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -68,12 +66,8 @@ func cutLast(s, sep string) (before, after string, found bool) {
 
 // RefuseUnmountedDisk refuses a directory whose disk has a line in /etc/fstab and is not mounted.
 func RefuseUnmountedDisk(dir string) error {
-	f, err := os.Open("/etc/fstab")
-	if err != nil {
-		return nil //nolint:nilerr // then nothing is known of its disk
-	}
-	defer f.Close()
-	if point := findUnmountedDisk(f, dir, daemon.Mounted); point != "" {
+	text, _ := os.ReadFile("/etc/fstab") // without the file nothing is known of the disk
+	if point := findUnmountedDisk(string(text), dir, daemon.Mounted); point != "" {
 		return lcfs.WithRemedy(fmt.Errorf("%s is on a disk that is not mounted", dir),
 			"run %s, then run this command again", cli.QuoteCommand("mount", point))
 	}
@@ -82,17 +76,13 @@ func RefuseUnmountedDisk(dir string) error {
 
 // findUnmountedDisk returns the mount point in fstab(5) that contains dir, if nothing is mounted
 // there.
-func findUnmountedDisk(fstab io.Reader, dir string, mounted func(string) bool) (point string) {
+func findUnmountedDisk(fstab, dir string, mounted func(string) bool) (point string) {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}
-	for lines := bufio.NewScanner(fstab); lines.Scan(); {
-		f := strings.Fields(lines.Text())
-		if len(f) < 3 || strings.HasPrefix(f[0], "#") || !strings.HasPrefix(f[1], "/") || len(f[1]) <= len(point) ||
-			f[2] == "tmpfs" { // a tmpfs starts empty anyway, and containers do not mount it
-			continue
-		}
-		if at := filepath.Clean(f[1]); at != "/" && strings.HasPrefix(dir+"/", at+"/") {
+	for kind, line := range systemd.FstabEntries(fstab) {
+		// a tmpfs starts empty anyway, and containers do not mount it
+		if at := line.Point; kind != "tmpfs" && len(at) > len(point) && strings.HasPrefix(dir+"/", at+"/") {
 			point = at
 		}
 	}
