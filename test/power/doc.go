@@ -4,7 +4,8 @@
 // Unmodified servers keep their data directories on test/harness/lossfs. The power fails after a
 // number of disk changes that the seed chooses: the test kills all processes with SIGKILL, and the
 // disk loses all or part of the unsynced changes. The test then restarts the processes and compares
-// the mount's content with the programs' models, which are in the test's memory (test/load).
+// the mount's content with the programs' models, which are in the test's memory
+// (test/harness/workload).
 //
 // Other tests kill single processes at fault points (pkg/fault). They cover each point of masters,
 // chunkservers and mounts; TestAllPoints checks their list against the sources.

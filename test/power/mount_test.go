@@ -17,7 +17,7 @@ import (
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
-	"lcfs/test/load"
+	"lcfs/test/harness/workload"
 )
 
 func TestMain(m *testing.M) {
@@ -156,14 +156,14 @@ func (r *rig) life(l *lcfs, over <-chan struct{}, why string) {
 		kill() // it may wait for a disk without power
 		err := <-checked
 		unmount() // not earlier: below the mount is an empty directory, which would be wrong
-		if load.IsWrong(err) {
+		if workload.IsWrong(err) {
 			r.Fatal(err)
 		}
 	case err := <-checked:
 		switch {
 		case err == nil:
 			r.runUntilCut(over, cut)
-		case load.IsWrong(err) || !endsSoon(over):
+		case workload.IsWrong(err) || !endsSoon(over):
 			r.Fatal(err)
 		default:
 			cut()

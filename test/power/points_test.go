@@ -56,7 +56,7 @@ var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.bu
 // cut the power there.
 var shardPoints = []string{"store.version", "store.place", "store.replace"}
 
-// convertPoints are passed by 'lcfs project create'; test/person kills that command there.
+// convertPoints are passed by 'lcfs project create'; test/cli kills that command there.
 var convertPoints = []string{"convert.created", "convert.filled", "convert.exchanged"}
 
 // csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.

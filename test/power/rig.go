@@ -9,7 +9,7 @@ import (
 
 	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"
-	"lcfs/test/load"
+	"lcfs/test/harness/workload"
 )
 
 // rig is a cluster whose disks lose power together, and the programs in its mount.
@@ -18,13 +18,13 @@ type rig struct {
 	disk     *lossfs.Disk
 	mount    string
 	rnd      *rand.Rand
-	programs []*load.Program
+	programs []*workload.Program
 }
 
 func newRig(t *testing.T, disk *lossfs.Disk, mount string) *rig {
 	r := &rig{T: t, disk: disk, mount: mount, rnd: rand.New(rand.NewPCG(harness.Seed(t), 0))}
 	for i := range 3 {
-		r.programs = append(r.programs, load.New(load.Dir(mount), fmt.Sprint("program", i), r.rnd.Uint64(), 48<<10,
+		r.programs = append(r.programs, workload.New(workload.Dir(mount), fmt.Sprint("program", i), r.rnd.Uint64(), 48<<10,
 			5<<20))
 	}
 	return r
@@ -44,7 +44,7 @@ func (r *rig) lossSeed() uint64 { return r.rnd.Uint64() * r.rnd.Uint64N(3) }
 // checkMount compares what is in the mount with what has to be there. From then on it is certain.
 func (r *rig) checkMount() error {
 	for _, p := range r.programs {
-		if err := p.Check(load.Dir(r.mount)); err != nil {
+		if err := p.Check(workload.Dir(r.mount)); err != nil {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func (r *rig) runUntilCut(over <-chan struct{}, cut func()) {
 	case <-over:
 	case early = <-ended:
 		left--
-		if !load.IsWrong(early) && endsSoon(over) {
+		if !workload.IsWrong(early) && endsSoon(over) {
 			early = nil
 		}
 	case <-time.After(patience):

@@ -8,13 +8,13 @@
 // can lose power. A killed process really runs on for a moment, but without a network and on an
 // abandoned disk. Its successor gets a copy of the disk as of the kill (process.go).
 //
-// A simulation has rounds. In each round, programs of test/load work in their own directories and
-// on a few shared names. Meanwhile faults.go injects faults: processes die, lose power or are cut
-// off, messages arrive late, disks rot, and one of three masters comes back with old data
-// (returned.go). Then all faults end, and the simulation compares the files with the programs'
-// models. Next, every chunk must have all its replicas intact on disk, and all masters must have
-// the same state. After the rounds, a lone master comes back with old data (oldmaster.go). At the
-// end the simulation removes all files, and no data may be left on any disk.
+// A simulation has rounds. In each round, programs of test/harness/workload work in their own
+// directories and on a few shared names. Meanwhile faults.go injects faults: processes die, lose
+// power or are cut off, messages arrive late, disks rot, and one of three masters comes back with
+// old data (returned.go). Then all faults end, and the simulation compares the files with the
+// programs' models. Next, every chunk must have all its replicas intact on disk, and all masters
+// must have the same state. After the rounds, a lone master comes back with old data
+// (oldmaster.go). At the end the simulation removes all files, and no data may be left on any disk.
 //
 // Sometimes a program takes a snapshot and waits for it. For as long as the snapshot exists, it
 // must show exactly the content that the program's directory had (snapshots.go). The simulation

@@ -12,10 +12,10 @@ import (
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
-	"lcfs/test/load"
+	"lcfs/test/harness/workload"
 )
 
-// mount is a mounted volume without a kernel, for the programs of package load.
+// mount is a mounted volume without a kernel, for the programs of package workload.
 type mount struct {
 	c      *cluster
 	ip     string
@@ -33,7 +33,7 @@ type mount struct {
 	stranded atomic.Bool // its programs are taken for dead too
 }
 
-var _ load.FS = (*mount)(nil)
+var _ workload.FS = (*mount)(nil)
 
 // mountAt opens the volume on a machine. It tries until there is a master.
 func (c *cluster) mountAt(ip string) (*mount, error) {
@@ -162,11 +162,13 @@ type file struct {
 	dir  bool
 }
 
-func (m *mount) Open(name string, write bool) (load.File, error) { return m.open(name, write, false) }
+func (m *mount) Open(name string, write bool) (workload.File, error) {
+	return m.open(name, write, false)
+}
 
 // open opens a file or a directory. If write is set, it creates a missing file. If appends is set,
 // writes go to the end of the file.
-func (m *mount) open(name string, write, appends bool) (load.File, error) {
+func (m *mount) open(name string, write, appends bool) (workload.File, error) {
 	f := &file{m: m}
 	return f, m.callIfAlive(func() error {
 		ino, attr, err := m.resolvePath(name)

@@ -12,7 +12,7 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
-	"lcfs/test/load"
+	"lcfs/test/harness/workload"
 )
 
 // simulation is a cluster with programs in its mounts, and what befalls them.
@@ -37,7 +37,7 @@ type simulation struct {
 
 // worker is a program in a mount of its own.
 type worker struct {
-	*load.Program
+	*workload.Program
 	rnd   *rand.Rand
 	ip    string
 	mount *mount
@@ -79,7 +79,7 @@ func newSimulation(c *cluster, seed uint64, programs int) *simulation {
 		var err error
 		w.mount, err = c.mountAt(w.ip)
 		must(c.T, err)
-		w.Program = load.New(w, fmt.Sprint("program", i), w.rnd.Uint64(), 8<<10, 300<<10)
+		w.Program = workload.New(w, fmt.Sprint("program", i), w.rnd.Uint64(), 8<<10, 300<<10)
 		s.workers = append(s.workers, w)
 	}
 	if programs > 0 {
@@ -91,13 +91,15 @@ func newSimulation(c *cluster, seed uint64, programs int) *simulation {
 }
 
 // Mkdir and the following methods pass the program's calls to its current mount.
-func (w *worker) Mkdir(name string) error                         { return w.mount.Mkdir(name) }
-func (w *worker) Rename(from, to string) error                    { return w.mount.Rename(from, to) }
-func (w *worker) Remove(name string) error                        { return w.mount.Remove(name) }
-func (w *worker) Copy(from, to string) error                      { return w.mount.Copy(from, to) }
-func (w *worker) Read(name string) ([]byte, error)                { return w.mount.Read(name) }
-func (w *worker) Look(dir string) (map[string][]byte, error)      { return w.mount.Look(dir) }
-func (w *worker) Open(name string, write bool) (load.File, error) { return w.mount.Open(name, write) }
+func (w *worker) Mkdir(name string) error                    { return w.mount.Mkdir(name) }
+func (w *worker) Rename(from, to string) error               { return w.mount.Rename(from, to) }
+func (w *worker) Remove(name string) error                   { return w.mount.Remove(name) }
+func (w *worker) Copy(from, to string) error                 { return w.mount.Copy(from, to) }
+func (w *worker) Read(name string) ([]byte, error)           { return w.mount.Read(name) }
+func (w *worker) Look(dir string) (map[string][]byte, error) { return w.mount.Look(dir) }
+func (w *worker) Open(name string, write bool) (workload.File, error) {
+	return w.mount.Open(name, write)
+}
 
 // runRound lets the programs work while things break, and looks whether all is there: first, at
 // times, without the servers that were hit, or after a power cut, then on every disk.
@@ -217,7 +219,7 @@ func (s *simulation) runProgram(w *worker, steps int) {
 				return
 			}
 		}
-		if load.IsWrong(err) || err != nil && w.mount.canFlush() {
+		if workload.IsWrong(err) || err != nil && w.mount.canFlush() {
 			s.Errorf("%s: a program got: %v", w.ip, err)
 		}
 		if err != nil {

@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestRestoreFiles has an ordinary user bring back what was removed and changed, from a snapshot
+// and by the time.
+func TestRestoreFiles(t *testing.T) {
+	h := newUser(t)
+	point := h.point(t, "mnt")
+	h.run(t, "mount", point)
+	h.shell(t, `set -e; cd "$1"; mkdir -p docs/old/deep; echo one >docs/a; echo two >docs/b; echo three >docs/old/deep/c
+		mkdir -m 0 locked
+		cp -a docs "$2/was"`, point, h.dir)
+	h.run(t, "snapshot", "create", "before")
+	h.shell(t, `set -e; cd "$1"; rm -r docs/old docs/a; echo other >docs/b; echo new >docs/d`, point)
+
+	says := h.run(t, "restore-files", point+"/docs", "--from", "before", "--dry-run")
+	for _, line := range []string{"from snapshot before:", "  comes back  " + point + "/docs/a", "  comes back  " + point + "/docs/old",
+		"  to replace  " + point + "/docs/b, which stays as b.until-20", "2 to bring back, 1 to replace, 0 to get mode and owner, 0 as they were",
+		"nothing was changed"} {
+		if !strings.Contains(says, line) {
+			t.Errorf("it does not say %q, but\n%s", line, says)
+		}
+	}
+	if got, want := h.refused(t, 2, "restore-files", point+"/docs", "--from", "before"),
+		"lcfs: bring back files: there is no terminal to ask for confirmation; run it with --yes"; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	interruptQuestion(t, h, "restore-files", point+"/docs", "--from", "before")
+	h.shell(t, `test "$(ls "$1/docs" | tr '\n' ' ')" = "b d "`, point)
+
+	h.run(t, "restore-files", point+"/docs/old/deep/c", "--from", "before", "--yes") // alone
+	h.shell(t, `test "$(cat "$1/docs/old/deep/c")" = three`, point)
+	h.run(t, "restore-files", point+"/docs", "--from", "before", "--yes")
+	h.shell(t, `test "$(cat "$1"/docs/b.until-20* "$1/docs/d" | tr '\n' ' ')" = "other new "`, point)
+	h.shell(t, `set -e; cd "$1"; rm docs/d docs/b.until-*; diff -r docs "$2/was"`, point, h.dir)
+
+	if says := h.run(t, "restore-files", point+"/docs", "--from", "0m", "--dry-run"); !strings.HasPrefix(says, "from snapshot before:") {
+		t.Errorf("the last one up to now is not that with a name: %s", says)
+	}
+	h.run(t, "snapshot", "create")
+	h.shell(t, `rm -r "$1/docs"`, point)
+	h.run(t, "restore-files", point+"/docs", "--from", "0m", "--yes")
+	h.shell(t, `diff -r "$1/docs" "$2/was"`, point, h.dir)
+	h.run(t, "restore-files", point+"/docs", "--from", "latest", "--dry-run")
+	restoreSameTime(t, h, point)
+	for _, c := range []struct{ path, from, want string }{
+		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
+		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
+		{"/locked/a", "before", "bring back @/mnt/locked/a: permission denied; "},
+		{"/none", "before", "bring back @/mnt/none: snapshot before does not have it; 'ls' of .snapshots in a directory"},
+	} {
+		if got := h.refused(t, 1, "restore-files", point+c.path, "--from", c.from); !strings.HasPrefix(got, "lcfs: "+c.want) {
+			t.Errorf("got %s\nwant lcfs: %s…", got, c.want)
+		}
+	}
+	if got, want := h.refused(t, 1, "restore-files", point+"/docs", "--from", "before", "--snapshots", ".past"),
+		"lcfs: find .past in @/mnt: no such file or directory; use a mount without --snapshots=off; "+
+			"if 'lcfs snapshot schedule' shows another name, give that with --snapshots"; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	h.run(t, "umount", point)
+}
+
+// restoreSameTime overwrites a file in docs, and gives the file its old time back.
+func restoreSameTime(t *testing.T, h *home, point string) {
+	t.Helper()
+	h.run(t, "snapshot", "create", "good")
+	h.shell(t, `set -e; cd "$1/docs"; printf ONE 1<>a; touch -r .snapshots/good/a a; chmod 600 b`, point)
+	if says := h.run(t, "snapshot", "diff", "good", "now", point); !strings.Contains(says, "docs/a\n") {
+		t.Errorf("snapshot diff does not list the file:\n%s", says)
+	}
+	const want = "0 brought back, 1 replaced, 1 with mode and owner of then, 1 as they were"
+	if says := h.run(t, "restore-files", point+"/docs", "--from", "good", "--yes"); !strings.Contains(says, want) {
+		t.Errorf("it does not say %q, but\n%s", want, says)
+	}
+	h.shell(t, `test "$(cat "$1/docs/a")" = one`, point)
+}
+
+// interruptQuestion presses Ctrl-C when a command asks for confirmation.
+func interruptQuestion(t *testing.T, h *home, args ...string) {
+	t.Helper()
+	cmd := h.command(args...)
+	var stderr strings.Builder
+	_, cmd.Stdin = openTerminal(t)
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+	asked, err := bufio.NewReader(out).ReadString('?')
+	must(t, err)
+	must(t, cmd.Process.Signal(os.Interrupt))
+	if err := cmd.Wait(); err == nil || strings.Contains(asked, "replaced") ||
+		!strings.Contains(stderr.String(), "nothing was changed") {
+		t.Errorf("after Ctrl-C: %v\n%s\n%s", err, asked, stderr.String())
+	}
+}
+
+// openTerminal returns both ends of a terminal, that of a person and that of a program.
+func openTerminal(t *testing.T) (person, program *os.File) {
+	t.Helper()
+	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(t, err)
+	t.Cleanup(func() { person.Close() })
+	must(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)
+	must(t, err)
+	program, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(t, err)
+	t.Cleanup(func() { program.Close() })
+	return person, program
+}
+
+// TestRestoreFilesElsewhere has root restore a user's directory. While root is asked to confirm,
+// the user replaces the directory with a link to a third user's. Only the changes shown to root may
+// happen.
+func TestRestoreFilesElsewhere(t *testing.T) {
+	h := newHome(t)
+	point := h.mount(t, "mnt")
+	his, letter := point+"/user/dir", point+"/other/letter"
+	h.write(t, "mnt/user/dir/file", "his")
+	h.write(t, "mnt/other/letter", "not for him")
+	must(t, os.Chmod(letter, 0o644))
+	for _, path := range []string{point + "/user", his, his + "/file"} {
+		must(t, os.Chown(path, nobody, nobody))
+	}
+	h.run(t, "snapshot", "create", "before")
+	must(t, os.Chmod(letter, 0o600))
+	must(t, os.Remove(his+"/file"))
+
+	cmd := h.command("restore-files", his, "--from", "before")
+	person, program := openTerminal(t)
+	cmd.Stdin = program
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	said := bufio.NewReader(out)
+	asked, err := said.ReadString('?')
+	if err != nil {
+		t.Fatalf("it does not ask: %s, %v", asked, err)
+	}
+	must(t, os.Rename(his, his+".away"))
+	must(t, os.Symlink(point+"/other", his))
+	_, err = person.WriteString("y\n")
+	must(t, err)
+	rest, _ := said.ReadString(0)
+	t.Logf("%s%s: %v", asked, strings.TrimSpace(rest), cmd.Wait())
+
+	var st syscall.Stat_t
+	must(t, syscall.Lstat(letter, &st))
+	if st.Mode&0o777 != 0o600 {
+		t.Errorf("the file of somebody else can be read by all again: its mode is %o", st.Mode&0o777)
+	}
+	h.run(t, "umount", point)
+}
