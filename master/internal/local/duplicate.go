@@ -83,12 +83,9 @@ func (m *Master) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest) 
 // original, or nil. It does not use the state.
 func (m *Master) AskForOriginal(ctx context.Context, q *wire.FindOriginalRequest,
 	addrs ...string) *wire.FindOriginalReply {
-	answers := make([]*wire.FindOriginalReply, len(addrs))
-	var asking sync.WaitGroup
-	for i, addr := range addrs {
-		asking.Go(func() { answers[i] = m.askForOriginal(ctx, addr, q, originalTimeout+time.Second) })
-	}
-	asking.Wait()
+	answers := callAll(addrs, func(addr string) *wire.FindOriginalReply {
+		return m.askForOriginal(ctx, addr, q, originalTimeout+time.Second)
+	})
 	for _, r := range answers {
 		if r.GetAddr() != "" {
 			return r
@@ -100,13 +97,6 @@ func (m *Master) AskForOriginal(ctx context.Context, q *wire.FindOriginalRequest
 // askForOriginal returns nil if the master does not answer, or is of an older release.
 func (m *Master) askForOriginal(ctx context.Context, addr string, q *wire.FindOriginalRequest,
 	timeout time.Duration) *wire.FindOriginalReply {
-	conn, err := m.Dial(addr)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	r, _ := wire.NewAdminClient(conn).FindOriginal(ctx, q)
+	r, _ := callAdmin(ctx, m, addr, timeout, wire.AdminClient.FindOriginal, q)
 	return r
 }

@@ -3,7 +3,6 @@ package local
 import (
 	"context"
 	"crypto/tls"
-	"sync"
 	"time"
 
 	"lcfs/internal/status"
@@ -32,19 +31,17 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			all = append(all, status.Master{ID: row.ID, Addr: row.Addr, Leader: row.ID == leader, Votes: votes[row.ID]})
 		}
 	}
-	var probes sync.WaitGroup
-	for i := range all {
-		s := &all[i]
+	all = callAll(all, func(s status.Master) status.Master {
 		s.Duplicate = m.Duplicate(s.ID)
 		if s.ID != m.ID {
-			probes.Go(func() { m.probeMaster(ctx, s) })
-			continue
+			m.probeMaster(ctx, &s)
+			return s
 		}
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted = !s.Unreachable, m.diskSpace(), m.Parted()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
-	}
-	probes.Wait()
+		return s
+	})
 	running := 0
 	for _, s := range all {
 		if s.Alive {
@@ -80,18 +77,7 @@ func (m *Master) diskSpace() status.Disk {
 
 // Ask asks another master for its version and its condition.
 func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, error) {
-	return m.ask(ctx, addr, &wire.UnderstandsRequest{})
-}
-
-func (m *Master) ask(ctx context.Context, addr string, q *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
-	conn, err := m.Dial(addr)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
-	defer cancel()
-	return wire.NewAdminClient(conn).Understands(ctx, q)
+	return callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
 }
 
 // Answer returns this master's reply to Ask.

@@ -66,22 +66,20 @@ func (m *Master) callOthers(ctx context.Context,
 	enough func(*wire.UnderstandsReply) bool) map[string]*wire.UnderstandsReply {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
+	addrs := m.OtherMasters()
+	replies := callAll(addrs, func(addr string) *wire.UnderstandsReply {
+		q := &wire.UnderstandsRequest{Searches: true}
+		r, err := callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, q)
+		if err == nil && enough(r) {
+			cancel()
+		}
+		m.search.noteRefusal(wire.FromStatus(err))
+		return r
+	})
 	answers := map[string]*wire.UnderstandsReply{}
-	var mu sync.Mutex
-	var calls sync.WaitGroup
-	for _, addr := range m.OtherMasters() {
-		calls.Go(func() {
-			r, err := m.ask(ctx, addr, &wire.UnderstandsRequest{Searches: true})
-			if err == nil && enough(r) {
-				cancel()
-			}
-			m.search.noteRefusal(wire.FromStatus(err))
-			mu.Lock()
-			defer mu.Unlock()
-			answers[addr] = r
-		})
+	for i, addr := range addrs {
+		answers[addr] = replies[i]
 	}
-	calls.Wait()
 	return answers
 }
 
