@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -101,12 +102,7 @@ func (d *duplicateCheck) watch(ctx context.Context) {
 		first = append([]string{self.Addr}, first...)
 	}
 	d.askMasters(ctx, first...)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(originalEvery):
-		}
+	for wait.Sleep(ctx, originalEvery) == nil {
 		if leader, _, _ := self.Node.Leader(); leader == "" || self.MasterAddr(self.ID) != self.Addr {
 			d.askMasters(ctx, self.OtherMasters()...)
 		}
@@ -129,10 +125,8 @@ func (d *duplicateCheck) keepReportingDuplicate(ctx context.Context) {
 		if found := m.self.AskForOriginal(ctx, d.question, slices.Compact(addrs)...); found != nil {
 			original = found
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, standByEvery) != nil {
 			return
-		case <-time.After(standByEvery):
 		}
 	}
 }

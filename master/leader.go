@@ -226,10 +226,8 @@ func (l *leader) runReconciler() {
 		l.replicas.Reconcile()
 		l.mounts.FreeOrphans()
 		l.transferLeadIfDiskFull()
-		select {
-		case <-l.term.Done():
+		if !l.term.Sleep(leastPause) {
 			return
-		case <-time.After(leastPause):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -35,12 +36,7 @@ func (l *leader) registerMaster(id lcfs.ServerID, r *wire.EnrolRequest) error {
 }
 
 // wakeMemberReconciler has reconcileMembers run now.
-func (l *leader) wakeMemberReconciler() {
-	select {
-	case l.newMaster <- struct{}{}:
-	default:
-	}
-}
+func (l *leader) wakeMemberReconciler() { wait.Wake(l.newMaster) }
 
 // reconcileMembers makes raft's members match the state, until the term ends. It adds the masters
 // that have registered, and removes the masters that have left if a drain could not.

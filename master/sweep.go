@@ -23,18 +23,13 @@ func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasW
 		l.term.View(func(v *state.View) { yes = hasWork(v) })
 		return yes && !l.term.Over()
 	}
-	for wait := sweepEvery; ; {
-		select {
-		case <-l.term.Done():
-			return
-		case <-time.After(wait):
-		}
-		wait = sweepEvery
+	for pause := sweepEvery; l.term.Sleep(pause); {
+		pause = sweepEvery
 		if !due() {
 			continue
 		}
 		if !l.term.ClusterAtLeast(needs) { // an older master may stay for long
-			wait = local.AskTimeout
+			pause = local.AskTimeout
 			continue
 		}
 		for due() {

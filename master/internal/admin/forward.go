@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -114,9 +115,7 @@ func relayAcrossTerms[Q, P any, M progress[P]](s *Service, call method[Q, grpc.S
 		if err == nil || !s.Local || !begun || kind != lcfs.Unavailable && kind != lcfs.Unknown {
 			return begun, err
 		}
-		select {
-		case <-time.After(retryEvery):
-		case <-stream.Context().Done():
+		if wait.Sleep(stream.Context(), retryEvery) != nil {
 			return begun, err
 		}
 	}

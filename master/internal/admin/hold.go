@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -62,9 +63,7 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 		}
 	}
 	for s.Self.State.AppliedIndex() < r.Number {
-		select {
-		case <-time.After(appliedEvery):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, appliedEvery) != nil {
 			_ = s.endHold(ctx, r.Number, false) // otherwise the hold ends with its time
 			return 0, lcfs.Errorf("begin backup", lcfs.Unavailable, "%s lags behind the leader", s.Self.ID)
 		}

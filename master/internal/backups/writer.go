@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/replicas"
@@ -52,12 +53,7 @@ func (w *Writer) Run(ctx context.Context) {
 	started := time.Now()
 	var tried time.Time
 	var took time.Duration
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(lookEvery):
-		}
+	for wait.Sleep(ctx, lookEvery) == nil {
 		times := w.list()
 		if len(times) > 1 && w.lacksRoom() {
 			w.remove(times[:len(times)-1])

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -127,12 +128,7 @@ func (all *Servers) currentList() *serverList {
 }
 
 // TellServers schedules an update of all followers of the list. It does not block.
-func (all *Servers) TellServers() {
-	select {
-	case all.changed <- struct{}{}:
-	default:
-	}
-}
+func (all *Servers) TellServers() { wait.Wake(all.changed) }
 
 // runFollowerUpdates updates the followers until the term ends.
 func (all *Servers) runFollowerUpdates() {
@@ -158,10 +154,8 @@ func (all *Servers) runFollowerUpdates() {
 				pause += gatherFor
 			}
 		}
-		select {
-		case <-all.term.Done():
+		if !all.term.Sleep(min(gatherMax, pause)) {
 			return
-		case <-time.After(min(gatherMax, pause)):
 		}
 	}
 }

@@ -3,6 +3,7 @@ package chunkservers
 import (
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -29,10 +30,7 @@ func (all *Servers) Refuse(sessions ...lcfs.SessionID) {
 // queueEndedSessions queues ended sessions for the server. The caller holds all.mu.
 func (c *Stream) queueEndedSessions(sessions ...lcfs.SessionID) {
 	if c.refused = append(c.refused, sessions...); len(c.refused) > 0 {
-		select {
-		case c.keysDue <- struct{}{}:
-		default:
-		}
+		wait.Wake(c.keysDue)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -77,10 +78,7 @@ func (all *changeQueues) passTurns(c *meta.Commit) {
 	defer all.mu.Unlock()
 	for i := range c.Inodes {
 		if t := all.of[c.Inodes[i].Ino]; t != nil {
-			select {
-			case t.changed <- struct{}{}:
-			default:
-			}
+			wait.Wake(t.changed)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -156,9 +157,7 @@ func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
 			return
 		}
 		all.recallReservations(excess)
-		select {
-		case <-time.After(returnPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, returnPoll) != nil {
 			return
 		}
 	}
@@ -221,8 +220,8 @@ func (all *Mounts) recallReservations(list []state.Reservation) (done bool) {
 		waits[i] = all.term.Submit(&state.ExpireReservation{Reservation: expired[i]})
 	}
 	done = len(waits) == len(expired)
-	for _, wait := range waits {
-		done = wait() == nil && done
+	for _, await := range waits {
+		done = await() == nil && done
 	}
 	return done
 }

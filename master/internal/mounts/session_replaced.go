@@ -41,8 +41,5 @@ func (all *Mounts) endReplacedSessions(begun []state.Session) {
 			all.End(s.SID, "another mount came to the same place after it")
 		}
 	}
-	select {
-	case <-time.After(replacedEvery):
-	case <-all.term.Done():
-	}
+	all.term.Sleep(replacedEvery)
 }

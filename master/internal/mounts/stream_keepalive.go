@@ -57,8 +57,5 @@ func (all *Mounts) answerKeepAlives(beats []pendingKeepAlive) {
 			b.from.out.push(errorMessage(b.id, err))
 		}
 	}
-	select {
-	case <-time.After(confirmEvery):
-	case <-all.term.Done():
-	}
+	all.term.Sleep(confirmEvery)
 }

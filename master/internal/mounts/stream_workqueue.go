@@ -3,6 +3,8 @@ package mounts
 import (
 	"sync"
 	"time"
+
+	"lcfs/internal/wait"
 )
 
 // workerLinger is how long an idle worker waits for more work.
@@ -59,10 +61,7 @@ func (q *workQueue[T]) wakeWorker() {
 		q.there, q.more = true, make(chan struct{}, 1)
 		q.run(q.runWorker)
 	default:
-		select {
-		case q.more <- struct{}{}:
-		default:
-		}
+		wait.Wake(q.more)
 	}
 }
 
@@ -87,14 +86,14 @@ func (q *workQueue[T]) runWorker() {
 func (q *workQueue[T]) awaitMoreWork() bool {
 	late := time.NewTimer(workerLinger)
 	defer late.Stop()
-	for wait := true; wait && !q.hasWorkToStart(); {
+	for waiting := true; waiting && !q.hasWorkToStart(); {
 		q.mu.Unlock()
 		select {
 		case <-q.more:
 		case <-late.C:
-			wait = false
+			waiting = false
 		case <-q.done:
-			wait = false
+			waiting = false
 		}
 		q.mu.Lock()
 	}

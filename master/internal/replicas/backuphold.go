@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -48,7 +49,7 @@ func newHoldReleaser(m *Manager) *holdReleaser {
 func (m *Manager) Held() Held { return *m.holder.held.Load() }
 
 // BackupsChanged makes the leader look at the held chunks at once.
-func (m *Manager) BackupsChanged() { signal(m.holder.due) }
+func (m *Manager) BackupsChanged() { wait.Wake(m.holder.due) }
 
 // holdsChunksForBackups reports whether some chunk exists only for backups.
 func (m *Manager) holdsChunksForBackups() (yes bool) {
@@ -70,7 +71,7 @@ func (h *holdReleaser) run() {
 			h.m.log.Warn("chunks stay held for backups", "err", err)
 		}
 		took := time.Since(began)
-		h.m.compactor.pause(min(lookShare*took, holdEvery)) // each refused chunk sends a signal
+		h.m.term.Sleep(min(lookShare*took, holdEvery)) // each refused chunk sends a signal
 		pause = max(holdEvery, holdShare*took)
 	}
 }
@@ -97,7 +98,7 @@ func (h *holdReleaser) runRound() error {
 	}
 	h.m.log.Warn("disks run full: files that have moved since a backup of the masters are no longer kept for it",
 		"backup", time.Unix(0, oldest.Began))
-	signal(h.due)
+	wait.Wake(h.due)
 	return nil
 }
 

@@ -63,14 +63,9 @@ type move struct {
 // runBalancer rebalances until the term ends.
 func (m *Manager) runBalancer() {
 	b := &balancer{m: m, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
-	for {
-		select {
-		case <-m.term.Done():
-			return
-		case <-time.After(balanceEvery):
-			b.finishMoves()
-			m.balanced.Store(b.runRound())
-		}
+	for m.term.Sleep(balanceEvery) {
+		b.finishMoves()
+		m.balanced.Store(b.runRound())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -106,7 +107,7 @@ func (m *Manager) Coding() status.Coding {
 // CodingChanged makes the leader look at the chunks at once, after a change of the settings.
 func (m *Manager) CodingChanged() {
 	m.surveyed.Store(nil)
-	signal(m.converter.changed)
+	wait.Wake(m.converter.changed)
 }
 
 // whyCodingIsHeldUp says why no further chunks that want so many replicas can become shards now,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -34,7 +35,7 @@ func (v *converter) runCensus() {
 		v.census.Store(n)
 		pause := max(idleCount, idleShare*time.Since(began))
 		if n.Left > 0 {
-			signal(v.due)
+			wait.Wake(v.due)
 		}
 		if n.Left > 0 && !v.idle.Load() {
 			pause = max(busyCount, busyShare*time.Since(began))
@@ -43,16 +44,9 @@ func (v *converter) runCensus() {
 		case <-v.m.term.Done():
 			return
 		case <-v.changed:
-			signal(v.due)
+			wait.Wake(v.due)
 		case <-time.After(pause):
 		}
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

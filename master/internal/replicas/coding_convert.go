@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -56,18 +57,8 @@ func (v *converter) run() {
 		case <-v.due:
 		}
 		if failed := v.convertAll(); failed {
-			v.sleep(failedPause)
+			v.m.term.Sleep(failedPause)
 		}
-	}
-}
-
-// sleep waits for d, and reports whether the term goes on.
-func (v *converter) sleep(d time.Duration) bool {
-	select {
-	case <-v.m.term.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 
@@ -133,14 +124,14 @@ func (v *converter) convertAll() bool {
 			return !o.paused
 		}
 		if began = true; v.idle.Swap(false) {
-			signal(v.changed) // the figures move from now on
+			wait.Wake(v.changed) // the figures move from now on
 		}
 		groups := int64(max(1, o.Present/groupSize))
 		if o.fast {
 			groups, turn = 2*groups, time.Now()
 		}
 		for busy.Load() >= groups*convertAtOnce || time.Now().Before(turn) {
-			if !v.sleep(copyEvery) {
+			if !v.m.term.Sleep(copyEvery) {
 				return false
 			}
 		}
@@ -204,7 +195,7 @@ func (v *converter) copyAndAwait(c *state.Chunk, step placement.Step, o *convers
 		return err
 	}
 	stream := o.streams[step.Server]
-	for began := time.Now(); v.sleep(copyEvery) && time.Since(began) < copyLate && !stream.Ended(); {
+	for began := time.Now(); v.m.term.Sleep(copyEvery) && time.Since(began) < copyLate && !stream.Ended(); {
 		grows := stream.Grows(c.ID) // before the row, which changes first
 		row := m.readChunk(c.ID)
 		p := row.Replica(step.Server)

@@ -69,7 +69,7 @@ func (c *compactor) run() {
 			c.moving.Store(0)
 		}
 		if asks == nil || !m.mounts.Compact(asks) {
-			c.pause(lookShare * time.Since(began))
+			m.term.Sleep(lookShare * time.Since(began))
 			if began = time.Now(); !tight && small.scanAndMerge() {
 				wait = max(askAgain, time.Since(began)) // programs get at least half of the time
 			}
@@ -85,14 +85,6 @@ func (c *compactor) run() {
 	}
 }
 
-// pause waits for d, or until the term ends.
-func (c *compactor) pause(d time.Duration) {
-	select {
-	case <-c.m.term.Done():
-	case <-time.After(d):
-	}
-}
-
 // awaitEmptied waits until the mounts have moved the requested windows, and then has the replicas
 // of empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
 // directory's lease and have data to flush there. It returns false after compactLate without
@@ -105,7 +97,7 @@ func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask 
 	last := state.Window{Ino: lcfs.Ino(w.Ino), Index: w.Index}
 	before, term := int64(math.MaxInt64), c.m.term
 	moved := time.Now()
-	for asked := moved; !done && time.Since(moved) < compactLate && !term.Over(); c.pause(goneEvery) {
+	for asked := moved; !done && time.Since(moved) < compactLate && !term.Over(); term.Sleep(goneEvery) {
 		live := int64(0)
 		term.View(func(v *state.View) {
 			done = v.IsIndexed()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -251,14 +252,11 @@ func (d *drain) runProofs() {
 			}
 		})
 		running.Wait()
-		wait := proveEvery
+		pause := proveEvery
 		if idle {
-			wait = max(wait, lookShare*time.Since(began))
+			pause = max(pause, lookShare*time.Since(began))
 		}
-		select {
-		case <-time.After(wait):
-		case <-d.ctx.Done():
-		}
+		_ = wait.Sleep(d.ctx, pause) // the loop ends with the context
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -87,12 +88,9 @@ func (d *spaceDemand) lastRefusal() time.Time {
 // and reports whether programs should wait for the result. Only the full servers count: programs
 // may go on deleting and writing on the others.
 func (c *compactor) tryToMakeRoom() bool {
-	select {
-	case c.refused <- struct{}{}:
-	default:
-	}
+	wait.Wake(c.refused)
 	c.m.term.Wake()
-	signal(c.m.holder.due)
+	wait.Wake(c.m.holder.due)
 	var free uint64
 	known, erasing := c.m.servers.ListServers(), c.m.holdsChunksForBackups()
 	for _, s := range c.m.Candidates() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -149,7 +150,7 @@ func (r *repairer) runRound() {
 	} else if r.rested.IsZero() {
 		r.rested = time.Now()
 		if m.backlog.Store(r.found); r.found.Fileless.Kept > 0 {
-			signal(m.keepers.due)
+			wait.Wake(m.keepers.due)
 		}
 		r.found = newBacklog()
 		maps.DeleteFunc(r.short, func(_ lcfs.ChunkID, w *shortage) bool { return w.met != r.number })
@@ -316,7 +317,7 @@ func (r *repairer) startNextStep(c *state.Chunk, w *shortage) (why WaitReason, o
 	if step.Need != placement.Repair {
 		return Nothing, false
 	}
-	if why, wait := r.mustWait(c, w, step); wait {
+	if why, must := r.mustWait(c, w, step); must {
 		return why, false
 	}
 	s := r.streams[step.Server]
@@ -356,7 +357,7 @@ func (r *repairer) planFacts(c *state.Chunk, w *shortage) (f placement.Facts) {
 }
 
 // mustWait reports whether a step of a repair has to wait, and why.
-func (r *repairer) mustWait(c *state.Chunk, w *shortage, step placement.Step) (why WaitReason, wait bool) {
+func (r *repairer) mustWait(c *state.Chunk, w *shortage, step placement.Step) (why WaitReason, must bool) {
 	writing, away := false, lcfs.ServerID("")
 	for _, p := range c.Replicas {
 		if !r.alive[p.Server] && p.State != state.ReplicaErasing {

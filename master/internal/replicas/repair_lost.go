@@ -67,7 +67,7 @@ func (k *lostChunkSearch) run() {
 			began := time.Now()
 			searched = chunks
 			k.found.Store(new(k.m.findSnapshotsUsing(chunks)))
-			k.m.compactor.pause(lookShare * time.Since(began))
+			k.m.term.Sleep(lookShare * time.Since(began))
 		}
 	}
 }

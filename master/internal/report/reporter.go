@@ -73,10 +73,8 @@ func (r *Reporter) askMasters() {
 		}
 		now := maps.Clone(known)
 		r.answers.Store(&now)
-		select {
-		case <-r.Term.Done():
+		if !r.Term.Sleep(askEvery) {
 			return
-		case <-time.After(askEvery):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -64,20 +65,20 @@ func (m *Manager) Start() {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
 	m.Term.Go(func() {
-		for wait, looked := lookEvery, (time.Time{}); ; {
+		for pause, looked := lookEvery, (time.Time{}); ; {
 			select {
 			case <-m.Term.Done():
 				return
 			case <-m.wake:
-			case <-time.After(wait):
+			case <-time.After(pause):
 			}
-			wait = lookEvery
+			pause = lookEvery
 			if now := time.Now(); now.Sub(looked) >= lookEvery {
 				looked = now
 				m.makeRoomAndFollowSchedule(now)
 			}
 			if took := m.freeOneStep(); took > 0 {
-				wait = 3 * took // leave time for other commands
+				pause = 3 * took // leave time for other commands
 			}
 		}
 	})
@@ -146,10 +147,7 @@ func (m *Manager) dropSnapshot(s state.Snapshot) error {
 		return err
 	}
 	m.log.Info("snapshot dropped", "name", s.Name, "by_itself", s.Scheduled)
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(m.wake)
 	return nil
 }
 

@@ -43,12 +43,7 @@ func (t *Term) Hosts() map[lcfs.ServerID]string {
 // master of the first release runs.
 func (t *Term) StoreHosts() {
 	h := &t.hosts
-	for {
-		select {
-		case <-t.Done():
-			return
-		case <-time.After(storeHostsEvery):
-		}
+	for t.Sleep(storeHostsEvery) {
 		h.mu.Lock()
 		unstored := maps.Clone(h.unstored)
 		h.mu.Unlock()

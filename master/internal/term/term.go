@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/secrets"
 	"lcfs/master/internal/state"
@@ -92,6 +93,9 @@ func (t *Term) Context() context.Context { return t.ctx }
 // Done returns a channel that is closed when the term is over.
 func (t *Term) Done() <-chan struct{} { return t.ctx.Done() }
 
+// Sleep waits for d, and reports false if the term ends first.
+func (t *Term) Sleep(d time.Duration) bool { return wait.Sleep(t.ctx, d) == nil }
+
 // Over reports whether the term is over.
 func (t *Term) Over() bool { return t.ctx.Err() != nil }
 
@@ -144,12 +148,7 @@ func (t *Term) Now() time.Time {
 }
 
 // Wake makes the leader's background loops run a round now.
-func (t *Term) Wake() {
-	select {
-	case t.work <- struct{}{}:
-	default:
-	}
-}
+func (t *Term) Wake() { wait.Wake(t.work) }
 
 // Work returns the channel that Wake signals.
 func (t *Term) Work() <-chan struct{} { return t.work }
