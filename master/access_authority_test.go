@@ -196,7 +196,8 @@ func TestAuthorityMissed(t *testing.T) {
 			c = *of
 		}
 	})
-	due, ended := aged(t, m, lcfs.RoleMaster, string(m.self.ID), 2), aged(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
+	due := agedIdentity(t, m, lcfs.RoleMaster, string(m.self.ID), 2)
+	ended := agedIdentity(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
 	stop()
 	if err := due.Save(c.Dir); err != nil {
 		t.Fatal(err)
@@ -226,7 +227,7 @@ func TestAuthorityKnowsIssued(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
-	f.identity = aged(t, m, lcfs.RoleClient, f.identity.ID, 2)
+	f.identity = agedIdentity(t, m, lcfs.RoleClient, f.identity.ID, 2)
 	f.connect(&wire.Hello{})
 	next, err := renew(t, m, f.identity)
 	if err != nil || next == nil {

@@ -18,8 +18,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// depart has the log say that a server has left, as at the end of a drain.
-func depart(t *testing.T, l *leader, id lcfs.ServerID) {
+// markLeft has the log say that a server has left, as at the end of a drain.
+func markLeft(t *testing.T, l *leader, id lcfs.ServerID) {
 	t.Helper()
 	var row state.Server
 	l.term.View(func(v *state.View) { row, _ = v.Server(id) })
@@ -75,7 +75,7 @@ func TestMasterThatLeft(t *testing.T) {
 		t.Fatalf("a master gets %v, %v", answer, err)
 	}
 
-	depart(t, m.leading.Load(), "master-9")
+	markLeft(t, m.leading.Load(), "master-9")
 	for what, c := range map[string]wire.AdminClient{"as before": before, "with a new connection": dial()} {
 		_, err := c.CreateToken(t.Context(), token)
 		wantOut(t, what, err)
@@ -118,7 +118,7 @@ func testNameThatLeft(t *testing.T, m *Master, network client.Network) {
 		}
 	}
 	wantOut(t, "the stream that it has",
-		attached(sync.OnceFunc(func() { depart(t, m.leading.Load(), lcfs.ServerID(old.ID)) })))
+		attached(sync.OnceFunc(func() { markLeft(t, m.leading.Load(), lcfs.ServerID(old.ID)) })))
 	wantOut(t, "another stream", attached(func() { t.Error("it is attached") }))
 
 	text, err := m.CreateToken(lcfs.RoleChunkserver, time.Minute)
@@ -163,7 +163,7 @@ func TestDrainLeader(t *testing.T) {
 	stop()
 
 	l := leader.leading.Load()
-	depart(t, l, leader.self.ID)
+	markLeft(t, l, leader.self.ID)
 	if err := l.recordOwnAddr(); err != nil { // as when it has just been elected
 		t.Error(err)
 	}

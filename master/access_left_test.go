@@ -15,7 +15,7 @@ func TestSayLeft(t *testing.T) {
 	t.Parallel()
 	m, _, masters := startThree(t, nil)
 	old := join(t, m, lcfs.RoleChunkserver, "")
-	depart(t, m.leading.Load(), lcfs.ServerID(old.ID))
+	markLeft(t, m.leading.Load(), lcfs.ServerID(old.ID))
 	for id, at := range masters {
 		conn, err := client.Network{}.DialMaster(at.Addr(), old)
 		if err != nil {

@@ -71,7 +71,7 @@ func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClie
 // A drain takes the machine's token and its keyless client, but ends no mount.
 func TestDrainTakesRights(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	for _, roles := range [][]lcfs.Role{
 		{lcfs.RoleChunkserver, lcfs.RoleClient}, {lcfs.RoleClient, lcfs.RoleChunkserver},
 	} {
@@ -83,7 +83,7 @@ func TestDrainTakesRights(t *testing.T) {
 	}
 	mounting := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
 	for _, f := range []*fakeMount{mounting.fakeMount, newMount(t, m)} { // the member's last mount is elsewhere
-		f.as(owner)
+		f.helloAs(owner)
 		awaitLastMount(t, m, f)
 	}
 	mounting.drain(t, m)
@@ -116,16 +116,16 @@ func TestMachineWithKeyAndNoMount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pretender.as(stranger) // any key gets a session while there is no volume
+	pretender.helloAs(stranger) // any key gets a session while there is no volume
 	pretender.do(end)
-	first.as(owner)
+	first.helloAs(owner)
 	first.must(putKeyring(k))
 	first.must(commit(&meta.Commit{Inodes: []meta.Inode{{Ino: lcfs.RootIno, FID: k.RootFID(),
 		Mode: meta.TypeDir | 0o755, V: 1, Parent: lcfs.RootIno, ParentFID: k.RootFID(), Auth: []byte("auth")}}}))
 	first.do(end)
-	guest, k := invite(t, m, k, owner)
+	guest, k := inviteMember(t, m, k, owner)
 	for _, f := range []*fakeMount{second.fakeMount, newMount(t, m)} {
-		f.as(guest)
+		f.helloAs(guest)
 		awaitLastMount(t, m, f)
 		f.do(end)
 	}
@@ -143,7 +143,7 @@ func TestMachineWithKeyAndNoMount(t *testing.T) {
 		t.Fatal(err)
 	}
 	boss := newMount(t, m)
-	boss.as(owner)
+	boss.helloAs(owner)
 	boss.must(putKeyring(k))
 	if err := take(second, "later"); !errors.Is(err, lcfs.AccessDenied) {
 		t.Errorf("a snapshot with a removed key: %v", err)
@@ -176,7 +176,7 @@ func TestClientLeavesWithLastServer(t *testing.T) {
 // A server's machine takes snapshots only with a key, and sees nothing once its client is shut out.
 func TestRightsOfServersMachine(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	j := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
 	asServer, asClient := dialAdminAs(t, m, j.server), dialAdminAs(t, m, j.identity)
 	take := func(c wire.AdminClient) error {
@@ -192,7 +192,7 @@ func TestRightsOfServersMachine(t *testing.T) {
 	if err := take(asClient); !errors.Is(err, lcfs.AccessDenied) {
 		t.Errorf("a snapshot of the client without a key: %v", err)
 	}
-	j.as(owner)
+	j.helloAs(owner)
 	if err := take(asClient); err != nil {
 		t.Errorf("a snapshot of the client with a key: %v", err)
 	}
@@ -217,7 +217,7 @@ func TestRightsOfServersMachine(t *testing.T) {
 
 func TestSeatOfClientThatMounted(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	j := joinMachine(t, m, lcfs.RoleClient, lcfs.RoleClient) // the first answer was lost
 	plain := newMount(t, m)                                  // a session that names no member leaves no other record
 	token := sharedToken(t, m, lcfs.RoleClient, 2)
@@ -230,7 +230,7 @@ func TestSeatOfClientThatMounted(t *testing.T) {
 	if name, err := enrolSeat(t, token, 1, lcfs.RoleClient); !errors.Is(err, lcfs.Exist) {
 		t.Errorf("another certificate during a session: %q, %v", name, err)
 	}
-	j.as(owner)
+	j.helloAs(owner)
 	awaitLastMount(t, m, j.fakeMount)
 	j.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
 	_, _, err = client.Network{}.Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")

@@ -19,8 +19,8 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-// aged returns somebody's identity as it was made years ago.
-func aged(t *testing.T, m *Master, role lcfs.Role, id string, years time.Duration) *pki.Identity {
+// agedIdentity returns somebody's identity as it was made years ago.
+func agedIdentity(t *testing.T, m *Master, role lcfs.Role, id string, years time.Duration) *pki.Identity {
 	t.Helper()
 	i, err := m.authority.Secrets().CA.NewIdentity(role, id, time.Now().Add(-years*year))
 	if err != nil {
@@ -51,10 +51,10 @@ func TestRenew(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	for id, role := range map[string]lcfs.Role{join(t, m, lcfs.RoleChunkserver, "").ID: lcfs.RoleChunkserver,
 		join(t, m, lcfs.RoleClient, "").ID: lcfs.RoleClient} {
-		if got, err := renew(t, m, aged(t, m, role, id, 0)); err != nil || got != nil {
+		if got, err := renew(t, m, agedIdentity(t, m, role, id, 0)); err != nil || got != nil {
 			t.Errorf("%s, new: %d bytes, %v", id, len(got), err)
 		}
-		old := aged(t, m, role, id, 2)
+		old := agedIdentity(t, m, role, id, 2)
 		for range 2 { // the first answer may have been lost
 			if got, err := renew(t, m, old); err != nil || got == nil {
 				t.Errorf("%s, two years old: %d bytes, %v", id, len(got), err)
@@ -68,7 +68,7 @@ func TestRenew(t *testing.T) {
 		}
 	}
 	join(t, m, lcfs.RoleMaster, "master-9")
-	if got, err := renew(t, m, aged(t, m, lcfs.RoleMaster, "master-9", 2)); got != nil ||
+	if got, err := renew(t, m, agedIdentity(t, m, lcfs.RoleMaster, "master-9", 2)); got != nil ||
 		!errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a master: %d bytes, %v", len(got), err)
 	}
@@ -91,7 +91,7 @@ func TestReturn(t *testing.T) {
 		}
 		return token
 	}
-	old, first := aged(t, m, lcfs.RoleChunkserver, id, 11), token()
+	old, first := agedIdentity(t, m, lcfs.RoleChunkserver, id, 11), token()
 	if _, err := renew(t, m, old); err == nil {
 		t.Error("it is renewed without a token")
 	}
@@ -105,7 +105,7 @@ func TestReturn(t *testing.T) {
 	if _, _, err := (client.Network{}).Rejoin(t.Context(), first, old); !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("with a used token: %v", err)
 	}
-	depart(t, m.leading.Load(), lcfs.ServerID(id))
+	markLeft(t, m.leading.Load(), lcfs.ServerID(id))
 	_, _, err = client.Network{}.Rejoin(t.Context(), token(), old)
 	wantOut(t, "it has left", err)
 }
@@ -130,7 +130,7 @@ func TestChunkserverReturns(t *testing.T) {
 	if err := join(); !errors.Is(err, lcfs.Exist) {
 		t.Errorf("it joins twice: %v", err)
 	}
-	if err := aged(t, m, lcfs.RoleChunkserver, "chunkserver-1", 11).Save(c.Disks[0]); err != nil {
+	if err := agedIdentity(t, m, lcfs.RoleChunkserver, "chunkserver-1", 11).Save(c.Disks[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := chunkserver.Run(t.Context(), c, nil); !errors.Is(err, pki.ErrEnded) {
@@ -154,7 +154,7 @@ func TestOwnCertificate(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t)
 	m, stop := startNew(t, c)
-	old := aged(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
+	old := agedIdentity(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
 	stop()
 	if err := old.Save(c.Dir); err != nil {
 		t.Fatal(err)
@@ -174,8 +174,8 @@ func TestLateCertificates(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
 	server, mount := prepareServer(t, m, "cs-1"), newMount(t, m)
-	server.identity, mount.identity = aged(t, m, lcfs.RoleChunkserver, "cs-1", 9),
-		aged(t, m, lcfs.RoleClient, mount.identity.ID, 9)
+	server.identity, mount.identity = agedIdentity(t, m, lcfs.RoleChunkserver, "cs-1", 9),
+		agedIdentity(t, m, lcfs.RoleClient, mount.identity.ID, 9)
 	server.attach(m, 1)
 	mount.connect(&wire.Hello{})
 	named := func() (names []string) {
@@ -197,7 +197,7 @@ func TestLateCertificates(t *testing.T) {
 	if got := named(); !slices.Equal(got, []string{"cs-1", "the"}) { // mount
 		t.Errorf("named are %q", got)
 	}
-	if _, err := renew(t, m, aged(t, m, lcfs.RoleChunkserver, "cs-1", 0)); err != nil {
+	if _, err := renew(t, m, agedIdentity(t, m, lcfs.RoleChunkserver, "cs-1", 0)); err != nil {
 		t.Fatal(err)
 	}
 	if got := named(); !slices.Equal(got, []string{"the"}) {

@@ -22,7 +22,7 @@ import (
 // none. The master keeps next to nothing of it and ends the connection.
 func TestStrangersCalls(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
-	before := heap()
+	before := heapInUse()
 	conn, err := tls.Dial("tcp", m.Addr(), pki.EnrolTLS(pki.Fingerprint(m.self.Dir.Identity.CA)))
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestStrangersCalls(t *testing.T) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the master keeps the connection")
 	}
-	if now := heap(); now > before+4<<20 {
+	if now := heapInUse(); now > before+4<<20 {
 		t.Errorf("the heap has %d KiB, %d before", now>>10, before>>10)
 	}
 }

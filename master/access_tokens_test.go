@@ -136,7 +136,7 @@ func TestSeatsAreForgotten(t *testing.T) {
 // first release, which could remove files.
 func TestMachineWithoutKey(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
 	var err error
 	f.identity, _, err = client.Network{}.Enrol(t.Context(), sharedToken(t, m, lcfs.RoleMachine, 1), lcfs.RoleClient,
@@ -147,7 +147,7 @@ func TestMachineWithoutKey(t *testing.T) {
 	if d := f.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
 		t.Errorf("without a key: %v", d)
 	}
-	if d := f.as(owner); d.Kind != 0 {
+	if d := f.helloAs(owner); d.Kind != 0 {
 		t.Errorf("with a key: %v", d)
 	}
 }

@@ -74,13 +74,13 @@ type heapPeak struct {
 
 func (h *heapPeak) Write(p []byte) (int, error) {
 	if h.written/(8<<20) != (h.written+len(p))/(8<<20) {
-		h.most = max(h.most, heap())
+		h.most = max(h.most, heapInUse())
 	}
 	h.written += len(p)
 	return len(p), nil
 }
 
-func heap() uint64 {
+func heapInUse() uint64 {
 	runtime.GC()
 	var s runtime.MemStats
 	runtime.ReadMemStats(&s)
@@ -101,7 +101,7 @@ func TestBackupMemory(t *testing.T) {
 	var file heapPeak
 	var before uint64
 	waitFor(t, "the state to be on its disk", func() bool {
-		before = heap()
+		before = heapInUse()
 		return before < 2*names*size
 	})
 	if err := admin.Backup(m.self, &file); err != nil {
@@ -120,7 +120,7 @@ func TestRestoreLeftName(t *testing.T) {
 	f.connect(&wire.Hello{})
 	owner := f.format()
 	join(t, m, lcfs.RoleMaster, "master-9")
-	depart(t, m.leading.Load(), "master-9")
+	markLeft(t, m.leading.Load(), "master-9")
 	var file bytes.Buffer
 	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
@@ -210,7 +210,7 @@ func TestRefusedBackups(t *testing.T) {
 // bytes that only the masters had.
 func TestRestoreOpenChunks(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	w.write(100_000, false)
 	w.redo = true
 	w.write(10_000, false)
@@ -231,5 +231,5 @@ func TestRestoreOpenChunks(t *testing.T) {
 	waitFor(t, "copies that wait",
 		func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
 	w.ahead.Add(int64(2 * replicas.RepairDelay))
-	w.healthy(2)
+	w.awaitHealthy(2)
 }

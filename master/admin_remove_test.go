@@ -13,11 +13,11 @@ import (
 // one another. Where it has the only copy of a chunk that has to be said.
 func TestRemove(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 2)
+	w := newCheckedCluster(t, 3, 2)
 	for range 6 {
 		w.write(100_000, true)
 	}
-	w.healthy(2)
+	w.awaitHealthy(2)
 	l := w.m.leading.Load()
 	for id, want := range map[lcfs.ServerID]lcfs.Kind{w.m.self.ID: lcfs.Invalid, "nobody": lcfs.NotFound} {
 		if _, err := l.admin.Remove(t.Context(), id, true); lcfs.KindOf(err) != want {
@@ -32,7 +32,7 @@ func TestRemove(t *testing.T) {
 		l.admin.Term.View(func(v *state.View) { none = len(v.ChunksOn("cs-0", 0, 1)) == 0 })
 		return none
 	})
-	w.healthy(2)
+	w.awaitHealthy(2)
 	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
 	if _, err := l.admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("once more: %v", err)

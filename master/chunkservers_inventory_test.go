@@ -82,8 +82,8 @@ func (s *fakeServer) fill(f *fakeMount, row *wire.ChunkRow) (k meta.ChunkCommit)
 	s.t.Helper()
 	block := bytes.Repeat([]byte{7}, 100)
 	length := uint32(lcfs.ChunkHeaderSize + len(block))
-	k = meta.ChunkCommit{Chunk: lcfs.ChunkID(row.Id), Length: length, Root: written(row.Header, block), Synced: length,
-		SyncedRoot: written(row.Header, block)}
+	k = meta.ChunkCommit{Chunk: lcfs.ChunkID(row.Id), Length: length, Root: chunkRootOf(row.Header, block),
+		Synced: length, SyncedRoot: chunkRootOf(row.Header, block)}
 	k.Receipts = [][]byte{s.receipt(row, int(length), k.Root)}
 	root, _ := f.inode(lcfs.RootIno)
 	c := create(root, f.newRange(), "file")

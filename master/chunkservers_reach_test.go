@@ -15,8 +15,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// places reports whether any of some new chunks gets a replica on a server. Each must get two.
-func (f *fakeMount) places(server string) bool {
+// getsReplicaOn reports whether any of some new chunks gets a replica on a server. Each must get
+// two.
+func (f *fakeMount) getsReplicaOn(server string) bool {
 	f.t.Helper()
 	for range 30 {
 		d := f.openChunk()
@@ -69,18 +70,18 @@ func TestUnreachedServer(t *testing.T) {
 		!strings.Contains(r.What, "but cs-1 and the mount here:/mnt/test cannot connect") {
 		t.Errorf("%s, cs-0 is %s: %+v", s.Health, s.Chunkservers[0].State, s.Reasons)
 	}
-	if !f.places("cs-0") {
+	if !f.getsReplicaOn("cs-0") {
 		t.Error("a mount and one server keep chunks away from cs-0")
 	}
 
 	lies = nil
 	report(2, "cs-0")
 	await(2, 0)
-	if f.places("cs-0") {
+	if f.getsReplicaOn("cs-0") {
 		t.Error("cs-0 gets chunks, although two servers cannot connect to it")
 	}
 	servers[2].usage.Store(&wire.Usage{Capacity: 10 << 30, Unreached: []string{"cs-0"}}) // full
-	waitFor(t, "chunks to use cs-0 for lack of others", func() bool { return f.places("cs-0") })
+	waitFor(t, "chunks to use cs-0 for lack of others", func() bool { return f.getsReplicaOn("cs-0") })
 
 	// A mount that keeps failing on cs-0 gets rid of it, as of any other server. Only the full
 	// server is then left for the second replica.

@@ -44,17 +44,17 @@ func launch(t *testing.T, c Config) (wait func() *Master) {
 	}
 }
 
-// note makes a change that can be found again.
-func note(t *testing.T, text string, masters ...*Master) {
+// writeMarker makes a change that can be found again.
+func writeMarker(t *testing.T, text string, masters ...*Master) {
 	t.Helper()
 	waitFor(t, "a change", func() bool {
-		_, err := leading(t, masters...).settle(&state.RecordEvents{Events: []state.Event{{Kind: "test", Text: text,
+		_, err := awaitLeading(t, masters...).settle(&state.RecordEvents{Events: []state.Event{{Kind: "test", Text: text,
 			At: time.Now().UnixNano()}}})
 		return err == nil
 	})
 }
 
-func noted(m *Master, text string) (yes bool) {
+func hasMarker(m *Master, text string) (yes bool) {
 	m.self.State.View(func(v *state.View) {
 		for _, e := range v.Events(0, 1000) {
 			yes = yes || e.Text == text
@@ -94,8 +94,8 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 	return first, configs, stops, owner
 }
 
-// leading waits until one of them leads.
-func leading(t *testing.T, masters ...*Master) (l *leader) {
+// awaitLeading waits until one of them leads.
+func awaitLeading(t *testing.T, masters ...*Master) (l *leader) {
 	t.Helper()
 	waitFor(t, "a leader", func() bool {
 		for _, m := range masters {
@@ -141,14 +141,14 @@ func TestMasterParts(t *testing.T) {
 		t.Fatalf("%s, %v", out, err)
 	}
 	again, stop := start(t, configs[1])
-	note(t, "first", first, again) // either may lead now
-	waitFor(t, "master-1 to have the change", func() bool { return noted(first, "first") })
+	writeMarker(t, "first", first, again) // either may lead now
+	waitFor(t, "master-1 to have the change", func() bool { return hasMarker(first, "first") })
 	stop()
 	stops[0]()
 	configs[1].Dir = old
 	second, third := launch(t, configs[1]), launch(t, configs[2])
 	others := []*Master{second(), third()}
-	note(t, "second", others...)
+	writeMarker(t, "second", others...)
 
 	launch(t, configs[0])
 	var file string
@@ -190,7 +190,7 @@ func TestMasterParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored, _ := start(t, c)
-	if !noted(restored, "first") || noted(restored, "second") {
+	if !hasMarker(restored, "first") || hasMarker(restored, "second") {
 		t.Error("the file has another state than the master had")
 	}
 }

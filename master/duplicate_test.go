@@ -70,9 +70,9 @@ func TestCopiedChunkserver(t *testing.T) {
 	for _, advertised := range []bool{false, true} {
 		t.Run(map[bool]string{false: "own address", true: "same address"}[advertised], func(t *testing.T) {
 			t.Parallel()
-			w := newWard(t, 0, 1)
+			w := newCheckedCluster(t, 0, 1)
 			w.add(filepath.Join(t.TempDir(), "a"))
-			w.halt(0)
+			w.stopServer(0)
 			c := w.servers[0].cfg
 			c.Disks, c.Listen = []string{copyOf(t, c.Disks[0])}, cluster.FreeAddress()
 			w.start(0)
@@ -95,7 +95,7 @@ func TestCopiedChunkserver(t *testing.T) {
 					stop()
 				}
 			}
-			w.halt(0)
+			w.stopServer(0)
 			select {
 			case <-serves:
 			case <-time.After(patience):
@@ -167,8 +167,8 @@ func TestCopiedMaster(t *testing.T) {
 	stopCopy()
 	stopOriginal()
 	moved, _ := start(t, other)
-	note(t, "moved", first, moved)
-	waitFor(t, "the moved master to follow", func() bool { return noted(moved, "moved") })
+	writeMarker(t, "moved", first, moved)
+	waitFor(t, "the moved master to follow", func() bool { return hasMarker(moved, "moved") })
 	startDuplicateMaster(t, original, other.Listen)
 	want(other, original)
 }

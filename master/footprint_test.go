@@ -85,8 +85,8 @@ func (c *rawCaller) begin(method string, size int) {
 	}
 }
 
-// lives reports whether the master has read all that was sent, and keeps the connection.
-func (c *rawCaller) lives(t *testing.T) bool {
+// isConnected reports whether the master has read all that was sent, and keeps the connection.
+func (c *rawCaller) isConnected(t *testing.T) bool {
 	t.Helper()
 	c.ping(false, [8]byte{})
 	select {
@@ -108,7 +108,7 @@ func TestUnfinishedMessages(t *testing.T) {
 		identity, kept := join(t, m, role, ""), 0
 		for range fit + 1 {
 			c := dialRaw(t, m, identity)
-			if c.begin(method, size); c.lives(t) {
+			if c.begin(method, size); c.isConnected(t) {
 				kept++
 			}
 		}
@@ -125,7 +125,7 @@ func TestUnfinishedMessages(t *testing.T) {
 // cluster share a certificate.
 func TestCallsOfOneCertificate(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	member := newMount(t, m)
 	flood := func(identity *pki.Identity) (cut bool) {
 		for range 40 {
@@ -133,7 +133,7 @@ func TestCallsOfOneCertificate(t *testing.T) {
 			for range 64 {
 				c.begin(wire.Admin_Status_FullMethodName, 0)
 			}
-			if !c.lives(t) {
+			if !c.isConnected(t) {
 				return true
 			}
 		}
@@ -144,7 +144,7 @@ func TestCallsOfOneCertificate(t *testing.T) {
 	}
 	last := newMount(t, m)
 	for _, f := range []*fakeMount{member, last} {
-		f.as(owner)
+		f.helloAs(owner)
 		awaitLastMount(t, m, f)
 	}
 	if flood(member.identity) {
@@ -171,7 +171,7 @@ func TestSizeOfDecodedMessages(t *testing.T) {
 		t.Skip("with the race detector, one such message keeps its stream silent for too long")
 	}
 	t.Parallel()
-	m, _, _ := volume(t)
+	m, _, _ := startWithVolume(t)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	get := func(names int) (answered bool) {
@@ -196,7 +196,7 @@ func TestQueuesOfOneCertificate(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	holder := newMount(t, m)
 	holder.connect(&wire.Hello{})
-	if holder.hear().GetGrant() == nil { // all requests of other mounts wait for this lease
+	if holder.awaitUnasked().GetGrant() == nil { // all requests of other mounts wait for this lease
 		t.Fatal("a lone mount got no lease")
 	}
 	identity := join(t, m, lcfs.RoleClient, "")
@@ -216,7 +216,7 @@ func TestQueuesOfOneCertificate(t *testing.T) {
 
 func TestSessionsWithoutKey(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	identity := join(t, m, lcfs.RoleClient, "")
 	mount := func() *fakeMount {
 		return &fakeMount{t: t, identity: identity, addr: m.Addr(), sid: lcfs.NewSessionID()}
@@ -243,7 +243,7 @@ func TestSessionsWithoutKey(t *testing.T) {
 	if _, err := io.ReadFull(lane, make([]byte, 1)); err == nil {
 		t.Error("a session without a key has a lane")
 	}
-	if d := mount().as(owner); d.Kind != 0 {
+	if d := mount().helloAs(owner); d.Kind != 0 {
 		t.Errorf("one more with a key: %v", d)
 	}
 	m.leading.Load().mounts.End(f.sid, "the test says so")

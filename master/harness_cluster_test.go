@@ -24,8 +24,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// ward is a master with real chunkservers, and a mount that writes chunks.
-type ward struct {
+// checkedCluster is a master with real chunkservers, and a mount that writes chunks.
+type checkedCluster struct {
 	t       *testing.T
 	m       *Master
 	stop    func() // ends m
@@ -47,11 +47,11 @@ type realServer struct {
 	stop func() // nil while it does not run
 }
 
-func newWard(t *testing.T, servers, replicas int) *ward {
+func newCheckedCluster(t *testing.T, servers, replicas int) *checkedCluster {
 	t.Helper()
 	c := testConfig(t)
 	c.Replicas = replicas
-	w := &ward{t: t, made: map[uint64]*meta.Commit{}}
+	w := &checkedCluster{t: t, made: map[uint64]*meta.Commit{}}
 	c.now = func() time.Time {
 		if at := w.stands.Load(); at != nil {
 			return *at
@@ -76,7 +76,7 @@ func newWard(t *testing.T, servers, replicas int) *ward {
 }
 
 // add has another chunkserver join.
-func (w *ward) add(disks ...string) {
+func (w *checkedCluster) add(disks ...string) {
 	t, i := w.t, len(w.servers)
 	t.Helper()
 	s := &realServer{cfg: chunkserver.Default()}
@@ -95,7 +95,7 @@ func (w *ward) add(disks ...string) {
 	w.start(i)
 }
 
-func (w *ward) start(i int) {
+func (w *checkedCluster) start(i int) {
 	w.t.Helper()
 	s := w.servers[i]
 	ctx, cancel := context.WithCancel(context.Background())
@@ -116,7 +116,7 @@ func (w *ward) start(i int) {
 }
 
 // write makes a file with a chunk of its own and closes that, if closed is set.
-func (w *ward) write(size int, closed bool) uint64 {
+func (w *checkedCluster) write(size int, closed bool) uint64 {
 	w.t.Helper()
 	d := w.mount.openChunk()
 	if d.Kind != 0 {
@@ -136,7 +136,7 @@ func (w *ward) write(size int, closed bool) uint64 {
 	block := make([]byte, size+lcfs.BlockOverhead)
 	_, _ = rand.NewChaCha8([32]byte{byte(row.Id)}).Read(block)
 	length := lcfs.ChunkHeaderSize + len(block)
-	sum := written(row.Header, block)
+	sum := chunkRootOf(row.Header, block)
 	chain, err := w.data.Open(w.t.Context(), row)
 	if err != nil {
 		w.t.Fatal(err)
@@ -173,9 +173,9 @@ func (w *ward) write(size int, closed bool) uint64 {
 	return row.Id
 }
 
-// healthy waits until every chunk has exactly so many replicas, all good, on servers that run,
+// awaitHealthy waits until every chunk has exactly so many replicas, all good, on servers that run,
 // and right on their disks.
-func (w *ward) healthy(replicas int) {
+func (w *checkedCluster) awaitHealthy(replicas int) {
 	w.t.Helper()
 	var sick []string
 	defer func() {
@@ -184,13 +184,13 @@ func (w *ward) healthy(replicas int) {
 		}
 	}()
 	waitFor(w.t, "healthy chunks", func() bool {
-		sick = w.sick(replicas)
+		sick = w.listUnhealthy(replicas)
 		return len(sick) == 0
 	})
 }
 
-// sick names what keeps chunks from being healthy.
-func (w *ward) sick(replicas int) (list []string) {
+// listUnhealthy names what keeps chunks from being healthy.
+func (w *checkedCluster) listUnhealthy(replicas int) (list []string) {
 	rows := w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks
 	for _, row := range rows {
 		for _, r := range row.Replicas {
@@ -204,13 +204,13 @@ func (w *ward) sick(replicas int) (list []string) {
 		list = append(list, fmt.Sprintf("%d damaged, %d of %d there", n, len(rows), len(w.chunks)))
 	}
 	if len(list) == 0 {
-		list = w.wrong()
+		list = w.listWrongReplicas()
 	}
 	return list
 }
 
-// wrong reads every replica from its disk and names those that differ.
-func (w *ward) wrong() (list []string) {
+// listWrongReplicas reads every replica from its disk and names those that differ.
+func (w *checkedCluster) listWrongReplicas() (list []string) {
 	w.t.Helper()
 	w.data.SetServers(w.mount.servers.Load())
 	for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
@@ -224,16 +224,16 @@ func (w *ward) wrong() (list []string) {
 	return list
 }
 
-func (w *ward) server(id string) *realServer { return w.servers[id[len(id)-1]-'0'] }
+func (w *checkedCluster) server(id string) *realServer { return w.servers[id[len(id)-1]-'0'] }
 
-// halt ends a server.
-func (w *ward) halt(i int) {
+// stopServer ends a server.
+func (w *checkedCluster) stopServer(i int) {
 	w.servers[i].stop()
 	w.servers[i].stop = nil
 }
 
 // files returns the chunk's files on a server, data first.
-func (w *ward) files(i int, chunk uint64) (paths []string) {
+func (w *checkedCluster) files(i int, chunk uint64) (paths []string) {
 	w.t.Helper()
 	for _, ext := range []string{"chunk", "leaves"} {
 		for _, disk := range w.servers[i].cfg.Disks {
@@ -250,7 +250,7 @@ func (w *ward) files(i int, chunk uint64) (paths []string) {
 	return paths
 }
 
-func (w *ward) change(path string, f func(b []byte) []byte) {
+func (w *checkedCluster) change(path string, f func(b []byte) []byte) {
 	w.t.Helper()
 	b, err := os.ReadFile(path)
 	if err == nil {
@@ -263,7 +263,7 @@ func (w *ward) change(path string, f func(b []byte) []byte) {
 
 // remove deletes the file of a chunk, which is the only one in it, and waits until no server has
 // the chunk.
-func (w *ward) remove(chunk uint64) {
+func (w *checkedCluster) remove(chunk uint64) {
 	w.t.Helper()
 	w.unlink(chunk)
 	waitFor(w.t, "the chunk to be gone",
@@ -271,7 +271,7 @@ func (w *ward) remove(chunk uint64) {
 }
 
 // unlink deletes the file of a chunk.
-func (w *ward) unlink(chunk uint64) {
+func (w *checkedCluster) unlink(chunk uint64) {
 	w.t.Helper()
 	w.chunks = slices.DeleteFunc(w.chunks, func(id uint64) bool { return id == chunk })
 	made := w.made[chunk]

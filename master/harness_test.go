@@ -247,8 +247,8 @@ func (f *fakeMount) next() *wire.Down {
 	return nil
 }
 
-// hear waits for an unasked message.
-func (f *fakeMount) hear() *wire.Down {
+// awaitUnasked waits for an unasked message.
+func (f *fakeMount) awaitUnasked() *wire.Down {
 	f.t.Helper()
 	select {
 	case d := <-f.unasked:
@@ -304,8 +304,7 @@ func commit(c *meta.Commit) *wire.Command {
 	return &wire.Command{Body: &wire.Command_Commit{Commit: c.Append(nil)}}
 }
 
-// format makes the volume: its keyring and the root directory.
-// format makes a volume and gives its owner.
+// format makes the volume, with its keyring and the root directory, and returns its owner.
 func (f *fakeMount) format() *keys.Identity {
 	f.t.Helper()
 	id, err := keys.NewIdentity()
@@ -434,13 +433,13 @@ func (s *fakeServer) attach(m *Master, boot uint64) {
 		s.t.Fatalf("%v, %v", first, wire.FromStatus(err))
 	}
 	keys := make(chan struct{})
-	go s.live(ctx, stream)
-	go s.obey(stream, sync.OnceFunc(func() { close(keys) }))
+	go s.sendHeartbeats(ctx, stream)
+	go s.handleOrders(stream, sync.OnceFunc(func() { close(keys) }))
 	<-keys
 }
 
-// live is the heartbeat.
-func (s *fakeServer) live(ctx context.Context, stream grpc.BidiStreamingClient[wire.Report, wire.Order]) {
+// sendHeartbeats is the heartbeat.
+func (s *fakeServer) sendHeartbeats(ctx context.Context, stream grpc.BidiStreamingClient[wire.Report, wire.Order]) {
 	for ctx.Err() == nil && !s.mute {
 		s.sending.Lock()
 		_ = stream.Send(&wire.Report{Body: &wire.Report_Usage{Usage: s.usage.Load()}})
@@ -449,7 +448,7 @@ func (s *fakeServer) live(ctx context.Context, stream grpc.BidiStreamingClient[w
 	}
 }
 
-func (s *fakeServer) obey(stream grpc.BidiStreamingClient[wire.Report, wire.Order], ready func()) {
+func (s *fakeServer) handleOrders(stream grpc.BidiStreamingClient[wire.Report, wire.Order], ready func()) {
 	for {
 		o, err := stream.Recv()
 		if err != nil {
@@ -531,8 +530,8 @@ func (s *fakeServer) order() *wire.Order {
 	return nil
 }
 
-// written returns the root of a chunk's file with that content behind the header.
-func written(header, content []byte) lcfs.Hash {
+// chunkRootOf returns the root of a chunk's file with that content behind the header.
+func chunkRootOf(header, content []byte) lcfs.Hash {
 	tree := merkle.NewTree(merkle.BLAKE3)
 	tree.Write(header)
 	tree.Write(content)

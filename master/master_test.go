@@ -276,7 +276,7 @@ func TestMasterMoves(t *testing.T) {
 		&wire.EnrolRequest{Addr: addr, RaftId: masters["master-2"].self.Node.Peer()}); err != nil {
 		t.Fatal(err)
 	}
-	for !slices.Contains(f.hear().GetWelcome().GetMasters(), addr) {
+	for !slices.Contains(f.awaitUnasked().GetWelcome().GetMasters(), addr) {
 	}
 	waitFor(t, "the chunkserver told", func() bool { return slices.Contains(s.attached.Load().GetMasters(), addr) })
 	if b, err := m.askStatus(t.Context()); err != nil || !strings.Contains(string(b), `"addr":"`+addr+`"`) {

@@ -90,9 +90,9 @@ func TestStrangersKeyring(t *testing.T) {
 // them, and the masters take the last.
 func TestKeyringCatchesUp(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
+	m, k, owner := startWithVolume(t)
 	f := newMount(t, m)
-	f.as(owner)
+	f.helloAs(owner)
 	named := func() bool {
 		s := m.leading.Load().reporter.Status()
 		return slices.ContainsFunc(s.Reasons, func(r status.Reason) bool {

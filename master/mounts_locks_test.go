@@ -28,7 +28,7 @@ func TestLockLeaseIsKept(t *testing.T) {
 			Lock: &wire.Lock{Ino: 5, Length: 1}}}})
 	}
 	try()
-	for holder.hear().GetRecallLocks().GetIno() != 5 {
+	for holder.awaitUnasked().GetRecallLocks().GetIno() != 5 {
 	}
 	if d := other.next(); lcfs.Kind(d.Kind) != lcfs.Locked {
 		t.Errorf("while the lease is kept: %v", d)

@@ -16,17 +16,17 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// as says hello with a claim signed by id.
-func (f *fakeMount) as(id *keys.Identity) *wire.Down { return f.with(id, &wire.Hello{}) }
+// helloAs says hello with a claim signed by id.
+func (f *fakeMount) helloAs(id *keys.Identity) *wire.Down { return f.helloWith(id, &wire.Hello{}) }
 
-func (f *fakeMount) with(id *keys.Identity, h *wire.Hello) *wire.Down {
+func (f *fakeMount) helloWith(id *keys.Identity, h *wire.Hello) *wire.Down {
 	f.t.Helper()
 	h.Member, h.Proof = id.Sign(keys.Claim{CID: f.identity.CID, Session: f.sid, Machine: f.identity.ID})
 	return f.connect(h)
 }
 
-// volume returns a master with a volume, the keyring and the key of whoever made it.
-func volume(t *testing.T) (*Master, *keys.Keyring, *keys.Identity) {
+// startWithVolume returns a master with a volume, the keyring and the key of whoever made it.
+func startWithVolume(t *testing.T) (*Master, *keys.Keyring, *keys.Identity) {
 	t.Helper()
 	m, _ := startNew(t, testConfig(t))
 	maker := newMount(t, m)
@@ -56,8 +56,8 @@ func (f *fakeMount) fencedSoon() {
 	}
 }
 
-// invite lets a new member into the volume, and gives the next keyring.
-func invite(t *testing.T, m *Master, k *keys.Keyring, owner *keys.Identity) (*keys.Identity, *keys.Keyring) {
+// inviteMember lets a new member into the volume, and gives the next keyring.
+func inviteMember(t *testing.T, m *Master, k *keys.Keyring, owner *keys.Identity) (*keys.Identity, *keys.Keyring) {
 	t.Helper()
 	guest, err := keys.NewIdentity()
 	if err != nil {
@@ -67,7 +67,7 @@ func invite(t *testing.T, m *Master, k *keys.Keyring, owner *keys.Identity) (*ke
 		t.Fatal(err)
 	}
 	boss := newMount(t, m)
-	boss.as(owner)
+	boss.helloAs(owner)
 	boss.must(putKeyring(k))
 	boss.must(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
 	return guest, k
@@ -86,16 +86,16 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // TestMembersOnly changes a volume's key and takes one of its three members out.
 func TestMembersOnly(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
+	m, k, owner := startWithVolume(t)
 	var guests [2]*keys.Identity
 	for i := range guests {
-		guests[i], k = invite(t, m, k, owner)
+		guests[i], k = inviteMember(t, m, k, owner)
 	}
 	boss, stays, leaves, old, absent := newMount(t, m), newMount(t, m), newMount(t, m), newMount(t, m), newMount(t, m)
 	as := []*keys.Identity{owner, guests[0], guests[1], guests[1]}
 	for i, f := range []*fakeMount{boss, stays, leaves, absent} {
 		// the first may get the lease on the volume, and has to work
-		if d := f.as(as[i]); d.Kind != 0 || !d.GetWelcome().Members {
+		if d := f.helloAs(as[i]); d.Kind != 0 || !d.GetWelcome().Members {
 			t.Fatalf("a member is refused: %v", d)
 		}
 	}
@@ -111,7 +111,7 @@ func TestMembersOnly(t *testing.T) {
 	boss.must(putKeyring(next))
 	leaves.fencedSoon()
 	old.fencedSoon()
-	told := stays.hear().GetWelcome()
+	told := stays.awaitUnasked().GetWelcome()
 	if got, err := keys.ParseKeyring(told.GetKeyring()); err != nil || got.Serial() != next.Serial() ||
 		len(told.Masters) == 0 {
 		t.Errorf("the other member hears of %v, %v", told, err)
@@ -121,19 +121,19 @@ func TestMembersOnly(t *testing.T) {
 		again *fakeMount // nil: in a new session
 		want  lcfs.Kind
 	}{
-		"who was taken out": {func(f *fakeMount) *wire.Down { return f.as(guests[1]) }, nil,
+		"who was taken out": {func(f *fakeMount) *wire.Down { return f.helloAs(guests[1]) }, nil,
 			lcfs.Unauthenticated},
-		"the same in a session of before": {func(f *fakeMount) *wire.Down { return f.as(guests[1]) }, absent,
+		"the same in a session of before": {func(f *fakeMount) *wire.Down { return f.helloAs(guests[1]) }, absent,
 			lcfs.Unauthenticated},
 		"the same, which had leases": {func(f *fakeMount) *wire.Down {
-			return f.with(guests[1],
+			return f.helloWith(guests[1],
 				&wire.Hello{Lease: 1})
 		}, nil, lcfs.Fenced},
 		"somebody who does not say who": {func(f *fakeMount) *wire.Down { return f.connect(&wire.Hello{}) }, nil,
 			lcfs.VersionMismatch},
-		"with the signature of another": {func(f *fakeMount) *wire.Down { return f.claims(guests[0], guests[1]) },
+		"with the signature of another": {func(f *fakeMount) *wire.Down { return f.helloWithForgedClaim(guests[0], guests[1]) },
 			nil, lcfs.Unauthenticated},
-		"with what a member once has said": {func(f *fakeMount) *wire.Down { return f.repeats(stays, guests[0]) }, nil,
+		"with what a member once has said": {func(f *fakeMount) *wire.Down { return f.helloWithClaimOf(stays, guests[0]) }, nil,
 			lcfs.Unauthenticated},
 	} {
 		f := c.again
@@ -144,21 +144,21 @@ func TestMembersOnly(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, d, c.want)
 		}
 	}
-	if d := newMount(t, m).as(guests[0]); d.Kind != 0 {
+	if d := newMount(t, m).helloAs(guests[0]); d.Kind != 0 {
 		t.Errorf("who has stayed gets no new session: %v", d)
 	}
 }
 
-// claims says hello with the key of one and the signature of another.
-func (f *fakeMount) claims(key, by *keys.Identity) *wire.Down {
+// helloWithForgedClaim says hello with the key of one and the signature of another.
+func (f *fakeMount) helloWithForgedClaim(key, by *keys.Identity) *wire.Down {
 	c := keys.Claim{CID: f.identity.CID, Session: f.sid, Machine: f.identity.ID}
 	member, _ := key.Sign(c)
 	_, proof := by.Sign(c)
 	return f.connect(&wire.Hello{Member: member, Proof: proof})
 }
 
-// repeats says hello with the claim of another mount.
-func (f *fakeMount) repeats(other *fakeMount, id *keys.Identity) *wire.Down {
+// helloWithClaimOf says hello with the claim of another mount.
+func (f *fakeMount) helloWithClaimOf(other *fakeMount, id *keys.Identity) *wire.Down {
 	member, proof := id.Sign(keys.Claim{CID: f.identity.CID, Session: other.sid, Machine: other.identity.ID})
 	return f.connect(&wire.Hello{Member: member, Proof: proof})
 }
@@ -167,12 +167,12 @@ func (f *fakeMount) repeats(other *fakeMount, id *keys.Identity) *wire.Down {
 // changed for the first time.
 func TestStrangerInVolume(t *testing.T) {
 	t.Parallel()
-	m, k, _ := volume(t)
+	m, k, _ := startWithVolume(t)
 	stranger, err := keys.NewIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newMount(t, m).as(stranger)
+	d := newMount(t, m).helloAs(stranger)
 	if d.Kind != uint32(lcfs.Unauthenticated) {
 		t.Fatalf("a stranger gets %v", d)
 	}
@@ -188,7 +188,7 @@ func TestStrangerInVolume(t *testing.T) {
 // TestRestoreMembers restores masters from a backup that is older than the last change of the key.
 func TestRestoreMembers(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
+	m, k, owner := startWithVolume(t)
 	leaver, err := keys.NewIdentity()
 	if err != nil {
 		t.Fatal(err)
@@ -197,7 +197,7 @@ func TestRestoreMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	boss := newMount(t, m)
-	boss.as(owner)
+	boss.helloAs(owner)
 	boss.must(putKeyring(k))
 	var file bytes.Buffer
 	if err := admin.Backup(m.self, &file); err != nil {
@@ -212,16 +212,16 @@ func TestRestoreMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, _ := start(t, c)
-	if d := newMount(t, again).as(leaver); d.Kind != uint32(lcfs.Unauthenticated) {
+	if d := newMount(t, again).helloAs(leaver); d.Kind != uint32(lcfs.Unauthenticated) {
 		t.Errorf("who was taken out gets %v", d)
 	}
-	if d := newMount(t, again).as(owner); d.Kind != 0 {
+	if d := newMount(t, again).helloAs(owner); d.Kind != 0 {
 		t.Errorf("the owner gets %v", d)
 	}
 }
 
-// visited reports whether it is noted that a member has mounted the volume.
-func visited(m *Master, id *keys.Identity) (yes bool) {
+// hasLastMount reports whether it is noted that a member has mounted the volume.
+func hasLastMount(m *Master, id *keys.Identity) (yes bool) {
 	member, _ := id.Sign(keys.Claim{})
 	m.self.State.View(func(v *state.View) { _, yes = v.LastMount([32]byte(member)) })
 	return yes
@@ -231,26 +231,26 @@ func visited(m *Master, id *keys.Identity) (yes bool) {
 // it is.
 func TestVisitNotedLater(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
-	f.as(owner)
-	eventually(t, "the visit is not noted", func() bool { return visited(m, owner) })
+	f.helloAs(owner)
+	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, owner) })
 	member, _ := owner.Sign(keys.Claim{})
 	if _, err := m.leading.Load().settle(&state.LastMount{MemberKey: [32]byte(member)}); err != nil {
 		t.Fatal(err)
 	}
-	f.as(owner)
-	eventually(t, "the visit is not noted when the session goes on", func() bool { return visited(m, owner) })
+	f.helloAs(owner)
+	eventually(t, "the visit is not noted when the session goes on", func() bool { return hasLastMount(m, owner) })
 }
 
 // TestAway takes out a member who has used two machines, one of them together with somebody who
 // stays. None of them is connected.
 func TestAway(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	stays, k := invite(t, m, k, owner)
-	leaves, k := invite(t, m, k, owner)
-	again, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	stays, k := inviteMember(t, m, k, owner)
+	leaves, k := inviteMember(t, m, k, owner)
+	again, k := inviteMember(t, m, k, owner)
 	l := m.leading.Load()
 	must := func(c state.Command) {
 		t.Helper()
@@ -269,7 +269,7 @@ func TestAway(t *testing.T) {
 		must(&state.LastMount{MemberKey: [32]byte(member), Client: machine, At: 1})
 	}
 	boss := newMount(t, m)
-	boss.as(owner)
+	boss.helloAs(owner)
 	nameless := func() (n int) {
 		boss.say(&wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
 		for _, p := range boss.next().GetMembers().GetPlaces() {
@@ -289,8 +289,8 @@ func TestAway(t *testing.T) {
 	}
 	boss.must(putKeyring(next))
 	eventually(t, "who was taken out is not forgotten", func() bool {
-		return !visited(m, leaves) &&
-			!visited(m, again)
+		return !hasLastMount(m, leaves) &&
+			!hasLastMount(m, again)
 	})
 	for machine, want := range map[string]bool{shared: true, his: false} {
 		var lives bool
@@ -302,7 +302,7 @@ func TestAway(t *testing.T) {
 			t.Errorf("the machine %q is let in: %v", machine, belongs)
 		}
 	}
-	if !visited(m, stays) {
+	if !hasLastMount(m, stays) {
 		t.Error("who stays is forgotten")
 	}
 	if n := nameless(); n != 0 {
@@ -314,10 +314,10 @@ func TestAway(t *testing.T) {
 // and not for the machine that made the volume.
 func TestRenewalWaits(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
+	m, k, owner := startWithVolume(t)
 	boss, away := newMount(t, m), newMount(t, m)
-	boss.as(owner)
-	away.as(owner)
+	boss.helloAs(owner)
+	away.helloAs(owner)
 	away.cancel()
 	next, err := k.Rotate(owner)
 	if err != nil {
@@ -366,13 +366,13 @@ func TestNotMemberYet(t *testing.T) {
 // would keep disks full until another one deletes it. His certificate alone must not be enough.
 func TestSnapshotsOfOutsiders(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	guest, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	guest, k := inviteMember(t, m, k, owner)
 	boss, leaves := newMount(t, m), newMount(t, m)
-	if d := boss.as(owner); d.Kind != 0 {
+	if d := boss.helloAs(owner); d.Kind != 0 {
 		t.Fatal(d)
 	}
-	if d := leaves.as(guest); d.Kind != 0 {
+	if d := leaves.helloAs(guest); d.Kind != 0 {
 		t.Fatal(d)
 	}
 	next, err := k.Rotate(owner, k.Slots()[1].ID)
@@ -398,7 +398,7 @@ func TestSnapshotsOfOutsiders(t *testing.T) {
 // TestReader has a member who may only read try to change the volume, whatever his mount says.
 func TestReader(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
+	m, k, owner := startWithVolume(t)
 	reader, err := keys.NewIdentity()
 	if err != nil {
 		t.Fatal(err)
@@ -407,11 +407,11 @@ func TestReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	boss, f, other := newMount(t, m), newMount(t, m), newMount(t, m)
-	boss.as(owner)
+	boss.helloAs(owner)
 	boss.must(putKeyring(k))
-	eventually(t, "the visit is not noted", func() bool { return visited(m, owner) })
+	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, owner) })
 	boss.must(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}) // with its lease
-	if d := f.as(reader); d.Kind != 0 {
+	if d := f.helloAs(reader); d.Kind != 0 {
 		t.Fatal(d)
 	}
 	if _, ok := f.inode(lcfs.RootIno); !ok {
@@ -425,7 +425,7 @@ func TestReader(t *testing.T) {
 			t.Errorf("%s: %v", name, d)
 		}
 	}
-	eventually(t, "the visit is not noted", func() bool { return visited(m, reader) })
+	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, reader) })
 	if d := other.connect(&wire.Hello{}); d.Kind != uint32(lcfs.VersionMismatch) {
 		t.Errorf("a mount that does not say whose it is gets %v", d)
 	}

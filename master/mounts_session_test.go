@@ -80,7 +80,7 @@ func TestAnswersAreLost(t *testing.T) {
 	f.connect(&wire.Hello{})
 	f.deaf = true
 	owner := f.format()
-	f.with(owner, &wire.Hello{Projects: true})
+	f.helloWith(owner, &wire.Hello{Projects: true})
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
 	waitFor(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
 	ino := f.newRange()
@@ -93,7 +93,7 @@ func TestAnswersAreLost(t *testing.T) {
 	f.must(deleteProjectCommand(project))
 	stop()
 	f.addr = nextLeader(t, masters).Addr()
-	f.with(owner, &wire.Hello{Projects: true})
+	f.helloWith(owner, &wire.Hello{Projects: true})
 	seen := map[string]bool{}
 	for _, was := range f.did {
 		again := f.repeat(was.command)
@@ -164,7 +164,7 @@ func TestLeaseMovesBetweenMounts(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	a, b := newMount(t, m), newMount(t, m)
 	a.connect(&wire.Hello{})
-	grant := a.hear().GetGrant()
+	grant := a.awaitUnasked().GetGrant()
 	if grant == nil {
 		t.Fatal("a lone mount got no lease")
 	}
@@ -173,7 +173,7 @@ func TestLeaseMovesBetweenMounts(t *testing.T) {
 	}
 	b.connect(&wire.Hello{})
 	waits := b.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Inodes: []uint64{1}}}})
-	if r := a.hear().GetRecall(); r == nil || r.Number != grant.Number {
+	if r := a.awaitUnasked().GetRecall(); r == nil || r.Number != grant.Number {
 		t.Fatalf("recalled: %v", r)
 	}
 	a.format() // what it had not settled
@@ -192,7 +192,7 @@ func TestLeaseMovesBetweenMounts(t *testing.T) {
 	if d := a.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}); d.Kind != 0 {
 		t.Fatal(d)
 	}
-	if b.hear().GetGrant() == nil {
+	if b.awaitUnasked().GetGrant() == nil {
 		t.Error("the last mount got no lease")
 	}
 }
@@ -270,7 +270,7 @@ func TestLongLists(t *testing.T) {
 		t.Fatal("a mount with much open is refused")
 	}
 	f.say(&wire.Up{Body: &wire.Up_Returned{Returned: &wire.Returned{Open: list}}})
-	for d := f.hear(); d.Kind != uint32(lcfs.Limit); d = f.hear() {
+	for d := f.awaitUnasked(); d.Kind != uint32(lcfs.Limit); d = f.awaitUnasked() {
 		if d.Kind != 0 {
 			t.Fatalf("told of its end: %v", d)
 		}
@@ -329,7 +329,7 @@ func TestLargeRequestsWait(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	a, b := newMount(t, m), newMount(t, m)
 	a.connect(&wire.Hello{})
-	if a.hear().GetGrant() == nil {
+	if a.awaitUnasked().GetGrant() == nil {
 		t.Fatal("a lone mount got no lease")
 	}
 	b.connect(&wire.Hello{})
@@ -337,7 +337,7 @@ func TestLargeRequestsWait(t *testing.T) {
 	for range mounts.MaxKept/size + 1 {
 		b.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Names: []*wire.Name{{Parent: 1, Name: make([]byte, size)}}}}})
 	}
-	for d := b.hear(); d.Kind != uint32(lcfs.Limit); d = b.hear() {
+	for d := b.awaitUnasked(); d.Kind != uint32(lcfs.Limit); d = b.awaitUnasked() {
 		if d.Kind != 0 {
 			t.Fatalf("told of its end: %v", d)
 		}

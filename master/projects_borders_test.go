@@ -32,8 +32,8 @@ func (f projectMount) moveTop(top, into lcfs.Ino) *wire.Command {
 // way, and at last with success.
 func TestMoveNeedsRight(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	member, _ := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	member, _ := inviteMember(t, m, k, owner)
 	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)
 	moved, top := boss.project(lcfs.RootIno, 10)
 	_, into := boss.project(lcfs.RootIno, 2)

@@ -24,8 +24,8 @@ func (f projectMount) setRight(k *keys.Keyring, member *keys.Identity, right uin
 // TestOwnProjects has a member with keys.RightOwnProjects try its own projects and all others.
 func TestOwnProjects(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	member, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	member, k := inviteMember(t, m, k, owner)
 	end := &wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}
 	first := newProjectMount(t, m, owner)
 	k = first.setRight(k, member, keys.RightOwnProjects)

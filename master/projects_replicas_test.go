@@ -13,26 +13,26 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// projectWard is a ward with two copies, whose mount manages projects.
-type projectWard struct{ codingWard }
+// projectCluster is a checkedCluster with two copies, whose mount manages projects.
+type projectCluster struct{ codingCluster }
 
-func newProjectWard(t *testing.T, servers int) projectWard {
-	w := projectWard{codingWard{newWard(t, servers, 2)}}
+func newProjectCluster(t *testing.T, servers int) projectCluster {
+	w := projectCluster{codingCluster{newCheckedCluster(t, servers, 2)}}
 	w.mount.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
 	w.mount = newMount(t, w.m)
-	w.mount.with(w.owner, &wire.Hello{Shards: true, Projects: true})
+	w.mount.helloWith(w.owner, &wire.Hello{Shards: true, Projects: true})
 	w.next = w.mount.newRange()
 	return w
 }
 
-func (w projectWard) ask(id lcfs.ProjectID, replicas uint32) {
+func (w projectCluster) ask(id lcfs.ProjectID, replicas uint32) {
 	w.t.Helper()
 	w.mount.must(&wire.Command{Body: &wire.Command_SetProject{SetProject: &wire.SetProject{Project: uint64(id),
 		Replicas: &replicas}}})
 }
 
 // share creates a file in a project that has the bytes of a chunk.
-func (w projectWard) share(id lcfs.ProjectID, chunk uint64) {
+func (w projectCluster) share(id lcfs.ProjectID, chunk uint64) {
 	w.t.Helper()
 	var p state.Project
 	w.m.self.State.View(func(v *state.View) { p, _ = v.Project(id) })
@@ -45,7 +45,7 @@ func (w projectWard) share(id lcfs.ProjectID, chunk uint64) {
 }
 
 // move is share, and removes the chunk's file in the volume.
-func (w projectWard) move(id lcfs.ProjectID, chunk uint64) {
+func (w projectCluster) move(id lcfs.ProjectID, chunk uint64) {
 	w.t.Helper()
 	w.share(id, chunk)
 	root, _ := w.mount.inode(lcfs.RootIno)
@@ -57,7 +57,7 @@ func (w projectWard) move(id lcfs.ProjectID, chunk uint64) {
 
 // reachHealth waits until the status has this health, and a reason with these words unless they are
 // "".
-func (w projectWard) reachHealth(health, words string) (s *status.Cluster) {
+func (w projectCluster) reachHealth(health, words string) (s *status.Cluster) {
 	w.t.Helper()
 	waitFor(w.t, health+" "+words, func() bool {
 		s = w.leader().reporter.Status()
@@ -71,7 +71,7 @@ func (w projectWard) reachHealth(health, words string) (s *status.Cluster) {
 // server.
 func TestProjectReplicas(t *testing.T) {
 	t.Parallel()
-	w := newProjectWard(t, 4)
+	w := newProjectCluster(t, 4)
 	ids := w.mount.makeProjectDirs(2)
 	safe, scratch := ids[0], ids[1]
 	plain, shared, moved := w.write(1000, true), w.write(1000, true), w.write(1000, true)
@@ -80,9 +80,9 @@ func TestProjectReplicas(t *testing.T) {
 	w.share(safe, shared)
 	w.move(scratch, moved)
 	w.ask(safe, 3)
-	w.reach(shared, "0 0 0")
-	w.reach(moved, "0")
-	w.reach(plain, "0 0")
+	w.awaitForm(shared, "0 0 0")
+	w.awaitForm(moved, "0")
+	w.awaitForm(plain, "0 0")
 	if s := w.reachHealth(status.Healthy, ""); s.Chunks.Healthy != 3 || len(s.Chunks.Groups) != 3 {
 		t.Errorf("chunks: %+v", s.Chunks)
 	}
@@ -91,9 +91,9 @@ func TestProjectReplicas(t *testing.T) {
 	}
 
 	w.share(safe, moved)
-	w.reach(moved, "0 0 0")
+	w.awaitForm(moved, "0 0 0")
 	lost := w.holder(shared, 0)
-	w.halt(int(lost[len(lost)-1] - '0'))
+	w.stopServer(int(lost[len(lost)-1] - '0'))
 	waitFor(t, "the repair", func() bool {
 		w.ahead.Add(1e9) // the server may come back within 10 s
 		return w.form(shared) == "0 0 0" && w.form(moved) == "0 0 0" && w.form(plain) == "0 0"
@@ -107,11 +107,11 @@ func TestProjectReplicas(t *testing.T) {
 	w.reachHealth(status.Degraded, "a project wants 4 copies")
 
 	w.ask(safe, 1)
-	w.reach(moved, "0")
-	w.reach(shared, "0 0")
+	w.awaitForm(moved, "0")
+	w.awaitForm(shared, "0 0")
 	w.mount.must(&wire.Command{Body: &wire.Command_DeleteProject{
 		DeleteProject: &wire.DeleteProject{Project: uint64(scratch)}}})
-	w.reach(moved, "0 0")
+	w.awaitForm(moved, "0 0")
 	if wrong := w.leader().reporter.Status().Chunks; wrong.UnderReplicated > 0 {
 		t.Errorf("chunks: %+v", wrong)
 	}
@@ -119,7 +119,7 @@ func TestProjectReplicas(t *testing.T) {
 
 func TestChunkOpensWithReplicas(t *testing.T) {
 	t.Parallel()
-	w := newProjectWard(t, 3)
+	w := newProjectCluster(t, 3)
 	open := func(asked uint32, want int) {
 		t.Helper()
 		salt := lcfs.NewSalt()
@@ -147,7 +147,7 @@ func TestChunkOpensWithReplicas(t *testing.T) {
 // TestProjectShards: each chunk gets the code for its own number of replicas.
 func TestProjectShards(t *testing.T) {
 	t.Parallel()
-	w := newProjectWard(t, 5)
+	w := newProjectCluster(t, 5)
 	id := w.mount.makeProjectDirs(1)[0]
 	plain, shared := w.write(codedSize, true), w.write(codedSize, true)
 	w.setCoding("on", "0s")

@@ -41,9 +41,9 @@ func (f *fakeMount) makeProjectDirs(n int) (ids []lcfs.ProjectID) {
 // report shows it, and the health does not.
 func TestProjectReports(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
-	f.with(owner, &wire.Hello{Projects: true})
+	f.helloWith(owner, &wire.Hello{Projects: true})
 	ask := func() (s status.Cluster) {
 		b, err := m.askStatus(t.Context())
 		if err == nil {

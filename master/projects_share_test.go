@@ -13,8 +13,8 @@ import (
 func TestShareOfProjects(t *testing.T) {
 	t.Parallel()
 	const left, share = 50, 40
-	m, k, owner := volume(t)
-	member, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	member, k := inviteMember(t, m, k, owner)
 	boss := newProjectMount(t, m, owner)
 	boss.setRight(k, member, keys.RightOwnProjects)
 	boss.must(createProjectCommand())

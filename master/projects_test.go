@@ -34,7 +34,7 @@ func newProjectMount(t *testing.T, m *Master, id *keys.Identity) projectMount {
 func (f projectMount) rejoin(m *Master) {
 	f.t.Helper()
 	f.addr = m.Addr()
-	if d := f.with(f.id, &wire.Hello{Projects: true}); d.Kind != 0 {
+	if d := f.helloWith(f.id, &wire.Hello{Projects: true}); d.Kind != 0 {
 		f.t.Fatal(d)
 	}
 }
@@ -128,7 +128,7 @@ func (f projectMount) wantRecalled(want ...uint64) {
 
 func TestProjectCommands(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := newProjectMount(t, m, owner)
 	id, top := f.project(lcfs.RootIno, 10)
 	f.must(setProjectCommand(&wire.SetProject{Project: id, Bytes: proto.Int64(500), Replicas: proto.Uint32(3),
@@ -174,8 +174,8 @@ func TestProjectCommands(t *testing.T) {
 // command whose answer was lost then still gets its first result.
 func TestProjectRight(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	member, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	member, k := inviteMember(t, m, k, owner)
 	boss, guest, nameless := newProjectMount(t, m, owner), newProjectMount(t, m, member), newMount(t, m)
 	nameless.connect(&wire.Hello{Projects: true})
 	id, _ := boss.project(lcfs.RootIno, 10)
@@ -219,7 +219,7 @@ func TestProjectRight(t *testing.T) {
 // quota.
 func TestMakeRoomRecalls(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	asker, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
 	_, open := asker.project(lcfs.RootIno, 0)
 	outer, top := asker.project(open, 20)
@@ -256,7 +256,7 @@ func TestMakeRoomRecalls(t *testing.T) {
 // is answered.
 func TestMakeRoomFrees(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := newProjectMount(t, m, owner)
 	_, outer := f.project(lcfs.RootIno, 4)
 	id, _ := f.project(outer, 2)
@@ -279,7 +279,7 @@ func TestMakeRoomFrees(t *testing.T) {
 // that the mount which waits for the answer can return its own.
 func TestLowerQuota(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
 	outer, top := f.project(lcfs.RootIno, 0)
 	inner, _ := f.project(top, 0)
@@ -292,7 +292,7 @@ func TestLowerQuota(t *testing.T) {
 	f.seq++
 	lower.Seq, f.deaf = f.seq, true
 	f.say(&wire.Up{Body: &wire.Up_Command{Command: lower}})
-	for f.hear().GetRecallRoom().GetProject() != inner {
+	for f.awaitUnasked().GetRecallRoom().GetProject() != inner {
 	}
 	other.list()
 	if early := len(f.answers) > 0; early && time.Since(began) < 2*time.Second {
@@ -350,7 +350,7 @@ func TestReservationsExpire(t *testing.T) {
 	f.rejoin(m)
 	live.rejoin(m)
 	older.addr = m.Addr()
-	older.with(f.id, &wire.Hello{}) // a worker of an older release has taken over
+	older.helloWith(f.id, &wire.Hello{}) // a worker of an older release has taken over
 	if !f.makeRoom(id) && time.Since(began) < sessions.SilentLimit {
 		t.Error("the leader has finished before it knows all open files")
 	}
@@ -376,7 +376,7 @@ func TestOlderMountsGetNoWriteLease(t *testing.T) {
 	f.rejoin(m) // returns the volume lease
 	hello := func(h *wire.Hello) {
 		h.Leases, older.addr = true, m.Addr()
-		older.with(f.id, h)
+		older.helloWith(f.id, h)
 	}
 	getsLease := func(projects bool, dir lcfs.Ino) bool {
 		hello(&wire.Hello{Projects: projects})

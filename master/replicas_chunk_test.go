@@ -24,7 +24,7 @@ func write(t *testing.T, f *fakeMount, ino lcfs.Ino, name string, synced ...*fak
 	row := d.GetResult().Rows.Chunks[0]
 	block := bytes.Repeat([]byte{7}, 100+lcfs.BlockOverhead)
 	length := lcfs.ChunkHeaderSize + len(block)
-	sum := written(row.Header, block)
+	sum := chunkRootOf(row.Header, block)
 	root, _ := f.inode(lcfs.RootIno)
 	c := create(root, ino, name)
 	c.Inodes[1].Size = 100
@@ -110,7 +110,7 @@ func TestForgedReceipt(t *testing.T) {
 	f.format()
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
 	row := f.openChunk().GetResult().Rows.Chunks[0]
-	sum := written(row.Header, []byte("bytes"))
+	sum := chunkRootOf(row.Header, []byte("bytes"))
 	k := meta.ChunkCommit{Chunk: lcfs.ChunkID(row.Id), Length: 69, Root: sum, Synced: 69, SyncedRoot: sum}
 	for what, second := range map[string][]byte{
 		"a receipt for other bytes":              two.receipt(row, 68, sum),
@@ -183,11 +183,11 @@ func TestDeadServerIsReplaced(t *testing.T) {
 // has: they get them once more.
 func TestRedoOnly(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	for _, s := range w.servers {
 		s.cfg.Fault.Fail("store.finalize", 1, nil)
 	}
 	w.redo = true
 	w.write(1000, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }

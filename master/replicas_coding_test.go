@@ -20,7 +20,7 @@ import (
 // decode is named once there are shards.
 func TestCodingIsReported(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	w.convert(w.write(codedSize, true), "1 2 3")
 	var s status.Cluster
 	reports := func(part string) func() bool {
@@ -51,12 +51,13 @@ func TestCodingIsReported(t *testing.T) {
 	waitFor(t, "the status to name the old mount", reports("an older lcfs runs here:/mnt/test"))
 }
 
-// newWardOnDisks returns a ward of four chunkservers, each with a disk that a test can resize.
-func newWardOnDisks(t *testing.T) (w codingWard, disks []string) {
+// newClusterOnDisks returns a cluster of four chunkservers, each with a disk that a test can
+// resize.
+func newClusterOnDisks(t *testing.T) (w codingCluster, disks []string) {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("making a disk full needs root, to mount one")
 	}
-	w = newCodingWard(t, 0)
+	w = newCodingCluster(t, 0)
 	for range 4 {
 		disk := t.TempDir()
 		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=100g"); err != nil {
@@ -87,9 +88,9 @@ func leaveFree(t *testing.T, disks []string, free uint64) {
 // keeps free. The status says so until there is room.
 func TestNoRoomForShards(t *testing.T) {
 	t.Parallel()
-	w, disks := newWardOnDisks(t)
+	w, disks := newClusterOnDisks(t)
 	id := w.write(codedSize, true)
-	w.reach(id, "0 0")
+	w.awaitForm(id, "0 0")
 	leaveFree(t, disks, lcfs.DiskSpare/2)
 	waitFor(t, "the leader to know of the disks", func() bool {
 		return !slices.ContainsFunc(w.leader().replicas.Candidates(),
@@ -110,8 +111,8 @@ func TestNoRoomForShards(t *testing.T) {
 // disks. The status says that, too.
 func TestShardIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
-	w.reach(w.write(codedSize, true), "0 0")
+	w := newCodingCluster(t, 4)
+	w.awaitForm(w.write(codedSize, true), "0 0")
 	for _, s := range w.servers {
 		s.cfg.Fault.Fail("store.copy", 0, unix.ENOSPC)
 	}
@@ -125,7 +126,7 @@ func TestShardIsRefused(t *testing.T) {
 // and changes none of those that come with them.
 func TestNoRoomForReplicas(t *testing.T) {
 	t.Parallel()
-	w, disks := newWardOnDisks(t)
+	w, disks := newClusterOnDisks(t)
 	w.convert(w.write(codedSize, true), "1 2 3")
 	resize := func(size string, full bool) {
 		for _, disk := range disks {

@@ -12,7 +12,7 @@ import (
 // written goes on, and it cannot come back. It is refused where too few others would stay.
 func TestDrain(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 2)
+	w := newCheckedCluster(t, 3, 2)
 	for i := range 6 {
 		w.write(200_000, i%2 == 0)
 	}
@@ -38,7 +38,7 @@ func TestDrain(t *testing.T) {
 			t.Errorf("chunk %x has the replicas %v", row.Id, row.Replicas)
 		}
 	}
-	if wrong := w.wrong(); len(wrong) > 0 {
+	if wrong := w.listWrongReplicas(); len(wrong) > 0 {
 		t.Error(wrong)
 	}
 	if d := w.mount.openChunk(); d.Kind != 0 || len(d.GetResult().Rows.Chunks[0].Replicas) != 2 {
@@ -60,9 +60,9 @@ func TestDrainWithoutRoom(t *testing.T) {
 		t.Skip("waits for half a minute")
 	}
 	t.Parallel()
-	w, disks := newWardOnDisks(t)
+	w, disks := newClusterOnDisks(t)
 	id := w.write(codedSize, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	server := lcfs.ServerID(w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0].Replicas[0].Server)
 	leaveFree(t, disks, lcfs.DiskSpare/2)
 	waitFor(t, "the leader to know of the disks", func() bool { return w.leader().replicas.Space().Free == 0 })
@@ -80,9 +80,9 @@ func TestDrainWithoutRoom(t *testing.T) {
 // server's copy has rotted since it was last read. The log takes that one for good.
 func TestDrainLastGood(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	w.change(w.files(1, id)[0], func(b []byte) []byte {
 		b[70_000]++
 		return b
@@ -98,6 +98,6 @@ func TestDrainLastGood(t *testing.T) {
 	if err := l.admin.Drain(t.Context(), "cs-0", quiet); err != nil {
 		t.Fatal(err)
 	}
-	w.halt(0)
-	w.healthy(1)
+	w.stopServer(0)
+	w.awaitHealthy(1)
 }

@@ -14,7 +14,7 @@ import (
 // until one is drained.
 func TestHalfGone(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 6, 3)
+	w := newCheckedCluster(t, 6, 3)
 	for range 3 {
 		w.write(10_000, true)
 	}
@@ -22,14 +22,14 @@ func TestHalfGone(t *testing.T) {
 	var two int
 	waitFor(t, "chunks on five servers or six", func() bool {
 		w.write(10_000, true)
-		w.healthy(3)
-		victims, two = w.half()
+		w.awaitHealthy(3)
+		victims, two = w.chooseHalf()
 		return victims != nil
 	})
 	now := time.Now()
 	w.stands.Store(&now) // no copy is due before the last has died, however long that takes
 	for _, i := range victims {
-		w.halt(i)
+		w.stopServer(i)
 	}
 	l := w.m.leading.Load()
 	waitFor(t, "chunks to wait for half of the servers",
@@ -44,12 +44,12 @@ func TestHalfGone(t *testing.T) {
 	for _, i := range victims[1:] {
 		w.start(i)
 	}
-	w.healthy(3)
+	w.awaitHealthy(3)
 }
 
-// half chooses three of six servers without which each chunk can be read, and some have two
+// chooseHalf chooses three of six servers without which each chunk can be read, and some have two
 // copies, and counts these. victims is nil if there are no such three.
-func (w *ward) half() (victims []int, two int) {
+func (w *checkedCluster) chooseHalf() (victims []int, two int) {
 	w.t.Helper()
 	rows := w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks
 	for set := range 1 << 6 {

@@ -22,20 +22,20 @@ import (
 // chunks were repaired brings surplus replicas, which the leader erases.
 func TestRestartedServers(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 2)
+	w := newCheckedCluster(t, 3, 2)
 	for i := range 6 {
 		w.write(200_000, i%2 == 0)
 	}
-	w.halt(0)
+	w.stopServer(0)
 	w.start(0) // which closes what is open there
 	for _, id := range w.chunks {
 		w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: id}}})
 	}
-	w.healthy(2)
+	w.awaitHealthy(2)
 	if n := w.m.self.Copied.Load(); n != 0 {
 		t.Errorf("%d bytes copied in vain", n)
 	}
-	w.halt(1)
+	w.stopServer(1)
 	waitFor(t, "copies of what was lost", func() bool {
 		for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 			good := 0
@@ -51,14 +51,14 @@ func TestRestartedServers(t *testing.T) {
 		return true
 	})
 	w.start(1)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestDamageIsRepaired damages files in every way, each time all replicas of the
 // chunk, and has readers notice.
 func TestDamageIsRepaired(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 3)
+	w := newCheckedCluster(t, 3, 3)
 	leaf := func(i, n int) int { return (i + n) * lcfs.LeafSize }
 	damage := []func(i int, files []string){
 		func(i int, files []string) {
@@ -91,7 +91,7 @@ func TestDamageIsRepaired(t *testing.T) {
 	for range damage {
 		w.write(3*lcfs.LeafSize-1000, true)
 	}
-	w.healthy(3)
+	w.awaitHealthy(3)
 	for n, id := range w.chunks {
 		for i := range w.servers {
 			damage[n](i, w.files(i, id))
@@ -100,22 +100,22 @@ func TestDamageIsRepaired(t *testing.T) {
 	for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 		dst := make([]byte, row.Length)
 		_ = w.data.Read(t.Context(), row, 0, dst, func(b []byte) error {
-			if written(b, nil) != lcfs.Hash(row.Root) {
+			if chunkRootOf(b, nil) != lcfs.Hash(row.Root) {
 				return lcfs.E("open", lcfs.Corrupt, nil)
 			}
 			return nil
 		})
 	}
-	w.healthy(3)
+	w.awaitHealthy(3)
 }
 
 // TestScrub: damage is found although nobody reads.
 func TestScrub(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
-	w.healthy(2)
-	w.halt(0)
+	w.awaitHealthy(2)
+	w.stopServer(0)
 	w.change(w.files(0, id)[0], func(b []byte) []byte {
 		b[70_000]++
 		return b
@@ -123,7 +123,7 @@ func TestScrub(t *testing.T) {
 	w.servers[0].cfg.ScrubPeriod = 100 * time.Millisecond
 	w.start(0)
 	waitFor(t, "the scrub to find the damage, and its repair", func() bool { return w.m.self.Copied.Load() > 0 })
-	w.healthy(2)
+	w.awaitHealthy(2)
 
 	scrub := func() (last *wire.ScrubProgress) {
 		err := w.m.leading.Load().replicas.Scrub(t.Context(), func(p *wire.ScrubProgress) error {
@@ -142,17 +142,17 @@ func TestScrub(t *testing.T) {
 	if p := scrub(); p.Damaged != 1 || p.Unreachable != 0 {
 		t.Errorf("on demand: %v", p)
 	}
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestLyingDisk: a server that comes back without a replica that it had synced has all others read,
 // though they were read before.
 func TestLyingDisk(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	lost, changed := w.write(100_000, true), w.write(100_000, true)
-	w.healthy(2) // which reads them
-	w.halt(0)
+	w.awaitHealthy(2) // which reads them
+	w.stopServer(0)
 	w.change(w.files(0, changed)[0], func(b []byte) []byte {
 		b[70_000]++
 		return b
@@ -165,16 +165,16 @@ func TestLyingDisk(t *testing.T) {
 	}
 	w.start(0)
 	waitFor(t, "both to be mended", func() bool { return w.m.self.Copied.Load() > 200_000 })
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestDamageBeyondRepair: a leaf that no replica has right is counted, and nothing is thrown away:
 // when it is back on one disk, all is well again.
 func TestDamageBeyondRepair(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	flip := func(b []byte) []byte {
 		b[70_000] ^= 1
 		return b
@@ -183,21 +183,21 @@ func TestDamageBeyondRepair(t *testing.T) {
 	w.change(files[0], flip)
 	w.change(w.files(1, id)[0], flip)
 	waitFor(t, "the damage to be known", func() bool {
-		return len(w.wrong()) == 2 &&
+		return len(w.listWrongReplicas()) == 2 &&
 			w.m.leading.Load().replicas.Damaged() == 1
 	})
 	w.change(files[0], flip)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestOldDirectory puts an old copy in the place of a server's disks, with a chunk
 // that nobody knows any more.
 func TestOldDirectory(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	w.write(100_000, true)
 	gone := w.write(100_000, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	growing := w.write(100_000, false)
 	old := filepath.Join(t.TempDir(), "old")
 	replace := func(to, from string) {
@@ -214,13 +214,13 @@ func TestOldDirectory(t *testing.T) {
 	}
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: growing}}})
 	w.write(100_000, true)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	for range 3 { // its number of starts is behind by more than one
-		w.halt(0)
+		w.stopServer(0)
 		w.start(0)
 	}
 	w.remove(gone)
-	w.halt(0)
+	w.stopServer(0)
 	for i, disk := range w.servers[0].cfg.Disks {
 		if err := os.RemoveAll(disk); err != nil {
 			t.Fatal(err)
@@ -228,7 +228,7 @@ func TestOldDirectory(t *testing.T) {
 		replace(disk, filepath.Join(old, fmt.Sprint(i)))
 	}
 	w.start(0)
-	w.healthy(2)
+	w.awaitHealthy(2)
 	waitFor(t, "the unknown chunk to be put aside", func() bool {
 		found := 0
 		for _, disk := range w.servers[0].cfg.Disks {
@@ -246,11 +246,11 @@ func TestOldDirectory(t *testing.T) {
 // TestFailedDisk: after a failed sync everything on that disk is copied to others.
 func TestFailedDisk(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	for range 4 {
 		w.write(100_000, true)
 	}
-	w.healthy(2)
+	w.awaitHealthy(2)
 	row := w.mount.openChunk().GetResult().Rows.Chunks[0]
 	chain, err := w.data.Open(t.Context(), row)
 	if err != nil {
@@ -258,7 +258,7 @@ func TestFailedDisk(t *testing.T) {
 	}
 	faults := w.servers[0].cfg.Fault
 	faults.Fail("store.sync", faults.Hits("store.sync")+1, nil)
-	if _, err := chain.Sync(t.Context(), lcfs.ChunkHeaderSize, written(row.Header, nil)); err == nil {
+	if _, err := chain.Sync(t.Context(), lcfs.ChunkHeaderSize, chunkRootOf(row.Header, nil)); err == nil {
 		t.Error("synced by a disk that cannot")
 	}
 	chain.Close()
@@ -267,7 +267,7 @@ func TestFailedDisk(t *testing.T) {
 		moved, _ := filepath.Glob(filepath.Join(w.servers[0].cfg.Disks[1], "chunks", "*", "*.leaves"))
 		return len(left) <= 1 && len(moved) == len(w.chunks) // the open chunk stays
 	})
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestManyExtents reads a window with more extents than one answer has.
@@ -276,7 +276,7 @@ func TestManyExtents(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	w := newWard(t, 1, 1)
+	w := newCheckedCluster(t, 1, 1)
 	made := w.made[w.write(1000, true)]
 	file, extent := made.Inodes[1], made.Extents[0].Extent
 	extent.Len = 1
@@ -312,11 +312,11 @@ func TestManyExtents(t *testing.T) {
 // goes soon after that is back.
 func TestMissedFinalize(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 2)
+	w := newCheckedCluster(t, 3, 2)
 	chunk := w.write(100_000, false)
 	row := w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks[0]
 	away := int(row.Replicas[0].Server[3] - '0')
-	w.halt(away)
+	w.stopServer(away)
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: chunk}}})
 	waitFor(t, "a copy on the third server", func() bool {
 		good := 0
@@ -328,25 +328,25 @@ func TestMissedFinalize(t *testing.T) {
 		return good == 2
 	})
 	w.start(away)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestHoursLater: no credential outlives its renewal, be it that hours pass or that the machine
 // slept.
 func TestHoursLater(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 2)
+	w := newCheckedCluster(t, 3, 2)
 	w.write(100_000, true)
 	growing := w.write(100_000, false)
 	for range 3 {
 		before := w.mount.servers.Load()
 		w.ahead.Add(int64(101 * time.Minute))
 		waitFor(t, "new tickets", func() bool { return w.mount.servers.Load() != before })
-		waitFor(t, "chunkservers to know the time", func() bool { return len(w.wrong()) == 0 })
+		waitFor(t, "chunkservers to know the time", func() bool { return len(w.listWrongReplicas()) == 0 })
 		w.write(100_000, true)
 	}
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: growing}}})
-	w.halt(0) // so that something has to be copied, and found superfluous
+	w.stopServer(0) // so that something has to be copied, and found superfluous
 	waitFor(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 2 })
 	waitFor(t, "copies", func() bool {
 		for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
@@ -359,5 +359,5 @@ func TestHoursLater(t *testing.T) {
 		return true
 	})
 	w.start(0)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }

@@ -14,7 +14,7 @@ func TestRedoOutlivesFailures(t *testing.T) {
 	for _, servers := range []int{1, 2} {
 		t.Run(fmt.Sprint(servers), func(t *testing.T) {
 			t.Parallel()
-			w := newWard(t, servers, servers)
+			w := newCheckedCluster(t, servers, servers)
 			w.redo = true
 			for _, s := range w.servers {
 				s.cfg.Fault.Fail("store.finalize", 1, nil)
@@ -24,7 +24,7 @@ func TestRedoOutlivesFailures(t *testing.T) {
 			waitFor(t, "all servers to fail",
 				func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
 			w.ahead.Add(int64(2 * replicas.RepairDelay))
-			w.healthy(servers)
+			w.awaitHealthy(servers)
 		})
 	}
 }
@@ -33,7 +33,7 @@ func TestRedoOutlivesFailures(t *testing.T) {
 // other then fails for good, so the redo can reach only the first server's replica.
 func TestRedoOutlivesSlowFailure(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	w.redo = true
 	slow, quick := w.servers[0].cfg.Fault, w.servers[1].cfg.Fault
 	_, release := slow.Block("store.finalize", 1)
@@ -45,5 +45,5 @@ func TestRedoOutlivesSlowFailure(t *testing.T) {
 	repair := w.m.leading.Load().replicas
 	waitFor(t, "repair to meet the chunk", func() bool { return repair.Backlog().Chunks == 1 })
 	release()
-	w.healthy(2)
+	w.awaitHealthy(2)
 }

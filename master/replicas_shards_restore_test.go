@@ -16,54 +16,54 @@ import (
 
 // restoreCase takes one chunk through a history, and backs the masters up on the way.
 type restoreCase struct {
-	history func(w codingWard, backUp func()) (id uint64)
+	history func(w codingCluster, backUp func()) (id uint64)
 	adopts  bool     // all servers come back, and the row must name their replicas as they are
 	ends    []string // the forms in which the chunk may come to rest
 }
 
-func (w codingWard) convert(id uint64, form string) uint64 {
+func (w codingCluster) convert(id uint64, form string) uint64 {
 	w.t.Helper()
 	w.setCoding("on", "0s")
-	w.settle(id, form)
+	w.awaitAndCheckForm(id, form)
 	return id
 }
 
 var restoreCases = map[string]restoreCase{
-	"before the conversion": {func(w codingWard, backUp func()) uint64 {
+	"before the conversion": {func(w codingCluster, backUp func()) uint64 {
 		id := w.write(codedSize, true)
-		w.reach(id, "0 0")
+		w.awaitForm(id, "0 0")
 		w.setCoding("on", "24h")
 		backUp()
 		return w.convert(id, "1 2 3")
 	}, true, []string{"1 2 3"}},
-	"before coding=on": {func(w codingWard, backUp func()) uint64 {
+	"before coding=on": {func(w codingCluster, backUp func()) uint64 {
 		id := w.write(codedSize, true)
 		backUp()
 		return w.convert(id, "1 2 3")
 	}, false, []string{"0 0"}},
-	"during the conversion": {func(w codingWard, backUp func()) uint64 {
+	"during the conversion": {func(w codingCluster, backUp func()) uint64 {
 		id, release := w.convertHalf()
 		backUp()
 		release()
 		return w.convert(id, "1 2 3")
 	}, true, []string{"1 2 3"}},
-	"before coding=off": {func(w codingWard, backUp func()) uint64 {
+	"before coding=off": {func(w codingCluster, backUp func()) uint64 {
 		id := w.convert(w.write(codedSize, true), "1 2 3")
 		backUp()
 		w.setCoding("off", "0s")
-		w.settle(id, "0 0")
+		w.awaitAndCheckForm(id, "0 0")
 		return id
 	}, false, []string{"1 2 3", "0 0"}},
-	"while the chunk was shorter": {func(w codingWard, backUp func()) uint64 {
+	"while the chunk was shorter": {func(w codingCluster, backUp func()) uint64 {
 		w.between = backUp
 		return w.convert(w.write(codedSize, true), "1 2 3")
 	}, false, []string{"0 0"}},
-	"before another code": {func(w codingWard, backUp func()) uint64 {
+	"before another code": {func(w codingCluster, backUp func()) uint64 {
 		id := w.convert(w.write(codedSize, true), "1 2 3")
 		w.add(w.t.TempDir())
 		backUp()
 		w.setCoding("off", "0s")
-		w.settle(id, "0 0")
+		w.awaitAndCheckForm(id, "0 0")
 		return w.convert(id, "1 2 3 4")
 	}, false, []string{"1 2 3 4", "1 2 3", "0 0"}},
 }
@@ -75,7 +75,7 @@ func TestRestoreWithShards(t *testing.T) {
 	for name, c := range restoreCases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newCodingWard(t, 4)
+			w := newCodingCluster(t, 4)
 			var file bytes.Buffer
 			id := c.history(w, func() {
 				if err := admin.Backup(w.m.self, &file); err != nil {
@@ -84,7 +84,7 @@ func TestRestoreWithShards(t *testing.T) {
 			})
 			last := w.row(id)
 			w.restore(&file)
-			order := w.comebacks(&last)
+			order := w.slowestReturnOrder(&last)
 			if !c.adopts { // the first data shard is lost as well
 				order = slices.DeleteFunc(order, func(s lcfs.ServerID) bool {
 					return last.Replica(s) != nil && last.Replica(s).Shard == 1
@@ -103,7 +103,7 @@ func TestRestoreWithShards(t *testing.T) {
 				w.leader().replicas.CheckSoon(lcfs.ChunkID(id)) // a trim that has failed waits for minutes
 				return !strings.Contains(w.form(id), "?")
 			})
-			w.settle(id, c.ends...)
+			w.awaitAndCheckForm(id, c.ends...)
 		})
 	}
 }
@@ -112,9 +112,9 @@ func TestRestoreWithShards(t *testing.T) {
 // shard after the backup. The order to erase the replica must reach the shard.
 func TestRemovalAfterRestore(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
-	w.reach(id, "0 0")
+	w.awaitForm(id, "0 0")
 	var file bytes.Buffer
 	if err := admin.Backup(w.m.self, &file); err != nil {
 		t.Fatal(err)
@@ -134,13 +134,13 @@ func TestRemovalAfterRestore(t *testing.T) {
 }
 
 // restore stops all servers and starts a master from a backup.
-func (w codingWard) restore(backup *bytes.Buffer) {
+func (w codingCluster) restore(backup *bytes.Buffer) {
 	w.t.Helper()
 	c := testConfig(w.t)
 	c.Listen = w.m.Addr() // where the chunkservers look for it
 	w.stop()
 	for i := range w.servers {
-		w.halt(i)
+		w.stopServer(i)
 	}
 	if err := Restore(c, w.owner, backup); err != nil {
 		w.t.Fatal(err)
@@ -150,9 +150,10 @@ func (w codingWard) restore(backup *bytes.Buffer) {
 	w.mount.connect(&wire.Hello{Shards: true})
 }
 
-// comebacks returns all servers in the order that shows the least for longest: first the servers
-// that have nothing of the chunk, then the shards from the last to the first, then whole replicas.
-func (w codingWard) comebacks(c *state.Chunk) (order []lcfs.ServerID) {
+// slowestReturnOrder returns all servers in the order that shows the least for longest: first the
+// servers that have nothing of the chunk, then the shards from the last to the first, then whole
+// replicas.
+func (w codingCluster) slowestReturnOrder(c *state.Chunk) (order []lcfs.ServerID) {
 	for i := range w.servers {
 		order = append(order, lcfs.ServerID(fmt.Sprint("cs-", i)))
 	}

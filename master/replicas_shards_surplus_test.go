@@ -6,27 +6,27 @@ import "testing"
 // counters do not show it. The leader erases it all the same.
 func TestRebuiltShardComesBack(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
 	w.setCoding("on", "0s")
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 	away := w.holder(id, 1)
 	i := int(away[len(away)-1] - '0')
-	w.halt(i)
-	w.settle(id, "1 2 3")
+	w.stopServer(i)
+	w.awaitAndCheckForm(id, "1 2 3")
 	w.start(i)
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 }
 
 func TestOffAfterFirstShard(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
-	w.reach(id, "0 0")
+	w.awaitForm(id, "0 0")
 	reached, release := w.holdCopies(anyServer)
 	w.setCoding("on", "0s")
 	reached()
 	w.setCoding("off", "0s")
 	release()
-	w.settle(id, "0 0")
+	w.awaitAndCheckForm(id, "0 0")
 }

@@ -22,32 +22,32 @@ import (
 
 const codedSize = 11*lcfs.LeafSize + 1000 // of a file whose chunk is large enough for shards
 
-// codingWard is a ward with two copies, whose mount decodes shards.
-type codingWard struct{ *ward }
+// codingCluster is a checkedCluster with two copies, whose mount decodes shards.
+type codingCluster struct{ *checkedCluster }
 
-func newCodingWard(t *testing.T, servers int) codingWard {
-	w := codingWard{newWard(t, servers, 2)}
+func newCodingCluster(t *testing.T, servers int) codingCluster {
+	w := codingCluster{newCheckedCluster(t, servers, 2)}
 	w.mount.connect(&wire.Hello{Shards: true, Acked: w.mount.seq})
 	return w
 }
 
-func (w codingWard) leader() *leader { return w.m.leading.Load() }
+func (w codingCluster) leader() *leader { return w.m.leading.Load() }
 
-func (w codingWard) setCoding(coding, after string) {
+func (w codingCluster) setCoding(coding, after string) {
 	w.t.Helper()
 	if err := w.leader().admin.ChangeSettings(map[string]string{"coding": coding, "coding-after": after}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w codingWard) row(id uint64) (c state.Chunk) {
+func (w codingCluster) row(id uint64) (c state.Chunk) {
 	w.m.self.State.View(func(v *state.View) { c, _ = v.Chunk(lcfs.ChunkID(id)) })
 	return c
 }
 
 // form describes the replicas of a chunk on running servers, as "0 0 1 2?": the shards in ascending
 // order, 0 for a whole replica, with a question mark unless the replica is GOOD.
-func (w codingWard) form(id uint64) string {
+func (w codingCluster) form(id uint64) string {
 	var words []string
 	for _, r := range w.row(id).Replicas {
 		word := fmt.Sprint(r.Shard)
@@ -62,8 +62,8 @@ func (w codingWard) form(id uint64) string {
 	return strings.Join(words, " ")
 }
 
-// reach waits until a chunk has one of these forms.
-func (w codingWard) reach(id uint64, forms ...string) {
+// awaitForm waits until a chunk has one of these forms.
+func (w codingCluster) awaitForm(id uint64, forms ...string) {
 	w.t.Helper()
 	defer func() {
 		if w.t.Failed() {
@@ -74,7 +74,7 @@ func (w codingWard) reach(id uint64, forms ...string) {
 }
 
 // holder returns the first server that has this shard of a chunk, in any state.
-func (w codingWard) holder(id uint64, shard erasure.Shard) lcfs.ServerID {
+func (w codingCluster) holder(id uint64, shard erasure.Shard) lcfs.ServerID {
 	w.t.Helper()
 	for _, r := range w.row(id).Replicas {
 		if r.Shard == shard {
@@ -87,7 +87,7 @@ func (w codingWard) holder(id uint64, shard erasure.Shard) lcfs.ServerID {
 
 // holdCopies keeps some servers from finishing any copy until release is called. reached waits for
 // such a copy, and returns its server.
-func (w codingWard) holdCopies(on func(lcfs.ServerID) bool) (reached func() lcfs.ServerID, release func()) {
+func (w codingCluster) holdCopies(on func(lcfs.ServerID) bool) (reached func() lcfs.ServerID, release func()) {
 	waiting, releases := map[lcfs.ServerID]<-chan struct{}{}, []func(){}
 	for i, s := range w.servers {
 		if id := lcfs.ServerID(fmt.Sprint("cs-", i)); on(id) {
@@ -120,24 +120,24 @@ func anyServer(lcfs.ServerID) bool { return true }
 
 // convertHalf writes a chunk on four servers, and converts it until both data shards are GOOD and
 // one whole replica is about to become the parity shard. The conversion goes on after release.
-func (w codingWard) convertHalf() (id uint64, release func()) {
+func (w codingCluster) convertHalf() (id uint64, release func()) {
 	w.t.Helper()
 	id = w.write(codedSize, true)
-	w.reach(id, "0 0")
+	w.awaitForm(id, "0 0")
 	before := w.row(id)
 	reached, release := w.holdCopies(func(s lcfs.ServerID) bool { return before.Replica(s) != nil })
 	w.setCoding("on", "0s")
 	reached()
-	w.reach(id, "0 1 2 3?")
+	w.awaitForm(id, "0 1 2 3?")
 	return id, release
 }
 
 // extend appends a block to an open chunk that holds first, and commits it.
-func (w *ward) extend(chain *client.Chain, row *wire.ChunkRow, first []byte) {
+func (w *checkedCluster) extend(chain *client.Chain, row *wire.ChunkRow, first []byte) {
 	w.t.Helper()
 	old, second := uint32(lcfs.ChunkHeaderSize+len(first)), first[7:2*lcfs.LeafSize]
 	k := meta.ChunkCommit{Chunk: lcfs.ChunkID(row.Id), Old: old, Length: old + uint32(len(second)),
-		Root: written(row.Header, slices.Concat(first, second))}
+		Root: chunkRootOf(row.Header, slices.Concat(first, second))}
 	k.Synced, k.SyncedRoot = k.Length, k.Root
 	err := chain.Append(old, second)
 	if err == nil {
@@ -150,7 +150,7 @@ func (w *ward) extend(chain *client.Chain, row *wire.ChunkRow, first []byte) {
 }
 
 // read compares the bytes of a chunk with its root. An older mount sees no code and no shards.
-func (w codingWard) read(id uint64, older bool) error {
+func (w codingCluster) read(id uint64, older bool) error {
 	w.data.SetServers(w.mount.servers.Load())
 	row := w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0]
 	if older {
@@ -160,17 +160,18 @@ func (w codingWard) read(id uint64, older bool) error {
 		}
 	}
 	return w.data.Read(w.t.Context(), row, 0, make([]byte, row.Length), func(b []byte) error {
-		if written(nil, b) != lcfs.Hash(row.Root) {
+		if chunkRootOf(nil, b) != lcfs.Hash(row.Root) {
 			return lcfs.Errorf("read", lcfs.Corrupt, "another root")
 		}
 		return nil
 	})
 }
 
-// settle waits until a chunk has one of these forms, and checks each replica and the bytes.
-func (w codingWard) settle(id uint64, forms ...string) {
+// awaitAndCheckForm waits until a chunk has one of these forms, and checks each replica and the
+// bytes.
+func (w codingCluster) awaitAndCheckForm(id uint64, forms ...string) {
 	w.t.Helper()
-	w.reach(id, forms...)
+	w.awaitForm(id, forms...)
 	waitFor(w.t, "proofs of all replicas, and the chunk's bytes", func() bool { // servers may just have started
 		c := w.row(id)
 		return w.read(id, false) == nil && !slices.ContainsFunc(c.Replicas, func(r state.Replica) bool {
@@ -183,7 +184,7 @@ func (w codingWard) settle(id uint64, forms ...string) {
 // reads a chunk at every step, even without the parity shard.
 func TestShardsAndOlderMounts(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	older := newMount(t, w.m)
 	older.connect(&wire.Hello{})
@@ -194,7 +195,7 @@ func TestShardsAndOlderMounts(t *testing.T) {
 		t.Error("half converted:", err)
 	}
 	release()
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 	row := w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0]
 	if r := row.Replicas; row.Code.GetData() != 2 || len(row.Code.Roots) > 0 || r[0].Shard != 1 || r[2].Shard != 3 {
 		t.Errorf("a mount gets %v", row)
@@ -208,7 +209,7 @@ func TestShardsAndOlderMounts(t *testing.T) {
 		}
 	}
 	w.holdCopies(anyServer)
-	w.halt(slices.Index(w.servers, w.server(string(w.holder(id, 3)))))
+	w.stopServer(slices.Index(w.servers, w.server(string(w.holder(id, 3)))))
 	if err := w.read(id, true); err != nil {
 		t.Error("without parity:", err)
 	}
@@ -223,7 +224,7 @@ func TestShardsAndOlderMounts(t *testing.T) {
 // replicas.
 func TestRemoveWithShards(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	_, releaseAll := w.holdCopies(anyServer)
 	whole := w.holder(id, erasure.Whole)
@@ -236,7 +237,7 @@ func TestRemoveWithShards(t *testing.T) {
 	}
 	release()
 	releaseAll()
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 }
 
 // TestDrainWithShards drains each kind of server of a half-converted chunk.
@@ -245,7 +246,7 @@ func TestDrainWithShards(t *testing.T) {
 	for _, shard := range []erasure.Shard{erasure.Whole, 1, 3} {
 		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
-			w := newCodingWard(t, 4)
+			w := newCodingCluster(t, 4)
 			id, release := w.convertHalf()
 			leaving, done := w.holder(id, shard), make(chan error, 1)
 			go func() {
@@ -260,7 +261,7 @@ func TestDrainWithShards(t *testing.T) {
 			if c.Margin(func(r *state.Replica) bool { return r.Has() && r.Server != leaving }) < 1 {
 				t.Errorf("the drain of %s ends with %+v", leaving, c.Replicas)
 			}
-			w.settle(id, "1 2 3", "0 0") // three servers keep shards, but convert to none
+			w.awaitAndCheckForm(id, "1 2 3", "0 0") // three servers keep shards, but convert to none
 		})
 	}
 }
@@ -272,7 +273,7 @@ func TestBalanceWithShards(t *testing.T) {
 		t.Skip("disks of a given size need root, to mount them")
 	}
 	t.Parallel()
-	w := newCodingWard(t, 0)
+	w := newCodingCluster(t, 0)
 	for range 4 {
 		disk := t.TempDir()
 		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=100g"); err != nil {
@@ -290,21 +291,21 @@ func TestBalanceWithShards(t *testing.T) {
 	}
 	release()
 	waitFor(t, "the shard to move", func() bool { c := w.row(id); return c.Replica(full) == nil })
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 }
 
 // TestLostGrowthReport lets a shard grow while no master runs. The next leader learns of the whole
 // replica from the inventory.
 func TestLostGrowthReport(t *testing.T) {
 	t.Parallel()
-	w := newCodingWard(t, 4)
+	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	release()
-	w.settle(id, "1 2 3")
+	w.awaitAndCheckForm(id, "1 2 3")
 	coded := w.row(id)
 	for i := range w.servers { // so that a shard has to grow
 		if coded.Replica(lcfs.ServerID(fmt.Sprint("cs-", i))) == nil {
-			w.halt(i)
+			w.stopServer(i)
 		}
 	}
 	reached, release := w.holdCopies(anyServer)
@@ -324,11 +325,11 @@ func TestLostGrowthReport(t *testing.T) {
 	}
 	release()
 	w.mount.connect(&wire.Hello{Shards: true, Acked: w.mount.seq})
-	w.settle(id, "0 0")
+	w.awaitAndCheckForm(id, "0 0")
 }
 
 // glob lists the files on a server's disks that match a pattern.
-func (w codingWard) glob(s *realServer, pattern string) (paths []string) {
+func (w codingCluster) glob(s *realServer, pattern string) (paths []string) {
 	for _, disk := range s.cfg.Disks {
 		found, err := filepath.Glob(filepath.Join(disk, pattern))
 		if err != nil {

@@ -9,25 +9,25 @@ import (
 // to go on in another chunk, at once.
 func TestLonelyChunk(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
-	w.halt(0)
+	w := newCheckedCluster(t, 2, 2)
+	w.stopServer(0)
 	waitFor(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 1 })
 	w.write(100_000, false)
 	w.start(0)
-	w.healthy(2)
+	w.awaitHealthy(2)
 }
 
 // TestReplicasChange: chunks follow the setting, up and down.
 func TestReplicasChange(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 3, 1)
+	w := newCheckedCluster(t, 3, 1)
 	for _, n := range []int{1, 3, 1} {
 		w.write(100_000, true)
 		w.write(100_000, n < 3) // the mount has to go on in another
 		if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"replicas": fmt.Sprint(n)}); err != nil {
 			t.Fatal(err)
 		}
-		w.healthy(n)
+		w.awaitHealthy(n)
 	}
 }
 
@@ -35,16 +35,16 @@ func TestReplicasChange(t *testing.T) {
 // any more: none goes before the other has shown that it is right.
 func TestSurplusIsProven(t *testing.T) {
 	t.Parallel()
-	w := newWard(t, 2, 2)
+	w := newCheckedCluster(t, 2, 2)
 	for range 4 {
 		w.write(100_000, true)
 	}
-	w.healthy(2)
+	w.awaitHealthy(2)
 	for i, id := range w.chunks {
 		w.change(w.files(i%2, id)[0], func(b []byte) []byte { return b[:70_000] })
 	}
 	if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"replicas": "1"}); err != nil {
 		t.Fatal(err)
 	}
-	w.healthy(1)
+	w.awaitHealthy(1)
 }

@@ -14,8 +14,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// copied is a master that can be put back to an earlier state.
-type copied struct {
+// copyableMaster is a master that can be put back to an earlier state.
+type copyableMaster struct {
 	t     *testing.T
 	cfg   Config
 	m     *Master
@@ -23,15 +23,15 @@ type copied struct {
 	ahead atomic.Int64 // by how much its clock is
 }
 
-func newCopied(t *testing.T) *copied {
-	a := &copied{t: t, cfg: testConfig(t)}
+func newCopied(t *testing.T) *copyableMaster {
+	a := &copyableMaster{t: t, cfg: testConfig(t)}
 	a.cfg.now = func() time.Time { return time.Now().Add(time.Duration(a.ahead.Load())) }
 	a.m, a.stop = startNew(t, a.cfg)
 	return a
 }
 
 // copy keeps its directory as it is now.
-func (a *copied) copy() (dir string) {
+func (a *copyableMaster) copy() (dir string) {
 	a.t.Helper()
 	a.stop()
 	dir = shortDir(a.t) + "/copy"
@@ -40,8 +40,8 @@ func (a *copied) copy() (dir string) {
 	return dir
 }
 
-// back stops it and starts it with a copy of its directory, or with "" from where it is.
-func (a *copied) back(dir string) {
+// restartFrom stops it and starts it with a copy of its directory, or with "" from where it is.
+func (a *copyableMaster) restartFrom(dir string) {
 	a.t.Helper()
 	a.stop()
 	if dir != "" {
@@ -53,14 +53,14 @@ func (a *copied) back(dir string) {
 	a.m, a.stop = start(a.t, a.cfg)
 }
 
-func (a *copied) clone(from, to string) {
+func (a *copyableMaster) clone(from, to string) {
 	a.t.Helper()
 	if out, err := exec.Command("cp", "-a", from, to).CombinedOutput(); err != nil {
 		a.t.Fatalf("%v: %s", err, out)
 	}
 }
 
-func (a *copied) incarnation() int { return int(a.m.leading.Load().term.Cluster().Incarnation) }
+func (a *copyableMaster) incarnation() int { return int(a.m.leading.Load().term.Cluster().Incarnation) }
 
 func (f *fakeMount) wantHello(h *wire.Hello, want lcfs.Kind) {
 	f.t.Helper()
@@ -86,12 +86,12 @@ func TestWentBack(t *testing.T) {
 	ino := f.newRange()
 	known := f.position.Load()
 
-	a.back("") // nothing is lost
+	a.restartFrom("") // nothing is lost
 	f.wantHello(&wire.Hello{Acked: f.seq, Position: known}, 0)
 	if a.incarnation() != 1 {
 		t.Fatalf("a mere restart begins incarnation %d", a.incarnation())
 	}
-	a.back(old)
+	a.restartFrom(old)
 	server.attach(a.m, 2)
 	streams := a.m.leading.Load().servers.Streams
 	waitFor(t, "the server's replicas to be compared", func() bool { return streams()["cs-1"] != nil })
@@ -138,13 +138,13 @@ func TestWentBackTwice(t *testing.T) {
 	f.wantHello(&wire.Hello{Acked: f.seq}, 0)
 	f.newRange()
 	known := f.position.Load()
-	a.back(old)
+	a.restartFrom(old)
 	other := newMount(t, a.m)
 	other.wantHello(&wire.Hello{}, 0)
 	for range 20 {
 		other.newRange()
 	}
-	a.back("")
+	a.restartFrom("")
 	a.ahead.Add(int64(returnWait))
 	f.wantHello(&wire.Hello{Acked: f.seq, Position: known}, lcfs.Fenced)
 	if a.incarnation() != 2 {
@@ -164,7 +164,7 @@ func TestServerKnowsBetter(t *testing.T) {
 	f.wantHello(&wire.Hello{}, 0)
 	f.format()
 	s.position = f.position.Load()
-	a.back(old)
+	a.restartFrom(old)
 	a.ahead.Add(int64(returnWait))
 	proven := s.position
 	s.position = proto.Clone(proven).(*wire.LogPosition)

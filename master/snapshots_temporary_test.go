@@ -58,7 +58,7 @@ func wantSnapshots(t *testing.T, m *Master, want ...string) {
 // TestTemporarySnapshots follows them from their start to each of their ends.
 func TestTemporarySnapshots(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	l := m.leading.Load()
 	f, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
 	if _, _, err := l.snapshots.Take(t.Context(), "history"); err != nil {
@@ -115,7 +115,7 @@ func TestTemporarySnapshots(t *testing.T) {
 // TestTemporaryLimits fills the limits of a session and of the volume. People's limit is apart.
 func TestTemporaryLimits(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	l := m.leading.Load()
 	for i := range 4 {
 		f := newProjectMount(t, m, owner)
@@ -148,12 +148,12 @@ func TestTemporaryLimits(t *testing.T) {
 
 func TestTemporaryRight(t *testing.T) {
 	t.Parallel()
-	m, k, owner := volume(t)
-	member, k := invite(t, m, k, owner)
+	m, k, owner := startWithVolume(t)
+	member, k := inviteMember(t, m, k, owner)
 	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)
 	nameless, reader := projectMount{newMount(t, m), nil}, projectMount{newMount(t, m), owner}
 	nameless.connect(&wire.Hello{})
-	reader.with(owner, &wire.Hello{ReadOnly: true})
+	reader.helloWith(owner, &wire.Hello{ReadOnly: true})
 	for _, f := range []projectMount{guest, nameless, reader} {
 		f.wantAnswer(takeTemporary(1), lcfs.NotPermitted)
 	}
@@ -168,13 +168,13 @@ func TestTemporaryRight(t *testing.T) {
 // requests take effect in order, and not at all once their stream has ended.
 func TestTemporaryWaitsForFlush(t *testing.T) {
 	t.Parallel()
-	m, _, owner := volume(t)
+	m, _, owner := startWithVolume(t)
 	f := projectMount{newMount(t, m), owner}
-	f.with(owner, &wire.Hello{Flushes: true})
+	f.helloWith(owner, &wire.Hello{Flushes: true})
 	take, drop := f.say(takeTemporary(1)), f.say(dropTemporary(1))
 	var asked *wire.Flush
 	for asked == nil {
-		asked = f.hear().GetFlush()
+		asked = f.awaitUnasked().GetFlush()
 	}
 	f.newRange() // fails if another answer comes first
 	f.say(&wire.Up{Body: &wire.Up_Flushed{Flushed: &wire.Flushed{Number: asked.Number}}})

@@ -111,7 +111,7 @@ func TestSnapshotAsksMounts(t *testing.T) {
 		}()
 		var asked *wire.Flush
 		for asked == nil {
-			asked = f.hear().GetFlush()
+			asked = f.awaitUnasked().GetFlush()
 		}
 		if names := snapshotNames(m); len(names) > 1 || !old && len(names) > 0 {
 			t.Error("it was taken before the mount had sent all")
@@ -211,7 +211,7 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	w := &ward{t: t}
+	w := &checkedCluster{t: t}
 	w.m, w.stop = startNew(t, testConfig(t))
 	w.add(filepath.Join(disk, "cs"))
 	l := w.m.leading.Load()

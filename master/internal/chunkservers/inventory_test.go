@@ -26,8 +26,8 @@ import (
 
 const me = "cs-1"
 
-// one is a chunkserver and what the state says that it has. It counts what is looked at.
-type one struct {
+// fakeServer is a chunkserver and what the state says that it has. It counts what is looked at.
+type fakeServer struct {
 	id     lcfs.ServerID
 	chunks []state.Chunk // in order; nil: what the real state says counts
 	held   map[lcfs.ChunkID]*wire.Held
@@ -38,9 +38,9 @@ type one struct {
 	bytes  int
 }
 
-func (o *one) CheckSoon(id lcfs.ChunkID) { o.soon = append(o.soon, id) }
+func (o *fakeServer) CheckSoon(id lcfs.ChunkID) { o.soon = append(o.soon, id) }
 
-func (o *one) ChunksOn(_ lcfs.ServerID, after lcfs.ChunkID, limit int) []state.Chunk {
+func (o *fakeServer) ChunksOn(_ lcfs.ServerID, after lcfs.ChunkID, limit int) []state.Chunk {
 	from, _ := slices.BinarySearchFunc(o.chunks, after+1, func(c state.Chunk, id lcfs.ChunkID) int {
 		return int(c.ID) - int(id)
 	})
@@ -49,7 +49,7 @@ func (o *one) ChunksOn(_ lcfs.ServerID, after lcfs.ChunkID, limit int) []state.C
 	return page
 }
 
-func (o *one) HeldRanges(_ lcfs.ServerID, after uint64, limit int) (page []state.HeldRange) {
+func (o *fakeServer) HeldRanges(_ lcfs.ServerID, after uint64, limit int) (page []state.HeldRange) {
 	for k := range o.chunks {
 		c := &o.chunks[k]
 		id := meta.RangeOf(c.ID)
@@ -74,7 +74,7 @@ func (o *one) HeldRanges(_ lcfs.ServerID, after uint64, limit int) (page []state
 }
 
 // ranges is what the server says first.
-func (o *one) ranges() map[uint64]heldRange {
+func (o *fakeServer) ranges() map[uint64]heldRange {
 	if o.sums == nil { // once, so that benchmarks show what the leader does
 		o.sums, o.in = map[uint64]heldRange{}, map[uint64][]*wire.Held{}
 		for id, h := range o.held {
@@ -92,7 +92,7 @@ func (o *one) ranges() map[uint64]heldRange {
 }
 
 // tell answers for the server until ctx ends.
-func (o *one) tell(ctx context.Context, i *inventory) {
+func (o *fakeServer) tell(ctx context.Context, i *inventory) {
 	for {
 		select {
 		case order := <-i.c.toSend:
@@ -109,7 +109,7 @@ func (o *one) tell(ctx context.Context, i *inventory) {
 	}
 }
 
-func (o *one) inventory(ranges []uint64) *wire.Inventory {
+func (o *fakeServer) inventory(ranges []uint64) *wire.Inventory {
 	page := &wire.Inventory{Done: true}
 	for _, in := range ranges {
 		page.Replicas = append(page.Replicas, o.in[in]...)
@@ -139,7 +139,7 @@ func newTerm(t testing.TB) *term.Term {
 }
 
 // compare has o compared by ranges, or all at once. orders are those that it gave.
-func (o *one) compare(t testing.TB, now *term.Term, whole bool) (d *differences, orders []lcfs.ChunkID) {
+func (o *fakeServer) compare(t testing.TB, now *term.Term, whole bool) (d *differences, orders []lcfs.ChunkID) {
 	o.rows, o.bytes, o.soon = 0, 0, nil
 	all := &Servers{repair: o, comparing: make(chan struct{}, comparisons), log: slog.New(slog.DiscardHandler),
 		term: now}
@@ -168,8 +168,8 @@ func (o *one) compare(t testing.TB, now *term.Term, whole bool) (d *differences,
 }
 
 // newOne has n chunks, of which the server has all, each in that many ids.
-func newOne(rnd *rand.Rand, n, apart int) *one {
-	o := &one{id: me, held: map[lcfs.ChunkID]*wire.Held{}}
+func newOne(rnd *rand.Rand, n, apart int) *fakeServer {
+	o := &fakeServer{id: me, held: map[lcfs.ChunkID]*wire.Held{}}
 	for k := range n {
 		id := lcfs.ChunkID(1<<48 + k*apart + rnd.IntN(apart))
 		c := state.Chunk{ID: id, State: state.ChunkClosed, Length: 1000, Synced: 1000, Root: lcfs.Hash{byte(k), 1},
@@ -183,7 +183,7 @@ func newOne(rnd *rand.Rand, n, apart int) *one {
 }
 
 // spoil changes what the state or the server has of a chunk.
-func (o *one) spoil(rnd *rand.Rand, k int) {
+func (o *fakeServer) spoil(rnd *rand.Rand, k int) {
 	c := &o.chunks[k]
 	h, r := o.held[c.ID], &c.Replicas[1]
 	if h == nil {
@@ -278,9 +278,9 @@ func BenchmarkGrowthInventories(b *testing.B) {
 					b.Fatal("the state has no sums")
 				}
 			})
-			all := make([]*one, servers)
+			all := make([]*fakeServer, servers)
 			for k := range all {
-				all[k] = stated(now, statetest.Server(k))
+				all[k] = serverMatchingState(now, statetest.Server(k))
 				delete(all[k].held, slices.Min(slices.Collect(maps.Keys(all[k].held))))
 				all[k].ranges()
 			}
@@ -296,9 +296,9 @@ func BenchmarkGrowthInventories(b *testing.B) {
 	}
 }
 
-// stated returns a server that has what the state says.
-func stated(now *term.Term, id lcfs.ServerID) *one {
-	o := &one{id: id, held: map[lcfs.ChunkID]*wire.Held{}}
+// serverMatchingState returns a server that has what the state says.
+func serverMatchingState(now *term.Term, id lcfs.ServerID) *fakeServer {
+	o := &fakeServer{id: id, held: map[lcfs.ChunkID]*wire.Held{}}
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
 		now.View(func(v *state.View) { page = v.ChunksOn(id, after, state.MaxList) })

@@ -19,11 +19,11 @@ type workQueue[T any] struct {
 	// have to grow its stack again. If done is nil, the worker ends at once.
 	done <-chan struct{}
 
-	mu      sync.Mutex
-	todo    []T
-	there   bool          // the worker goroutine exists
-	working bool          // work is running, in the worker or in a caller of addOrRunInCaller
-	more    chan struct{} // signals added work; capacity 1
+	mu        sync.Mutex
+	todo      []T
+	hasWorker bool          // the worker goroutine exists
+	working   bool          // work is running, in the worker or in a caller of addOrRunInCaller
+	more      chan struct{} // signals added work; capacity 1
 }
 
 func (q *workQueue[T]) add(v T) {
@@ -57,8 +57,8 @@ func (q *workQueue[T]) addOrRunInCaller(v T) (rest func()) {
 func (q *workQueue[T]) wakeWorker() {
 	switch {
 	case !q.hasWorkToStart():
-	case !q.there:
-		q.there, q.more = true, make(chan struct{}, 1)
+	case !q.hasWorker:
+		q.hasWorker, q.more = true, make(chan struct{}, 1)
 		q.run(q.runWorker)
 	default:
 		wait.Wake(q.more)
@@ -78,7 +78,7 @@ func (q *workQueue[T]) runWorker() {
 		q.mu.Lock()
 		q.working = false
 	}
-	q.there = false
+	q.hasWorker = false
 }
 
 // awaitMoreWork reports whether more work arrives within a moment. The caller holds mu, which is

@@ -46,10 +46,10 @@ func newHoldReleaser(m *Manager) *holdReleaser {
 }
 
 // Held returns the chunks that exist only for backups, as of the last scan.
-func (m *Manager) Held() Held { return *m.holder.held.Load() }
+func (m *Manager) Held() Held { return *m.holds.held.Load() }
 
 // BackupsChanged makes the leader look at the held chunks at once.
-func (m *Manager) BackupsChanged() { wait.Wake(m.holder.due) }
+func (m *Manager) BackupsChanged() { wait.Wake(m.holds.due) }
 
 // holdsChunksForBackups reports whether some chunk exists only for backups.
 func (m *Manager) holdsChunksForBackups() (yes bool) {

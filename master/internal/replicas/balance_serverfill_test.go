@@ -27,7 +27,7 @@ func TestEven(t *testing.T) {
 			to := slices.MinFunc(c.all, compareFills)
 			if !from.shouldMoveChunkTo(&to) {
 				if from.usedFraction()-to.usedFraction() > 0.1 {
-					t.Errorf("%s: ends with %s", c.what, fullnesses(c.all))
+					t.Errorf("%s: ends with %s", c.what, describeFills(c.all))
 				}
 				break
 			}
@@ -40,7 +40,7 @@ func TestEven(t *testing.T) {
 				}
 			}
 			if moved += lcfs.MaxChunkSize; moved > 2*should+lcfs.MaxChunkSize {
-				t.Fatalf("%s: %d MiB should move, and still more do: %s", c.what, should>>20, fullnesses(c.all))
+				t.Fatalf("%s: %d MiB should move, and still more do: %s", c.what, should>>20, describeFills(c.all))
 			}
 		}
 		if moved < should/2 {
@@ -49,7 +49,7 @@ func TestEven(t *testing.T) {
 	}
 }
 
-func fullnesses(all []serverFill) (text string) {
+func describeFills(all []serverFill) (text string) {
 	for _, s := range all {
 		text += fmt.Sprintf("%s %.0f%% ", s.id, 100*s.usedFraction())
 	}

@@ -90,7 +90,7 @@ func (d *spaceDemand) lastRefusal() time.Time {
 func (c *compactor) tryToMakeRoom() bool {
 	wait.Wake(c.refused)
 	c.m.term.Wake()
-	wait.Wake(c.m.holder.due)
+	wait.Wake(c.m.holds.due)
 	var free uint64
 	known, erasing := c.m.servers.ListServers(), c.m.holdsChunksForBackups()
 	for _, s := range c.m.Candidates() {

@@ -64,11 +64,11 @@ type Manager struct {
 	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
 	waiting atomic.Int64 // see Waiting; as of the same scan
 
-	compactor *compactor
-	converter *converter
-	holder    *holdReleaser
-	keepers   *lostChunkSearch
-	opened    openedChunks
+	compactor  *compactor
+	converter  *converter
+	holds      *holdReleaser
+	lostSearch *lostChunkSearch
+	opened     openedChunks
 
 	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
@@ -95,7 +95,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m.backlog.Store(newBacklog())
 	m.balanced.Store(&Balance{Setting: Paces[0]})
 	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
-	m.holder, m.keepers = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}
+	m.holds, m.lostSearch = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}
 	return m
 }
 
@@ -107,8 +107,8 @@ func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.term.Go(m.runBalancer)
 	m.term.Go(m.converter.runCensus)
 	m.term.Go(m.converter.run)
-	m.term.Go(m.holder.run)
-	m.term.Go(m.keepers.run)
+	m.term.Go(m.holds.run)
+	m.term.Go(m.lostSearch.run)
 }
 
 // Damaged returns the number of chunks without an intact replica, as far as repair has scanned.

@@ -150,7 +150,7 @@ func (r *repairer) runRound() {
 	} else if r.rested.IsZero() {
 		r.rested = time.Now()
 		if m.backlog.Store(r.found); r.found.Fileless.Kept > 0 {
-			wait.Wake(m.keepers.due)
+			wait.Wake(m.lostSearch.due)
 		}
 		r.found = newBacklog()
 		maps.DeleteFunc(r.short, func(_ lcfs.ChunkID, w *shortage) bool { return w.met != r.number })

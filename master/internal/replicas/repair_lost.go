@@ -90,7 +90,7 @@ func (m *Manager) findSnapshotsUsing(chunks map[lcfs.ChunkID]bool) map[uint64]bo
 // DamagedSnapshots returns the names of the snapshots that have bytes in the chunks of
 // Fileless.Kept, as far as they are known.
 func (m *Manager) DamagedSnapshots() []string {
-	if found := m.keepers.found.Load(); found != nil {
+	if found := m.lostSearch.found.Load(); found != nil {
 		return m.snapshotNames(*found)
 	}
 	return nil

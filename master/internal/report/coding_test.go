@@ -37,7 +37,8 @@ func TestHealthOfShards(t *testing.T) {
 		}
 		k.change(d)
 		health, reasons := d.judgeHealth()
-		if got := said(reasons); health != k.want || !strings.HasPrefix(got, k.begins) || (got == "") != (k.begins == "") {
+		if got := joinReasons(reasons); health != k.want || !strings.HasPrefix(got, k.begins) ||
+			(got == "") != (k.begins == "") {
 			t.Errorf("%s because %q, want %s because %q", health, got, k.want, k.begins)
 		}
 	}

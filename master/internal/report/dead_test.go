@@ -52,8 +52,8 @@ func TestAdviceForDeadServer(t *testing.T) {
 		d := newMachines()
 		k.change(d)
 		_, reasons := d.judgeHealth()
-		if got := strings.Join(command.FindAllString(said(reasons), -1), " "); got != k.want {
-			t.Errorf("%s: want %s in\n%s", k.name, k.want, said(reasons))
+		if got := strings.Join(command.FindAllString(joinReasons(reasons), -1), " "); got != k.want {
+			t.Errorf("%s: want %s in\n%s", k.name, k.want, joinReasons(reasons))
 		}
 	}
 }

@@ -124,13 +124,13 @@ func TestHealth(t *testing.T) {
 			f.Chunks.ByReplicas[live] = chunks
 		}
 		health, reasons := f.judgeHealth()
-		rest, ok := said(reasons), health == k.want && (len(reasons) == 0) == (k.reasons == "")
+		rest, ok := joinReasons(reasons), health == k.want && (len(reasons) == 0) == (k.reasons == "")
 		for part := range strings.SplitSeq(k.reasons, "|") {
 			_, after, found := strings.Cut(rest, part)
 			rest, ok = after, ok && found
 		}
 		if !ok || slices.ContainsFunc(reasons, func(r status.Reason) bool { return r.What == "" || r.Remedy == "" }) {
-			t.Errorf("%s: %s, want %s because of %q:\n%s", k.name, health, k.want, k.reasons, said(reasons))
+			t.Errorf("%s: %s, want %s because of %q:\n%s", k.name, health, k.want, k.reasons, joinReasons(reasons))
 		}
 	}
 }
@@ -143,7 +143,7 @@ func newDiagnosis(wanted int) *diagnosis {
 	return d
 }
 
-func said(reasons []status.Reason) (text string) {
+func joinReasons(reasons []status.Reason) (text string) {
 	for _, r := range reasons {
 		text += r.What + "; " + r.Remedy + "\n"
 	}
@@ -229,7 +229,7 @@ func TestHealthOfRoom(t *testing.T) {
 		health, reasons := f.judgeHealth()
 		first := append(reasons, status.Reason{})[0]
 		if health != k.want || first.What != k.what || (first.What == "") != (first.Remedy == "") {
-			t.Errorf("%s: %s, want %s because %s:\n%s", k.name, health, k.want, k.what, said(reasons))
+			t.Errorf("%s: %s, want %s because %s:\n%s", k.name, health, k.want, k.what, joinReasons(reasons))
 		}
 	}
 }

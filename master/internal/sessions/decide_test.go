@@ -36,7 +36,7 @@ func TestNothingIsOverlooked(t *testing.T) {
 				for _, sid := range heard {
 					tab.RecordKeepAlive(now, sid, false)
 				}
-				answer := meet(tab, now, sid, event, dir, write)
+				answer := applyEvent(tab, now, sid, event, dir, write)
 				if i == 1 {
 					lookAtAll(tab)
 				}
@@ -53,7 +53,7 @@ func TestNothingIsOverlooked(t *testing.T) {
 			if got[0] != got[1] {
 				t.Fatalf("run %d, event %d of %v: decided %s; who looks at all %s", run, event, sid[0], got[0], got[1])
 			}
-			check(t, tables[0])
+			checkTotals(t, tables[0])
 		}
 	}
 	if len(decided) < 4 {
@@ -61,8 +61,8 @@ func TestNothingIsOverlooked(t *testing.T) {
 	}
 }
 
-// meet has a session do something, and returns what follows at once.
-func meet(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []lcfs.Ino, write bool) []Action {
+// applyEvent has a session do something, and returns what follows at once.
+func applyEvent(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []lcfs.Ino, write bool) []Action {
 	known := t.sessions[sid] != nil
 	switch {
 	case event < 3 && !t.Overdue(now, sid):
@@ -99,8 +99,8 @@ func lookAtAll(t *Table) {
 	heap.Init(&t.due)
 }
 
-// check compares what is counted with what is there.
-func check(test *testing.T, t *Table) {
+// checkTotals compares what is counted with what is there.
+func checkTotals(test *testing.T, t *Table) {
 	test.Helper()
 	var are [traits]int
 	for _, s := range t.sessions {
@@ -116,9 +116,9 @@ func check(test *testing.T, t *Table) {
 	}
 }
 
-// idle returns a table with so many mounts that do nothing, and has each send a keep-alive when it
-// is called.
-func idle(mounts int) (tab *Table, beat func(i int)) {
+// newIdleTable returns a table with so many mounts that do nothing, and has each send a keep-alive
+// when it is called.
+func newIdleTable(mounts int) (tab *Table, beat func(i int)) {
 	now := time.Unix(1000, 0)
 	tab = New(now, 1, nil)
 	sid := func(i int) lcfs.SessionID { return lcfs.SessionID{byte(i >> 16), byte(i >> 8), byte(i)} }
@@ -136,7 +136,7 @@ func idle(mounts int) (tab *Table, beat func(i int)) {
 // TestIdleMountsAreLeftAlone counts the sessions that are looked at for each keep-alive.
 func TestIdleMountsAreLeftAlone(t *testing.T) {
 	looked := func(mounts int) float64 {
-		tab, beat := idle(mounts)
+		tab, beat := newIdleTable(mounts)
 		n, before := 0, map[*session]time.Time{}
 		for i := range 20 * mounts {
 			if beat(i); i%mounts == 0 { // none is looked at twice within 2 s
@@ -161,7 +161,7 @@ func BenchmarkGrowthKeepAlives(b *testing.B) {
 	const each = 10
 	for _, mounts := range []int{1000, 10000} {
 		b.Run(fmt.Sprint(mounts), func(b *testing.B) {
-			_, beat := idle(mounts)
+			_, beat := newIdleTable(mounts)
 			for b.Loop() {
 				for i := range each * mounts {
 					beat(i)

@@ -28,7 +28,7 @@ func TestProtocol(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if out := search(t, faults); !strings.Contains(out, "errors: 0") ||
+			if out := runSpin(t, faults); !strings.Contains(out, "errors: 0") ||
 				strings.Contains(out, "depth too small") {
 				t.Errorf("%s\n%s", faults, out)
 			}
@@ -77,15 +77,15 @@ func TestGuards(t *testing.T) {
 	} {
 		t.Run(guard, func(t *testing.T) {
 			t.Parallel()
-			if out := search(t, faults+" -DNO_"+guard); !strings.Contains(out, "errors: 1") {
+			if out := runSpin(t, faults+" -DNO_"+guard); !strings.Contains(out, "errors: 1") {
 				t.Errorf("without it nothing is found\n%s", out)
 			}
 		})
 	}
 }
 
-// search has spin look at all states of lease.pml with these definitions, until it finds an error.
-func search(t *testing.T, definitions string) string {
+// runSpin has spin look at all states of lease.pml with these definitions, until it finds an error.
+func runSpin(t *testing.T, definitions string) string {
 	t.Helper()
 	model, err := filepath.Abs("lease.pml")
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 
 var sleeper, worker = lcfs.SessionID{'a'}, lcfs.SessionID{'b'}
 
-// sleeping returns a table in which the sleeper has a lease to read on directory 1 and one to write
-// on 2, and has been silent for so long.
-func sleeping(silent time.Duration, notes bool) (*Table, time.Time) {
+// newSleeperTable returns a table in which the sleeper has a lease to read on directory 1 and one
+// to write on 2, and has been silent for so long.
+func newSleeperTable(silent time.Duration, notes bool) (*Table, time.Time) {
 	now := time.Unix(1000, 0)
 	t := New(now, 7, nil)
 	t.Notes = notes
@@ -30,8 +30,8 @@ func sleeping(silent time.Duration, notes bool) (*Table, time.Time) {
 	return t, now
 }
 
-// decides checks what the table wants of the sleeper.
-func decides(t *testing.T, tab *Table, now time.Time, want ...ActionKind) {
+// expectActions checks what the table wants of the sleeper.
+func expectActions(t *testing.T, tab *Table, now time.Time, want ...ActionKind) {
 	t.Helper()
 	var got []ActionKind
 	for _, a := range tab.Decide(now) {
@@ -44,7 +44,7 @@ func decides(t *testing.T, tab *Table, now time.Time, want ...ActionKind) {
 	}
 }
 
-func enters(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
+func canAccess(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
 	v, _ := tab.BeginAccess(now, worker, write, []lcfs.Ino{dir})
 	return v != nil
 }
@@ -52,32 +52,32 @@ func enters(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
 // TestSleeperIsNoted: what others want to change they need not wait for, and the next leader waits
 // for nobody.
 func TestSleeperIsNoted(t *testing.T) {
-	tab, now := sleeping(noteAfter, true)
-	decides(t, tab, now, Sleep)
+	tab, now := newSleeperTable(noteAfter, true)
+	expectActions(t, tab, now, Sleep)
 	had, ok := tab.BeginSleep(now, sleeper)
 	if want := []Lease{{Dir: 2, Write: true}}; !ok || !slices.Equal(had.Leases, want) || !had.Forgets {
 		t.Fatalf("to be noted: %+v, %v", had, ok)
 	}
-	if enters(tab, now, true, 1) {
+	if canAccess(tab, now, true, 1) {
 		t.Error("a lease to read is over before the log says so")
 	}
-	decides(t, tab, now)
+	expectActions(t, tab, now)
 	tab.FinishSleep(now, sleeper, true)
-	if !enters(tab, now, true, 1) {
+	if !canAccess(tab, now, true, 1) {
 		t.Error("a lease to read outlives the note")
 	}
 	next := New(now, 8, []lcfs.SessionID{sleeper, worker})
 	next.AddSleeper(now, sleeper, had)
 	next.Hello(now, worker, 0)
-	if !next.Admit(now, worker, nil) || !enters(next, now, true, 1) {
+	if !next.Admit(now, worker, nil) || !canAccess(next, now, true, 1) {
 		t.Error("the next leader has somebody wait")
 	}
 	for _, tab := range []*Table{tab, next} {
-		decides(t, tab, now)
-		if enters(tab, now, false, 2) {
+		expectActions(t, tab, now)
+		if canAccess(tab, now, false, 2) {
 			t.Error("a lease to write is over while its session goes on")
 		}
-		decides(t, tab, now, End)
+		expectActions(t, tab, now, End)
 		tab.Hello(now, sleeper, 0)
 		if slept, logged := tab.BeginWake(sleeper, true); !slept || !logged {
 			t.Errorf("it comes back: slept %v, logged %v", slept, logged)
@@ -87,15 +87,15 @@ func TestSleeperIsNoted(t *testing.T) {
 
 // TestBackWhileNoted: a note that comes too late takes nothing away.
 func TestBackWhileNoted(t *testing.T) {
-	tab, now := sleeping(noteAfter, true)
-	decides(t, tab, now, Sleep)
+	tab, now := newSleeperTable(noteAfter, true)
+	expectActions(t, tab, now, Sleep)
 	tab.BeginSleep(now, sleeper)
 	tab.Hello(now, sleeper, 0)
 	if slept, logged := tab.BeginWake(sleeper, true); slept || !logged {
 		t.Errorf("slept %v, logged %v", slept, logged)
 	}
 	tab.FinishSleep(now, sleeper, true)
-	if enters(tab, now, true, 1) {
+	if canAccess(tab, now, true, 1) {
 		t.Error("a lease to read is over though nobody told its mount")
 	}
 	if _, ok := tab.BeginSleep(now, sleeper); ok {
@@ -107,13 +107,13 @@ func TestBackWhileNoted(t *testing.T) {
 // comes with that would stand in the way of others for an hour: the log has a note already,
 // and nobody can give it back.
 func TestNoGiftAsleep(t *testing.T) {
-	tab, now := sleeping(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter, true)
 	v, _ := tab.BeginAccess(now, sleeper, false, []lcfs.Ino{3})
-	decides(t, tab, now, Sleep)
+	expectActions(t, tab, now, Sleep)
 	tab.BeginSleep(now, sleeper)
 	tab.FinishSleep(now, sleeper, true)
 	if gifts := tab.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false }); len(gifts) > 0 ||
-		!enters(tab, now, true, 3) {
+		!canAccess(tab, now, true, 3) {
 		t.Errorf("a session that sleeps gets leases: %+v", gifts)
 	}
 }
@@ -122,24 +122,24 @@ func TestNoGiftAsleep(t *testing.T) {
 // session ends where it would sleep.
 func TestSleeperInTheWay(t *testing.T) {
 	for _, notes := range []bool{true, false} {
-		tab, now := sleeping(SilentLimit, notes)
-		decides(t, tab, now)
-		enters(tab, now, true, 1)
+		tab, now := newSleeperTable(SilentLimit, notes)
+		expectActions(t, tab, now)
+		canAccess(tab, now, true, 1)
 		if !notes {
-			decides(t, tab, now, End)
+			expectActions(t, tab, now, End)
 			continue
 		}
-		decides(t, tab, now, Sleep)
+		expectActions(t, tab, now, Sleep)
 		tab.BeginSleep(now, sleeper)
 		tab.FinishSleep(now, sleeper, false)
-		decides(t, tab, now, End)
+		expectActions(t, tab, now, End)
 	}
 }
 
 // TestNotAloneBesideLeases: while a session that sleeps has a lease to write, nobody gets that on
 // the whole volume, though nobody else is awake.
 func TestNotAloneBesideLeases(t *testing.T) {
-	tab, now := sleeping(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter, true)
 	granted := func() bool {
 		return slices.ContainsFunc(tab.Decide(now), func(a Action) bool { return a.Kind == Grant && a.SID == worker })
 	}
@@ -167,7 +167,7 @@ func TestSleeperKeepsWhatNobodyWaitsFor(t *testing.T) {
 	tab.Hello(began, sleeper, 0)
 	grant := tab.Decide(began)
 	tab.Hello(began, worker, 0)
-	if enters(tab, began, false, 1) {
+	if canAccess(tab, began, false, 1) {
 		t.Fatal("another reads what a lease to write covers")
 	}
 	now := began
@@ -185,7 +185,7 @@ func TestSleeperKeepsWhatNobodyWaitsFor(t *testing.T) {
 
 // TestPatientRecall: upkeep recalls a write lease, but only another request can end its holder.
 func TestPatientRecall(t *testing.T) {
-	tab, now := sleeping(time.Second, true)
+	tab, now := newSleeperTable(time.Second, true)
 	if v, recalls := tab.BeginPatientAccess(now, worker, true, []lcfs.Ino{2}); v != nil || len(recalls) != 1 {
 		t.Fatalf("access %v, recalls %v", v, recalls)
 	}
@@ -202,5 +202,5 @@ func TestPatientRecall(t *testing.T) {
 	if v, recalls := tab.BeginAccess(now, worker, false, []lcfs.Ino{2}); v != nil || len(recalls) != 0 {
 		t.Errorf("access %v, further recalls %v", v, recalls)
 	}
-	decides(t, tab, now, End)
+	expectActions(t, tab, now, End)
 }

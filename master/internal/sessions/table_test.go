@@ -45,7 +45,7 @@ func run(t *testing.T, known, script string) {
 		case "silent":
 			delete(beating, f[2])
 		}
-		got, actions, ok := happen(tab, now, f[1], sid(f[2]), f[3])
+		got, actions, ok := playEvent(tab, now, f[1], sid(f[2]), f[3])
 		if !ok {
 			t.Fatalf("line %d: %q", n+1, f[1])
 		}
@@ -72,8 +72,8 @@ func sid(s string) (id lcfs.SessionID) {
 	return id
 }
 
-// happen tells the table of an event, and returns what it answers; ok: there is such an event.
-func happen(tab *Table, now time.Time, event string, who lcfs.SessionID, lease string) (got []string,
+// playEvent tells the table of an event, and returns what it answers; ok: there is such an event.
+func playEvent(tab *Table, now time.Time, event string, who lcfs.SessionID, lease string) (got []string,
 	actions []Action, ok bool) {
 	number, _ := strconv.ParseUint(lease, 10, 64)
 	switch event {
