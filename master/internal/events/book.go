@@ -226,7 +226,7 @@ func mergeItems(list []item) []item {
 
 func (i *item) finish(now time.Time) {
 	if i.count > 1 {
-		i.event.Text += fmt.Sprintf(" (the last of %d such events within %s)", i.count, about(now.Sub(i.since)))
+		i.event.Text += fmt.Sprintf(" (the last of %d such events within %s)", i.count, describeDuration(now.Sub(i.since)))
 	}
 }
 

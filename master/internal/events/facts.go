@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -262,7 +263,7 @@ func (f *facts) addUndoneChanges() {
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(u.At, 10),
 			event: newEvent("undone", "", place, "%s had to undo %s: what they were is in lost+found", place,
-				some(uint64(u.Changes), "change"))})
+				units.Count(uint64(u.Changes), "change"))})
 	}
 	f.forgetOldSubjects("undone", there)
 }
@@ -353,7 +354,7 @@ func (f *facts) addMissingReplicas() {
 	case missing > 0 && since == 0:
 		fact.value = fmt.Sprintf("missing\n%d %d", f.now.Add(-stays).Unix(), missing)
 		fact.after = stays
-		fact.event = newEvent("copies-missing", "", "", "%s of %s are missing", what, some(f.Missing, "chunk"))
+		fact.event = newEvent("copies-missing", "", "", "%s of %s are missing", what, units.Count(f.Missing, "chunk"))
 	case missing > 0:
 		fact.value = f.known[subject]
 		if missing > most+most/4 {
@@ -361,7 +362,7 @@ func (f *facts) addMissingReplicas() {
 		}
 	case since != 0:
 		fact.event = newEvent("copies-made", "", "", "all missing %s have been made, of %s in %s", what,
-			some(uint64(most), "chunk"), about(f.now.Sub(time.Unix(since, 0))))
+			units.Count(uint64(most), "chunk"), describeDuration(f.now.Sub(time.Unix(since, 0))))
 	}
 	f.list = append(f.list, fact)
 }
@@ -380,7 +381,7 @@ func (f *facts) addRebalancing() {
 		began, _ := strconv.ParseInt(since, 10, 64)
 		fact.value, fact.after = "", time.Minute
 		fact.event = newEvent("balance-ended", "", "", "no chunks move any more to even out how full servers are: it took %s",
-			about(f.now.Add(-fact.after).Sub(time.Unix(began, 0))))
+			describeDuration(f.now.Add(-fact.after).Sub(time.Unix(began, 0))))
 	}
 	f.list = append(f.list, fact)
 }
@@ -399,20 +400,13 @@ func (f *facts) addHealth() {
 	f.list = append(f.list, fact)
 }
 
-func some(n uint64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprint(n, " ", what)
-}
-
-// about formats a duration for people.
-func about(d time.Duration) string {
+// describeDuration formats a duration for people.
+func describeDuration(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
-		return some(uint64(d.Seconds()), "second")
+		return units.Count(uint64(d.Seconds()), "second")
 	case d < 2*time.Hour:
-		return some(uint64(d.Minutes()), "minute")
+		return units.Count(uint64(d.Minutes()), "minute")
 	}
-	return some(uint64(d.Hours()), "hour")
+	return units.Count(uint64(d.Hours()), "hour")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -136,7 +137,7 @@ func (f *facts) addQuota(p *status.Project, subject string, q status.Quota, desc
 }
 
 func describeBytes(n int64) string { return status.Size(uint64(n)) }
-func describeFiles(n int64) string { return some(uint64(n), "file") }
+func describeFiles(n int64) string { return units.Count(uint64(n), "file") }
 
 func describeQuota(limit lcfs.Amount) string {
 	var parts []string

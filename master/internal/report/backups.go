@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/master/internal/backups"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
@@ -75,7 +76,7 @@ func (d *diagnosis) checkLostSnapshotChunks(lost uint64) []status.Reason {
 		remedy = "bring back the chunkservers and disks that have them, or run '" + replicas.CommandToDelete(names) + "'"
 	}
 	return []status.Reason{newReason("", status.Degraded,
-		fmt.Sprintf("%s damaged, but no present file: %s %s", what, plural(lost, "chunk"), d.chunkWording().lost), remedy)}
+		fmt.Sprintf("%s damaged, but no present file: %s %s", what, units.Count(lost, "chunk"), d.chunkWording().lost), remedy)}
 }
 
 // backupMetrics show status.Backups.

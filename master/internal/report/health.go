@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/master/internal/replicas"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -75,18 +76,18 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	waits, words := &d.backlog.Waits, d.chunkWording()
 	comparing := min(uint64(waits[replicas.Compare]), d.Chunks.ByReplicas[0])
 	if comparing > 0 {
-		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", plural(comparing, "chunk"))
+		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", units.Count(comparing, "chunk"))
 	}
 	fileless, lost := &d.backlog.Fileless, d.Chunks.ByReplicas[0]-comparing
 	lost -= min(lost, uint64(fileless.Held))
 	out = append(out, d.checkLostSnapshotChunks(min(lost, uint64(fileless.Kept)))...)
 	if lost -= min(lost, uint64(fileless.Kept)); lost > 0 {
 		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
-			"%s %s", plural(lost, "chunk"), words.lost)
+			"%s %s", units.Count(lost, "chunk"), words.lost)
 	}
 	last, few := d.countUnderReplicated()
 	if last > 0 {
-		add(status.AtRisk, words.wait, "%s %s", plural(last, "chunk"), words.last)
+		add(status.AtRisk, words.wait, "%s %s", units.Count(last, "chunk"), words.last)
 	}
 	switch {
 	case waits[replicas.Room] > 0:
@@ -96,10 +97,10 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
 				"only chunks %s", words.half)
 	case few > 0:
-		add(status.Degraded, words.wait, "%s %s", plural(few, "chunk"), words.few)
+		add(status.Degraded, words.wait, "%s %s", units.Count(few, "chunk"), words.few)
 	}
 	if damaged := d.Chunks.Damaged - min(d.Chunks.Damaged, uint64(fileless.Damaged)); damaged > 0 {
-		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", plural(damaged, "chunk"), words.damaged)
+		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", units.Count(damaged, "chunk"), words.damaged)
 	}
 	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
 		add(status.Healthy, "run 'lcfs set balance=gentle' to rebalance them",
@@ -132,7 +133,7 @@ func (d *diagnosis) checkProjectReplicas() []status.Reason {
 	}
 	return []status.Reason{newReason("", status.Degraded,
 		fmt.Sprintf("a project wants %d copies of its chunks, with %s to have them", groups[len(groups)-1].Wanted,
-			plural(uint64(alive), "chunkserver")),
+			units.Count(uint64(alive), "chunkserver")),
 		fmt.Sprintf("bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas %d'", alive))}
 }
 
@@ -147,18 +148,11 @@ func (d *diagnosis) countLiveChunkservers() (n int) {
 	return n
 }
 
-func plural(n uint64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprint(n, " ", what)
-}
-
 // checkSpace reports disks that are nearly full or will be full soon.
 func (d *diagnosis) checkSpace() (out []status.Reason) {
 	if d.Snapshots.Yielded > 0 {
 		out = append(out, status.Reason{Health: status.Healthy,
-			What:   fmt.Sprintf("disks are nearly full: %s had to go before the time", plural(uint64(d.Snapshots.Yielded), "snapshot")),
+			What:   fmt.Sprintf("disks are nearly full: %s had to go before the time", units.Count(uint64(d.Snapshots.Yielded), "snapshot")),
 			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
 	}
 	if !d.fullOn.IsZero() {
@@ -296,7 +290,7 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 		}
 		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
 			out = append(out, newReason(c.ID, status.Degraded,
-				fmt.Sprintf("%s of %s failed", plural(uint64(c.FailedDisks), "disk"), c.ID),
+				fmt.Sprintf("%s of %s failed", units.Count(uint64(c.FailedDisks), "disk"), c.ID),
 				"see the log of "+string(c.ID)))
 		}
 	}
@@ -306,7 +300,7 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 	case alive < d.Chunks.Wanted && !d.private:
 		r := status.Reason{Health: status.AtRisk,
 			What: fmt.Sprintf("%d copies of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
-				plural(uint64(alive), "chunkserver")),
+				units.Count(uint64(alive), "chunkserver")),
 			Remedy: "add some"}
 		suspect := func(c status.Chunkserver) bool { return c.State == status.Suspect }
 		if slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead }) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -23,7 +24,7 @@ func (d *diagnosis) checkUnreportedServers() []status.Reason {
 	}
 	who := status.JoinIDs(ids)
 	if len(ids) > namedServers {
-		who = plural(uint64(len(ids)), "chunkserver")
+		who = units.Count(len(ids), "chunkserver")
 	}
 	return []status.Reason{{Health: status.Degraded, What: "the leader is new, and has not heard from " + who + " yet",
 		Remedy: "wait some seconds; " + d.adviseIfMastersMoved()}}
