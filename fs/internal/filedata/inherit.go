@@ -77,9 +77,9 @@ func (d *Data) freeBuffer(b *buffer) {
 	b.b, b.cuts = nil, nil
 }
 
-// recordWrite records the time of a write and its number of replicas before its bytes. The caller
-// holds mu.
-func (f *file) recordWrite(fid lcfs.FID, mtime int64, replicas uint8) {
+// recordWriteForTakeover records the time of a write and its number of replicas before its bytes.
+// The caller holds mu.
+func (f *file) recordWriteForTakeover(fid lcfs.FID, mtime int64, replicas uint8) {
 	if f.fid = fid; !f.record.Exists() {
 		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
 	}

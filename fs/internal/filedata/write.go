@@ -62,7 +62,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.recordWrite(fid, mtime, replicasOf(ctx))
+	f.recordWriteForTakeover(fid, mtime, replicasOf(ctx))
 	f.party = who
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
 	f.flushIfSequential(off, int64(len(p)))

@@ -28,7 +28,7 @@ func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off 
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
 	f.mu.Lock()
-	f.recordWrite(fid, 0, replicasOf(ctx))
+	f.recordWriteForTakeover(fid, 0, replicasOf(ctx))
 	f.mapped = true
 	f.recordWaiting()
 	f.mu.Unlock()

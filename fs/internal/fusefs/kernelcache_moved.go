@@ -49,9 +49,9 @@ func (fs *filesystem) awaitMovedEntry(r *request) {
 		if r.thread == 0 { // many threads share that number
 			return
 		}
-		fs.places.endMove(m) // the call has got past its lookups
+		fs.places.forgetMove(m) // the call has got past its lookups
 	case r.ino() == m.ino && fs.workingDirOf(r) != m.ino:
-		fs.places.endMove(m) // the thread has reached the directory by its new name
+		fs.places.forgetMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
 	case r.opcode == opLookup && m.to == place{r.ino(), nameAfter[fuse.InHeader](r)} && caller.MayBeRenaming(r.thread):
@@ -59,7 +59,7 @@ func (fs *filesystem) awaitMovedEntry(r *request) {
 		// thread hold the locks for which dropMovedEntry waits
 		return
 	case m.from.dir == 0 && !fs.places.mayGuessMove(time.Now()):
-		fs.places.endMove(m)
+		fs.places.forgetMove(m)
 	default:
 		m.start.Do(func() {
 			c := r.conn
@@ -82,7 +82,7 @@ func (fs *filesystem) dropMovedEntry(c *conn, m *dirMove) {
 	if m.from.dir != 0 && !fs.places.isTaken(m.from) {
 		c.dropEntry(m.from.dir, m.from.name)
 	}
-	fs.places.endMove(m)
+	fs.places.forgetMove(m)
 	below, point := fs.places.pathOf(m.ino), fs.syncer.dir
 	if !c.kernelHasInode(m.ino) || below == "" || deviceAt(point) != fs.files.handles.dev {
 		return

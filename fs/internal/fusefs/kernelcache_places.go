@@ -197,8 +197,8 @@ func (p *dirPlaces) mayGuessMove(now time.Time) bool {
 	return true
 }
 
-// endMove keeps further lookups from meeting a move.
-func (p *dirPlaces) endMove(m *dirMove) {
+// forgetMove keeps further lookups from meeting a move.
+func (p *dirPlaces) forgetMove(m *dirMove) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.moves[m.ino] == m {

@@ -38,7 +38,7 @@ type pins struct {
 	record handover.Record
 }
 
-func (l *latestPins) pinsOf(p caller.Program) pins {
+func (l *latestPins) pinnedSnapshotsOf(p caller.Program) pins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.programs[p]
@@ -89,7 +89,7 @@ func (fs *filesystem) lookupLatest(r *request) error {
 		}
 	}
 	p := caller.ProgramOf(r.thread)
-	a, number, err := fs.snapshots.LookupLatest(r.call, fs.latest.pinsOf(p).link)
+	a, number, err := fs.snapshots.LookupLatest(r.call, fs.latest.pinnedSnapshotsOf(p).link)
 	if err == nil {
 		fs.latest.updatePins(p, func(p *pins) { p.link = number })
 	}
@@ -101,9 +101,9 @@ func (fs *filesystem) lookupLatest(r *request) error {
 // this Backup, because its absolute and relative paths must agree.
 func (fs *filesystem) lookupBackup(r *request) error {
 	p, shell := caller.ProgramOf(r.thread), caller.CommandOf(r.thread).IsShell()
-	was := fs.latest.pinsOf(p).backup
+	was := fs.latest.pinnedSnapshotsOf(p).backup
 	if shell {
-		was = fs.latest.pinsOf(p).shellPin(time.Now())
+		was = fs.latest.pinnedSnapshotsOf(p).shellPin(time.Now())
 	} else if number, list := fs.snapshots.BackupOf(fs.workingDirOf(r)); list == r.ino() {
 		was = number
 	}
@@ -133,7 +133,7 @@ func (fs *filesystem) pinAtOpenDir(r *request) error {
 	}
 	p := caller.ProgramOf(r.thread)
 	fs.latest.updatePins(p, func(p *pins) { p.backup = number })
-	if !command.IsTar() || fs.latest.pinsOf(p).tar == number {
+	if !command.IsTar() || fs.latest.pinnedSnapshotsOf(p).tar == number {
 		return nil
 	}
 	r.Done() // the record waits for a disk

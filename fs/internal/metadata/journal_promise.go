@@ -48,9 +48,9 @@ type promises struct {
 	pause time.Time // no new promise until then
 }
 
-// blockingInode returns a promise that has to be kept before tx may use an inode, nil if there is
+// promiseToAwait returns a promise that has to be kept before tx may use an inode, nil if there is
 // none.
-func (ps *promises) blockingInode(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
+func (ps *promises) promiseToAwait(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
 	if len(ps.list) == 0 || tx.bytes || tx.keeps != nil {
 		return nil
 	}

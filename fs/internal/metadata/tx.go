@@ -114,7 +114,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	if ch := tx.v.changeToAwait(n); ch != nil {
 		return nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, ch) })
 	}
-	if p := tx.v.promises.blockingInode(tx, ino, n); p != nil {
+	if p := tx.v.promises.promiseToAwait(tx, ino, n); p != nil {
 		return nil, p.restartTxWhenOver(tx)
 	}
 	if tx.journaled && n != nil && !n.gone && !tx.v.leases.hasWriteLease(n) {

@@ -146,14 +146,14 @@ func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *lo
 		return nil
 	}
 	h.waits.Add(r.party, r.waits)
-	h.asked[holdingOf(&l)] = append(h.asked[holdingOf(&l)], r)
+	h.asked[fileAndOwnerOf(&l)] = append(h.asked[fileAndOwnerOf(&l)], r)
 	return r
 }
 
 // removeRequests forgets some requests of the owner of l, frees their room, and reports whether
 // there were any. mu is held.
 func (h *heldLocks) removeRequests(l *locks.Lock, which func(*lockRequest) bool) (found bool) {
-	key := holdingOf(l)
+	key := fileAndOwnerOf(l)
 	before := h.asked[key]
 	left := slices.DeleteFunc(before, func(r *lockRequest) bool {
 		if !which(r) {

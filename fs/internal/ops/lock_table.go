@@ -52,7 +52,7 @@ type holding struct {
 	owner uint64
 }
 
-func holdingOf(l *locks.Lock) holding { return holding{l.File(), l.ID} }
+func fileAndOwnerOf(l *locks.Lock) holding { return holding{l.File(), l.ID} }
 
 // charge is what the pool counts for a holding. The party that took the first lock pays.
 type charge struct {
@@ -66,7 +66,7 @@ func newLockTable() lockTable {
 
 // findPayer returns the party that pays if who adds to the locks of the owner of l.
 func (t *lockTable) findPayer(l *locks.Lock, who shares.Party) shares.Party {
-	if c, ok := t.charges[holdingOf(l)]; ok {
+	if c, ok := t.charges[fileAndOwnerOf(l)]; ok {
 		return c.party
 	}
 	return who
@@ -74,7 +74,7 @@ func (t *lockTable) findPayer(l *locks.Lock, who shares.Party) shares.Party {
 
 // updateCharge makes the pool count the locks that the owner of l has now. It returns the payer.
 func (t *lockTable) updateCharge(l *locks.Lock, who shares.Party) shares.Party {
-	key := holdingOf(l)
+	key := fileAndOwnerOf(l)
 	now := charge{t.findPayer(l, who), int64(t.Count(*l))}
 	if t.pool.Add(now.party, now.locks-t.charges[key].locks); now.locks == 0 {
 		delete(t.charges, key)
@@ -169,7 +169,7 @@ func (t *lockTable) appendRecord(l locks.Lock, flags uint64, who shares.Party) {
 func (t *lockTable) compactRecords() {
 	old := len(t.records)
 	for _, l := range t.Held() {
-		t.appendRecord(l, 0, t.charges[holdingOf(&l)].party)
+		t.appendRecord(l, 0, t.charges[fileAndOwnerOf(&l)].party)
 	}
 	for i := range old {
 		t.records[i].Drop()

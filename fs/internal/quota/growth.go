@@ -27,9 +27,9 @@ func (r *room) noteWritten(ino lcfs.Ino, n int64) {
 	r.written[ino].total += n
 }
 
-// growthMarks returns the present growth of all files, and whether inherited data may be
+// growthOfFiles returns the present growth of all files, and whether inherited data may be
 // uncommitted.
-func (rs *Rooms) growthMarks(r *room) (list []growthMark, inherited bool) {
+func (rs *Rooms) growthOfFiles(r *room) (list []growthMark, inherited bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for ino, g := range r.written {
@@ -51,7 +51,7 @@ func (rs *Rooms) settleGrowth(r *room, marks []growthMark) {
 
 // uncommittedBytes returns an upper bound for the growth in the dirty data of a project.
 func (rs *Rooms) uncommittedBytes(r *room) (bytes int64) {
-	marks, inherited := rs.growthMarks(r)
+	marks, inherited := rs.growthOfFiles(r)
 	if inherited {
 		bytes, _, _ = rs.data.Memory()
 	}
@@ -66,7 +66,7 @@ func (rs *Rooms) uncommittedBytes(r *room) (bytes int64) {
 
 // flushProject commits the growth in the dirty data of a project.
 func (rs *Rooms) flushProject(ctx context.Context, r *room) error {
-	marks, inherited := rs.growthMarks(r)
+	marks, inherited := rs.growthOfFiles(r)
 	if !inherited && len(marks) == 0 {
 		return nil
 	}

@@ -95,18 +95,18 @@ func (g *gaps) save(added gap, dropped []gap) error {
 	if err := disk.MkdirAll(g.dir); err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(g.pathOf(added), nil, 0o600), disk.SyncDir(g.dir)); err != nil {
+	if err := errors.Join(os.WriteFile(g.markerFileOf(added), nil, 0o600), disk.SyncDir(g.dir)); err != nil {
 		return err
 	}
 	for _, p := range dropped {
 		if p != added {
-			_ = os.Remove(g.pathOf(p)) // a leftover does no harm
+			_ = os.Remove(g.markerFileOf(p)) // a leftover does no harm
 		}
 	}
 	return nil
 }
 
-func (g *gaps) pathOf(p gap) string {
+func (g *gaps) markerFileOf(p gap) string {
 	return filepath.Join(g.dir, fmt.Sprintf(gapName, p.number, p.taken, p.end))
 }
 

@@ -124,7 +124,7 @@ func (s *stateComparer) compareRegularly() {
 		case <-tick.C:
 		case <-s.doubts:
 		}
-		if s.updateStanding(); s.n.Standing() == Differs { // no master leads until that has changed
+		if s.compareStatesAndAct(); s.n.Standing() == Differs { // no master leads until that has changed
 			s.compareSoon()
 		}
 		// a leader whose entries do not fit repeats them without a pause
@@ -134,8 +134,8 @@ func (s *stateComparer) compareRegularly() {
 	}
 }
 
-// updateStanding compares the states once and acts on the result.
-func (s *stateComparer) updateStanding() {
+// compareStatesAndAct compares the states once and acts on the result.
+func (s *stateComparer) compareStatesAndAct() {
 	if now, _, err := s.compareWithPeers(s.n.ctx); err == nil && Standing(s.standing.Swap(int32(now))) != now {
 		s.actOnStanding(now)
 	}

@@ -207,7 +207,7 @@ func (a *rejoin) run() {
 		}
 		if majority && time.Since(since) >= patience*n.cfg.Heartbeat {
 			if a.hasDivergedPeer() {
-				n.comparer.updateStanding()
+				n.comparer.compareStatesAndAct()
 			}
 			if err := a.finish(patience > 0); err != nil {
 				n.cfg.Fatal(err)

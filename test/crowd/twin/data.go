@@ -175,9 +175,9 @@ func (t *twin) syncSlot(slot int) {
 	t.compareErrors(fmt.Sprint("fsync fd", slot), func(s *side) error { return unix.Fsync(s.fds[slot]) })
 }
 
-// lock takes, tests or releases a lock that belongs to an open file, so that the twin's descriptors
-// exclude one another.
-func (t *twin) lock() {
+// stepFileLock takes, tests or releases a lock that belongs to an open file, so that the twin's
+// descriptors exclude one another.
+func (t *twin) stepFileLock() {
 	slot, ok := t.chooseFile()
 	if !ok {
 		return

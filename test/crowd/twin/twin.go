@@ -54,7 +54,7 @@ var steps = []step{
 	// data.go
 	{80, (*twin).write}, {50, (*twin).read}, {15, (*twin).seek}, {15, (*twin).seekData}, {14, (*twin).allocate},
 	{14, (*twin).copyRange}, {8, (*twin).transferDirect}, {4, (*twin).setAppend}, {6, (*twin).sync},
-	{16, (*twin).lock},
+	{16, (*twin).stepFileLock},
 	// mapped.go
 	{14, (*twin).mapFile}, {25, (*twin).storeToMapping}, {20, (*twin).loadFromMapping}, {4, (*twin).unmapAny},
 	// states.go

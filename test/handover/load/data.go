@@ -32,7 +32,7 @@ func (f *dataFile) resize(n int) {
 	f.mtime = 0
 }
 
-func (f *dataFile) writeAt(b []byte, at int) {
+func (f *dataFile) writeModelAt(b []byte, at int) {
 	f.resize(max(len(f.content), at+len(b)))
 	copy(f.content[at:], b)
 }
@@ -105,7 +105,7 @@ func (w *worker) changeFile(f, source *dataFile) {
 		}
 		b := w.randomBytes(w.randomLength(21))
 		w.write(f.fd, b, f.base+int64(at))
-		f.writeAt(b, at)
+		f.writeModelAt(b, at)
 	case n < 77:
 		w.truncate(f, at)
 	case n < 83 && at < len(f.content):
@@ -114,7 +114,7 @@ func (w *worker) changeFile(f, source *dataFile) {
 			const punch = unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE
 			return unix.Fallocate(f.fd, punch, f.base+int64(at), int64(size))
 		})
-		f.writeAt(make([]byte, size), at)
+		f.writeModelAt(make([]byte, size), at)
 	case n < 86 && source != f && len(source.content) > 0:
 		w.copyRange(source, f, at)
 	case n < 94:
@@ -143,7 +143,7 @@ func (w *worker) copyRange(source, f *dataFile, at int) {
 		}
 		return err
 	})
-	f.writeAt(source.content[begin:begin+size], at)
+	f.writeModelAt(source.content[begin:begin+size], at)
 }
 
 // writeStreams writes files of more than a window from start to end, without a sync. Each whole
@@ -195,7 +195,7 @@ func useMapping(w *worker) {
 		b := w.randomBytes(w.randomLength(16))
 		at := w.IntN(size - len(b))
 		w.mustCall(fmt.Sprintf("store %d at %d", len(b), at), func() error { copy(mapped[at:], b); return nil })
-		f.writeAt(b, at)
+		f.writeModelAt(b, at)
 		switch n := w.IntN(40); {
 		case n == 0:
 			w.mustCall("msync", func() error { return unix.Msync(mapped, unix.MS_SYNC) })

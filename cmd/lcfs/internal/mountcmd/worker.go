@@ -219,9 +219,12 @@ func (w *worker) startWhenMastersAnswer(ctx context.Context) (*daemon.Server, er
 	const pause = time.Second
 	for began, told := time.Now(), false; ; told = true {
 		s, err := w.startServer(ctx)
+		if err == nil {
+			return s, nil
+		}
 		// no retry with --join: a token works only once
 		if lcfs.KindOf(err) != lcfs.Unavailable || len(w.Masters) == 0 || w.Join != "" || time.Since(began) >= w.Wait {
-			return s, w.suggestMove(err)
+			return nil, w.suggestMove(err)
 		}
 		if !told {
 			w.say("no master answers yet, trying for %v (--wait): %s", w.Wait, cli.Reason(err))
@@ -241,7 +244,7 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 	if w.hasOwnCluster() {
 		cluster, m, err = w.startCluster(ctx)
 	} else {
-		m, err = w.findMembership(ctx)
+		m, err = w.joinOrFindMembership(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -276,8 +279,9 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 	return s, nil
 }
 
-// findMembership joins a cluster with a token, or finds a cluster that this machine has joined.
-func (w *worker) findMembership(ctx context.Context) (*membership.Membership, error) {
+// joinOrFindMembership joins a cluster with a token, or finds a cluster that this machine has
+// joined.
+func (w *worker) joinOrFindMembership(ctx context.Context) (*membership.Membership, error) {
 	if w.identityDir != "" {
 		return membership.RefuseExpired(membership.Load(w.identityDir))
 	}

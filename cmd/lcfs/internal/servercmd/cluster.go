@@ -130,7 +130,7 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 	if !p.roles[lcfs.RoleMaster] {
 		return cli.UsageError(p.cmd, "this machine's roles lack master, and the first machine needs one")
 	}
-	p.keepRoles()
+	p.rememberRoles()
 	if err := p.checkCreate(ctx); err != nil {
 		return err
 	}

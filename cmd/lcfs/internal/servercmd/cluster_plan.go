@@ -78,8 +78,8 @@ func readRoles() map[lcfs.Role]bool {
 	return roles
 }
 
-// keepRoles adds the roles of this run to the roles for later runs.
-func (p *machinePlan) keepRoles() {
+// rememberRoles adds the roles of this run to the roles for later runs.
+func (p *machinePlan) rememberRoles() {
 	for role, chosen := range p.roles {
 		p.kept[role] = p.kept[role] || chosen
 	}
@@ -240,7 +240,7 @@ func (p *machinePlan) chooseRoles(t pki.Token) error {
 	if !p.roles[lcfs.RoleMaster] && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
 		p.say("This machine has joined without a master before, and gets none now. '--roles master' adds one.")
 	}
-	p.keepRoles()
+	p.rememberRoles()
 	return nil
 }
 
