@@ -94,10 +94,12 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 // suggestMove adds a remedy to the failure of a mount that found no master at the addresses that
 // this machine has noted: the masters may have been restored elsewhere.
 func (s *mountSettings) suggestMove(err error) error {
-	var f *cli.Failure
+	f, ok := errors.AsType[*cli.Failure](err)
+	if !ok || lcfs.KindOf(err) != lcfs.Unavailable || cli.IsInterrupted(err) || lcfs.RemedyOf(err) != "" {
+		return err
+	}
 	noted := slices.Concat(membership.MastersOfJoinedClusters(s.stateDir)...)
-	if lcfs.KindOf(err) == lcfs.Unavailable && errors.As(err, &f) && lcfs.RemedyOf(err) == "" &&
-		slices.ContainsFunc(s.Masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
+	if slices.ContainsFunc(s.Masters, func(addr string) bool { return slices.Contains(noted, addr) }) {
 		f.Remedy += "; if the masters have moved, name a new one with --master HOST"
 	}
 	return err
