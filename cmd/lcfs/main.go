@@ -67,9 +67,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.SetFlagErrorFunc(cli.ExplainBadFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.Configure(cmd) }
 	c.AddCommand(slices.Concat(mountcmd.Commands(), servercmd.Commands(newRootCommand), admincmd.Commands(),
-		projectcmd.Commands(),
-		filecmd.Commands(),
-		keycmd.Commands())...)
+		projectcmd.Commands(), filecmd.Commands(), keycmd.Commands())...)
 	c.AddCommand(manualCommand(), versionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)

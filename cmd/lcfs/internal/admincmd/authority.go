@@ -62,8 +62,8 @@ Run this on a master.`,
 				case err != nil:
 					return cli.Fail(what, err, "")
 				case p.Done && asJSON:
-					return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"left_out": append([]string{},
-						p.Without...)})
+					leftOut := append([]string{}, p.Without...)
+					return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"left_out": leftOut})
 				case p.Done:
 					for _, name := range p.Without {
 						fmt.Fprintf(os.Stderr, "%s is left out, and has to join again with a new token\n", name)

@@ -69,6 +69,19 @@ func describeCodingOn(s *status.Cluster, after time.Duration) (text string) {
 	return text
 }
 
+// describeExactDuration formats a duration exactly, in the largest unit that divides it.
+func describeExactDuration(d time.Duration) string {
+	for _, unit := range []struct {
+		name string
+		is   time.Duration
+	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
+		if d%unit.is == 0 {
+			return units.Count(int(d/unit.is), unit.name)
+		}
+	}
+	return d.String()
+}
+
 // uncodedReasons completes "1 GiB" for each value of status.Uncoded.Why.
 var uncodedReasons = map[string]string{
 	status.UncodedYoung:   "newer than coding-after",
@@ -113,17 +126,4 @@ func (s *statusReport) printCoding(w io.Writer) {
 	if len(whole) > 0 {
 		fmt.Fprintf(w, "  not coded: %s\n", strings.Join(whole, ", "))
 	}
-}
-
-// describeExactDuration formats a duration exactly, in the largest unit that divides it.
-func describeExactDuration(d time.Duration) string {
-	for _, unit := range []struct {
-		name string
-		is   time.Duration
-	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
-		if d%unit.is == 0 {
-			return units.Count(int(d/unit.is), unit.name)
-		}
-	}
-	return d.String()
 }

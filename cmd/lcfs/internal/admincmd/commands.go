@@ -12,7 +12,7 @@ func Commands() []*cobra.Command {
 		drainCommand(), serverCommand(), snapshotCommand(), tokenCommand(), authorityCommand()}
 }
 
-// DeclareClientFlags declares the flags of the commands that also work on clients.
+// declareClientFlags declares the flags of the commands that also work on clients.
 func declareClientFlags(cmd *cobra.Command, a *target.Master, asJSON *bool) {
 	a.DeclareClientFlags(cmd)
 	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")

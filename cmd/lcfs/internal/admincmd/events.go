@@ -12,6 +12,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -84,21 +85,16 @@ func printEvents(cmd *cobra.Command, a *target.Master, q *wire.EventsRequest, fo
 		}
 		for _, e := range r.GetEvents() {
 			q.After = e.Number
-			if err := show(cmd.OutOrStdout(), event{e.Number, time.Unix(0, e.At), e.Kind, e.Server, e.Object,
-				e.Text}); err != nil {
+			next := event{e.Number, time.Unix(0, e.At), e.Kind, e.Server, e.Object, e.Text}
+			if err := show(cmd.OutOrStdout(), next); err != nil {
 				return err
 			}
 		}
 		if q.After = cmp.Or(r.GetNext(), q.After); r.GetNext() > 0 {
 			continue
 		}
-		if !follow {
-			return nil
-		}
-		select {
-		case <-cmd.Context().Done():
-			return nil
-		case <-time.After(eventsEvery):
+		if !follow || wait.Sleep(cmd.Context(), eventsEvery) != nil {
+			return nil //nolint:nilerr // Ctrl-C is the normal end of --follow
 		}
 	}
 }

@@ -43,8 +43,7 @@ status' shows the names of servers, and with --json the client of each mount. Ru
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"name": args[0],
-					"role":   lcfs.Role(r.Role).String(),
-					"chunks": r.Chunks, "lost": r.Lost, "mounts": r.Mounts})
+					"role": lcfs.Role(r.Role).String(), "chunks": r.Chunks, "lost": r.Lost, "mounts": r.Mounts})
 			}
 			what := ""
 			switch lcfs.Role(r.Role) {

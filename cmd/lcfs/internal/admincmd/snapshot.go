@@ -152,9 +152,23 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 		} else if strings.HasPrefix(s.Name, "-") {
 			stays = "temporary: goes by itself"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), describeSnapshotAge(now.Sub(s.Taken)), cli.Size(uint64(s.Bytes)), stays)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), describeSnapshotAge(now.Sub(s.Taken)),
+			cli.Size(uint64(s.Bytes)), stays)
 	}
 	return t.Flush()
+}
+
+// describeSnapshotAge formats the age of a snapshot for people.
+func describeSnapshotAge(d time.Duration) string {
+	for _, u := range []struct {
+		of   time.Duration
+		name string
+	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
+		if n := int(d / u.of); n > 0 {
+			return units.Count(n, u.name)
+		}
+	}
+	return "now"
 }
 
 func snapshotDeleteCommand() *cobra.Command {
@@ -245,17 +259,4 @@ the schedule, run this on a master.`,
 var scheduleRemedies = map[lcfs.Kind]string{
 	lcfs.Invalid:     "see 'lcfs snapshot schedule --help'",
 	lcfs.Unsupported: snapshotRemedies[lcfs.Unsupported],
-}
-
-// describeSnapshotAge formats the age of a snapshot for people.
-func describeSnapshotAge(d time.Duration) string {
-	for _, u := range []struct {
-		of   time.Duration
-		name string
-	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
-		if n := int(d / u.of); n > 0 {
-			return units.Count(n, u.name)
-		}
-	}
-	return "now"
 }

@@ -22,47 +22,7 @@ import (
 // statusReport is the masters' status with the facts that only this machine's mounts know.
 type statusReport struct {
 	status.Cluster
-	LostFound []string `json:"lost_found"` // see salvaged
-}
-
-// describeLeft says how many bytes are left to copy, and how long that takes.
-func describeLeft(bytes, seconds int64, rate uint64) string {
-	text := cli.Size(uint64(bytes)) + " left"
-	if rate > 0 {
-		text += fmt.Sprintf(" at %s/s", cli.Size(rate))
-	}
-	if seconds > 0 {
-		text += ", which takes " + units.RoughDuration(time.Duration(seconds)*time.Second)
-	}
-	return text
-}
-
-// describeMount names a mount's write leases, its pending changes, its last takeover, and whether
-// it needs an update.
-func describeMount(s *status.Mount) string {
-	var parts []string
-	if s.VolumeLease {
-		parts = append(parts, "works alone")
-	} else if s.Leases > 0 {
-		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
-	}
-	if s.Recalled > 0 {
-		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))
-	}
-	if s.Oldest >= 1 {
-		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
-			s.Unsettled, s.Oldest))
-	}
-	if t := s.Takeover; t != nil {
-		parts = append(parts, fmt.Sprintf("process replaced at %s %s", t.At.Local().Format(time.DateTime), t.Cause()))
-		if t.Count > 1 {
-			parts = append(parts, fmt.Sprintf("%d takeovers in all", t.Count))
-		}
-	}
-	if s.Forgeable {
-		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")
-	}
-	return strings.Join(parts, ", ")
+	LostFound []string `json:"lost_found"` // see findSalvagedDirs
 }
 
 func statusCommand() *cobra.Command {
@@ -132,8 +92,8 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printBackups(w, time.Now())
 	s.printProjects(w)
 	if r := s.KeyRenewal; r != nil {
-		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories", r.Looked,
-			r.Inodes)
+		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories",
+			r.Looked, r.Inodes)
 		switch {
 		case r.Waits:
 			fmt.Fprint(w, "; this continues when the machine that made the volume mounts it")
@@ -190,6 +150,34 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 		row("undone", dir, "see undone.txt there, take what you need, then remove it")
 	}
 	return t.Flush()
+}
+
+// describeMount names a mount's write leases, its pending changes, its last takeover, and whether
+// it needs an update.
+func describeMount(s *status.Mount) string {
+	var parts []string
+	if s.VolumeLease {
+		parts = append(parts, "works alone")
+	} else if s.Leases > 0 {
+		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
+	}
+	if s.Recalled > 0 {
+		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))
+	}
+	if s.Oldest >= 1 {
+		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
+			s.Unsettled, s.Oldest))
+	}
+	if t := s.Takeover; t != nil {
+		parts = append(parts, fmt.Sprintf("process replaced at %s %s", t.At.Local().Format(time.DateTime), t.Cause()))
+		if t.Count > 1 {
+			parts = append(parts, fmt.Sprintf("%d takeovers in all", t.Count))
+		}
+	}
+	if s.Forgeable {
+		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")
+	}
+	return strings.Join(parts, ", ")
 }
 
 // describeChunks describes how many chunks have how many replicas.
@@ -270,4 +258,16 @@ func (s *statusReport) printCopies(w io.Writer) {
 		fmt.Fprintf(w, "moving chunks from %s to %s: %s\n", status.JoinIDs(b.From), status.JoinIDs(b.To),
 			describeLeft(b.Bytes, b.Seconds, r.Rate))
 	}
+}
+
+// describeLeft says how many bytes are left to copy, and how long that takes.
+func describeLeft(bytes, seconds int64, rate uint64) string {
+	text := cli.Size(uint64(bytes)) + " left"
+	if rate > 0 {
+		text += fmt.Sprintf(" at %s/s", cli.Size(rate))
+	}
+	if seconds > 0 {
+		text += ", which takes " + units.RoughDuration(time.Duration(seconds)*time.Second)
+	}
+	return text
 }

@@ -30,7 +30,8 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 func (s *statusReport) printBackups(w io.Writer, now time.Time) {
 	var parts []string
 	if b := s.Backups.Automatic; b != nil {
-		parts = append(parts, fmt.Sprintf("automatic %s ago, on %s", units.RoughDuration(max(0, now.Sub(b.Time))), cli.Escape(string(b.Master))))
+		parts = append(parts, fmt.Sprintf("automatic %s ago, on %s",
+			units.RoughDuration(max(0, now.Sub(b.Time))), cli.Escape(string(b.Master))))
 	}
 	if b := s.Backups.Manual; b != nil {
 		parts = append(parts, fmt.Sprintf("by 'lcfs backup' %s ago", units.RoughDuration(max(0, now.Sub(b.Time)))))

@@ -16,8 +16,8 @@ import (
 )
 
 // findSalvagedDirs returns the directories in which mounts have kept undone changes. Only mounts
-// can find them, because names are sealed. So salvaged asks this machine's mounts of the cluster,
-// one for each volume. It skips a mount that does not answer in time because it is cut off.
+// can find them, because names are sealed. So findSalvagedDirs asks this machine's mounts of the
+// cluster, one for each volume. It skips a mount that is cut off and answers too late.
 func (s *statusReport) findSalvagedDirs(ctx context.Context) []string {
 	const patience = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -45,13 +45,13 @@ func (s *statusReport) findSalvagedDirs(ctx context.Context) []string {
 	return all
 }
 
-// PrintJSON prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
+// printJSON prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
 func (s *statusReport) printJSON(w io.Writer, fromMasters []byte) error {
 	more, err := json.Marshal(s.LostFound)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(w, "%s,\"lost_found\":%s}\n", bytes.TrimSuffix(bytes.TrimSpace(fromMasters), []byte("}")),
-		more)
+	unclosed := bytes.TrimSuffix(bytes.TrimSpace(fromMasters), []byte("}"))
+	_, err = fmt.Fprintf(w, "%s,\"lost_found\":%s}\n", unclosed, more)
 	return err
 }

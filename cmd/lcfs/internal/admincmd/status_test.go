@@ -9,7 +9,7 @@ import (
 	"lcfs/internal/units"
 )
 
-// TestStatusEscapesText does so for the texts in the status.
+// TestStatusEscapesText checks that no text in the status can control the terminal.
 func TestStatusEscapesText(t *testing.T) {
 	const evil = `"a\u001b[2J\n\tb"`
 	var s statusReport

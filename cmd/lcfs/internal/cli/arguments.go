@@ -9,6 +9,8 @@ import (
 // ExactArgs returns a check that there are n arguments.
 func ExactArgs(n int, what string) cobra.PositionalArgs { return ArgsBetween(n, n, what) }
 
+// ArgsBetween returns a check of the number of arguments, which also refuses an empty argument.
+// what describes the arguments for the error.
 func ArgsBetween(least, most int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
@@ -37,4 +39,5 @@ func NewGroup(name, short string) *cobra.Command {
 	return cmd
 }
 
+// CompleteDir makes the shell complete an argument with the names of directories.
 var CompleteDir = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)

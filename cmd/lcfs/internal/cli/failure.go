@@ -39,27 +39,6 @@ func (f *Failure) Error() string {
 
 func (f *Failure) Unwrap() error { return f.Cause }
 
-// UsageError returns the error for an invalid command line.
-func UsageError(cmd *cobra.Command, format string, args ...any) error {
-	path := cmd.CommandPath()
-	what := strings.TrimPrefix(path, "lcfs ")
-	if !cmd.HasParent() { // the message begins with the program's name already
-		what = "command line"
-	}
-	return &Failure{What: what, Why: fmt.Sprintf(format, args...), Remedy: "see '" + path + " --help'",
-		Status: ExitUsage}
-}
-
-func InnermostError(err error) error {
-	for {
-		next := errors.Unwrap(err)
-		if next == nil {
-			return err
-		}
-		err = next
-	}
-}
-
 // Fail wraps err in a failure: what names the attempted action, and remedy the way out. If err
 // already has a remedy, that one wins, because it comes from nearer the fault.
 func Fail(what string, err error, remedy string) error {
@@ -78,6 +57,28 @@ func Fail(what string, err error, remedy string) error {
 		remedy = remedyFor(err)
 	}
 	return &Failure{What: what, Why: why, Remedy: remedy, Status: ExitFailure, Cause: err}
+}
+
+// UsageError returns the error for an invalid command line.
+func UsageError(cmd *cobra.Command, format string, args ...any) error {
+	path := cmd.CommandPath()
+	what := strings.TrimPrefix(path, "lcfs ")
+	if !cmd.HasParent() { // the message begins with the program's name already
+		what = "command line"
+	}
+	return &Failure{What: what, Why: fmt.Sprintf(format, args...), Remedy: "see '" + path + " --help'",
+		Status: ExitUsage}
+}
+
+// InnermostError returns the end of the chain of errors that err wraps.
+func InnermostError(err error) error {
+	for {
+		next := errors.Unwrap(err)
+		if next == nil {
+			return err
+		}
+		err = next
+	}
 }
 
 // WithoutPath strips the path from err, for messages that already name the file.

@@ -8,14 +8,17 @@ import (
 	"lcfs/internal/status"
 )
 
+// PrintJSON prints v as indented JSON.
 func PrintJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
 }
 
+// Size formats a number of bytes for people.
 func Size(n uint64) string { return status.Size(n) }
 
+// QuoteAll quotes each name as a string of Go.
 func QuoteAll(names []string) (all []string) {
 	for _, name := range names {
 		all = append(all, strconv.Quote(name))

@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"lcfs/internal/units"
-
 	"golang.org/x/term"
+
+	"lcfs/internal/units"
 )
 
 // ProgressLine is a line on the terminal that a command redraws. Without a terminal it shows
@@ -63,11 +63,4 @@ func DescribeTimeLeft(took time.Duration, done, all uint64) string {
 		return ""
 	}
 	return ", " + units.RoughDuration(time.Duration(float64(took)/float64(done)*float64(all-done))) + " left"
-}
-
-// Patience is how long a command looks for a cluster.
-const Patience = 15 * time.Second
-
-func WithPatience(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, Patience)
 }

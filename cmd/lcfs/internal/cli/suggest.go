@@ -75,15 +75,6 @@ func ExplainBadFlag(cmd *cobra.Command, err error) error {
 	return UsageError(cmd, "%v", err)
 }
 
-func listFlagNames(cmd *cobra.Command) (names []string) {
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			names = append(names, f.Name)
-		}
-	})
-	return names
-}
-
 // DescribeWantedValue describes the values that a flag accepts. err is the error from parsing a
 // value.
 func DescribeWantedValue(f *pflag.Flag, err error) string {
@@ -92,4 +83,13 @@ func DescribeWantedValue(f *pflag.Flag, err error) string {
 		return want
 	}
 	return InnermostError(err).Error()
+}
+
+func listFlagNames(cmd *cobra.Command) (names []string) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	return names
 }

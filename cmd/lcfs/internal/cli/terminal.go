@@ -11,8 +11,8 @@ import (
 // terminal.
 func Escape(s string) string { return EscapeMessage(strings.ReplaceAll(s, `\`, `\\`)) }
 
-// EscapeMessage is like plain, for a whole message. It leaves backslashes alone, so parts that have
-// passed plain or QuoteForShell stay as they are.
+// EscapeMessage is like Escape, for a whole message. It leaves backslashes alone, so parts that
+// have passed Escape or QuoteForShell stay as they are.
 func EscapeMessage(s string) string {
 	var b strings.Builder
 	for s != "" {

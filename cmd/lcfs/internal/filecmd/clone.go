@@ -40,7 +40,8 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error 
 	what := "clone " + src
 	from, into, err := resolveClonePaths(src, dst)
 	if abs, _ := filepath.Abs(src); errors.Is(err, os.ErrNotExist) && strings.Contains(abs, "/.snapshots/") {
-		err = target.ExplainNoSnapshots(ctx, what, src, cli.Fail(what, err, "'ls' of .snapshots shows the snapshots; a mount with --snapshots=off has none"))
+		err = target.ExplainNoSnapshots(ctx, what, src,
+			cli.Fail(what, err, "'ls' of .snapshots shows the snapshots; a mount with --snapshots=off has none"))
 	}
 	if err != nil {
 		return cli.Fail(what, err, "")
@@ -50,13 +51,13 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error 
 		return cli.Fail(what, err, "")
 	}
 	defer source.Close()
-	target, err := treecopy.Open(filepath.Dir(into))
+	parent, err := treecopy.Open(filepath.Dir(into))
 	if err != nil {
 		return cli.Fail("make "+dst, cli.WithoutPath(err), "make its parent directory first")
 	}
-	defer target.Close()
+	defer parent.Close()
 	name := filepath.Base(into)
-	draft, err := target.Draft(ctx, name, func() {
+	draft, err := parent.Draft(ctx, name, func() {
 		fmt.Fprintln(warn, "lcfs: waits for another 'lcfs clone' to "+cli.Escape(dst))
 	})
 	switch {
@@ -70,7 +71,7 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error 
 	c, finish := newCopier(ctx, warn)
 	told := c.Failed
 	c.Failed = func(err error) { told(errors.New(strings.ReplaceAll(err.Error(), draft.Name, name))) }
-	if err = c.Copy(ctx, source, filepath.Base(from), target, draft.Name); err == nil {
+	if err = c.Copy(ctx, source, filepath.Base(from), parent, draft.Name); err == nil {
 		err = ctx.Err()
 	}
 	if err == nil {

@@ -30,6 +30,7 @@ import (
 // filesShown is the number of files that are listed before the command asks for confirmation.
 const filesShown = 30
 
+// restoreFiles holds the options and the state of one run of 'lcfs restore-files'.
 type restoreFiles struct {
 	from, dir   string
 	dry, yes    bool
@@ -188,7 +189,8 @@ func (r *restoreFiles) askToProceed(ctx context.Context) error {
 		return nil
 	}
 	if !r.interactive {
-		return &cli.Failure{What: "bring back files", Why: "there is no terminal to ask for confirmation", Remedy: "run it with --yes", Status: cli.ExitUsage}
+		return &cli.Failure{What: "bring back files", Why: "there is no terminal to ask for confirmation",
+			Remedy: "run it with --yes", Status: cli.ExitUsage}
 	}
 	if !cli.Confirm(ctx, r.out, "Bring them back?") {
 		return &cli.Failure{What: "bring back files", Why: "nothing was changed", Status: cli.ExitFailure}
@@ -279,7 +281,8 @@ func restorePath(ctx context.Context, r *treecopy.Restorer, f snapshotPath) erro
 	}
 	err = r.Path(ctx, past, now, f.rest)
 	if errors.Is(err, unix.ENOTDIR) {
-		return fmt.Errorf("%s: a file has replaced one of its parent directories: move that file away first", filepath.Join(append([]string{f.now}, f.rest...)...))
+		return fmt.Errorf("%s: a file has replaced one of its parent directories: move that file away first",
+			filepath.Join(append([]string{f.now}, f.rest...)...))
 	}
 	return err
 }

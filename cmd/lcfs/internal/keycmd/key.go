@@ -23,9 +23,8 @@ func keyCommand() *cobra.Command {
 	cmd := cli.NewGroup("key", "Show, copy and share the keys of the volume")
 	var stateDir string
 	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
-		keyAddCommand(), keyListCommand(), keyRemoveCommand(),
-		keyRotateCommand(), keyCreateCommand())
-	for _, c := range cmd.Commands()[:] {
+		keyAddCommand(), keyListCommand(), keyRemoveCommand(), keyRotateCommand(), keyCreateCommand())
+	for _, c := range cmd.Commands() {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount
 			settings.DeclareStateDir(c, &stateDir)

@@ -136,8 +136,8 @@ func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Req
 func slotOf(slots []fs.Slot, name string) (fs.Slot, error) {
 	var found []fs.Slot
 	for _, s := range slots {
-		if s.Label == name || cli.Escape(s.Label) == name || len(name) > len("age1") &&
-			strings.HasPrefix(s.Recipient, name) {
+		if s.Label == name || cli.Escape(s.Label) == name ||
+			len(name) > len("age1") && strings.HasPrefix(s.Recipient, name) {
 			found = append(found, s)
 		}
 	}

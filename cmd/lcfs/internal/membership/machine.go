@@ -40,8 +40,8 @@ func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 	if len(found) != 1 {
 		return cid
 	}
-	// A server in the default place shows that its disk is there, and an earlier volume gone for
-	// good.
+	// A server in the default place shows that its disk is there. So an earlier volume there is
+	// gone for good.
 	present := serves && (filepath.Dir(masterDir) == settings.DefaultDataDir() && master.Exists(masterDir) ||
 		filepath.Dir(disk) == settings.DefaultDataDir() && chunkserver.Exists(disk))
 	m := &Membership{Dir: filepath.Join(stateDir, found[0].String())}

@@ -49,8 +49,8 @@ func MastersOfJoinedClusters(dir string) (all [][]string) {
 		b, _ := os.ReadFile(filepath.Join(dir, "masters"))
 		masters := strings.Fields(string(b))
 		_, err := os.Stat(filepath.Join(dir, JoinedFile))
-		if err == nil || slices.ContainsFunc(masters,
-			func(addr string) bool { return !strings.HasPrefix(addr, "127.") }) {
+		isRemote := func(addr string) bool { return !strings.HasPrefix(addr, "127.") }
+		if err == nil || slices.ContainsFunc(masters, isRemote) {
 			all = append(all, masters)
 		}
 	}
@@ -62,8 +62,8 @@ func MastersOfJoinedClusters(dir string) (all [][]string) {
 func Find(ctx context.Context, dir string, masters []string) (*Membership, error) {
 	found := settings.ListMembershipDirs(dir)
 	if len(found) == 0 {
-		return nil, &cli.Failure{What: "find this machine's identity", Why: "there is no identity in " + dir, Status: cli.ExitFailure,
-			Cause:  lcfs.NotFound,
+		return nil, &cli.Failure{What: "find this machine's identity", Why: "there is no identity in " + dir,
+			Status: cli.ExitFailure, Cause: lcfs.NotFound,
 			Remedy: "join with the token that 'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT"}
 	}
 	if len(masters) == 0 {
@@ -82,8 +82,9 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 		return nil, cli.Fail("reach a master", err, "")
 	}
 	if !slices.Contains(found, filepath.Join(dir, cid)) {
-		return nil, cli.Fail("reach a master", fmt.Errorf("%s is of a cluster that this machine has not joined",
-			masters[0]), cli.Remedies[lcfs.Unauthenticated])
+		return nil, cli.Fail("reach a master",
+			fmt.Errorf("%s is of a cluster that this machine has not joined", masters[0]),
+			cli.Remedies[lcfs.Unauthenticated])
 	}
 	return RefuseExpired(Load(filepath.Join(dir, cid)))
 }
@@ -97,7 +98,7 @@ func RefuseExpired(m *Membership, err error) (*Membership, error) {
 	return m, err
 }
 
-// Load reads one of the directories that members lists.
+// Load reads one of the directories that settings.ListMembershipDirs lists.
 func Load(dir string) (*Membership, error) {
 	m := &Membership{Dir: dir}
 	var err error
@@ -133,14 +134,16 @@ func (m *Membership) SaveMasters(masters []string) error {
 	return disk.Replace(path, []byte(strings.Join(masters, "\n")+"\n"))
 }
 
+// MarkJoined creates the JoinedFile.
 func (m *Membership) MarkJoined() error {
 	return cli.Fail("keep identity", disk.Replace(filepath.Join(m.Dir, JoinedFile), nil), "make the directory writable")
 }
 
+// SaveKeys writes k to the KeyFile.
 func (m *Membership) SaveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.Dir, KeyFile)) }
 
-// KeepDataDir records the data directory of a mount's own cluster. Only predecessor reads the
-// record, so errors are ignored.
+// KeepDataDir records the data directory of a mount's own cluster. Only FindPredecessor and hints
+// for the user read the record, so errors are ignored.
 func (m *Membership) KeepDataDir(data string) {
 	path := filepath.Join(m.Dir, settings.DataFile)
 	if was, err := os.ReadFile(path); err != nil || string(was) != data {
@@ -152,8 +155,8 @@ func (m *Membership) KeepDataDir(data string) {
 // place, or "".
 func (m *Membership) FindPredecessor(data string) string {
 	for _, dir := range settings.ListMembershipDirs(filepath.Dir(m.Dir)) {
-		if was, err := os.ReadFile(filepath.Join(dir, settings.DataFile)); err == nil && string(was) == data &&
-			dir != m.Dir {
+		was, err := os.ReadFile(filepath.Join(dir, settings.DataFile))
+		if err == nil && string(was) == data && dir != m.Dir {
 			return dir
 		}
 	}

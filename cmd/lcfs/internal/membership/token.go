@@ -19,10 +19,11 @@ import (
 
 const maxToken = 1 << 16 // bytes of input that are searched for a token
 
+// DeclareJoin declares --join, whose value is an argument for ReadToken.
 func DeclareJoin(cmd *cobra.Command, to *string, role lcfs.Role) {
-	cmd.Flags().StringVar(to, "join", "",
-		fmt.Sprintf(
-			"token of role %s: '-' reads it from standard input, @FILE from a file; other users can read a token on the command line", role))
+	cmd.Flags().StringVar(to, "join", "", fmt.Sprintf(
+		"token of role %s: '-' reads it from standard input, @FILE from a file; other users can read a token on the command line",
+		role))
 }
 
 // ReadToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and

@@ -14,29 +14,11 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// errAttached means that another process runs the cluster, and has made this mount, too.
+var errAttached = errors.New("mounted by another process")
+
 // errReleased means that a service's mount has ended in another process, and the service is done.
 var errReleased = errors.New("the mount has ended")
-
-// holdMount waits while another process serves the mount. It returns nil if that process has ended
-// or the kernel has aborted the mount, and errReleased after an unmount. When ctx ends, holdMount
-// has the mount removed and flushed.
-func (s *mountSettings) holdMount(ctx context.Context) error {
-	owner := daemon.Owner(context.WithoutCancel(ctx), s.dataDir)
-	if owner == nil {
-		return nil
-	}
-	stopped, err := owner.HoldMount(ctx, s.point)
-	if ctx.Err() != nil {
-		stopped, err = false, owner.ReleaseMount(context.WithoutCancel(ctx), s.point)
-	}
-	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
-	case ctx.Err() == nil && (stopped || gone):
-		return nil
-	case err == nil, gone, errors.Is(err, daemon.ErrOlder): // an older process keeps the mount until an unmount
-		return errReleased
-	}
-	return cli.Fail("unmount "+s.point, err, "")
-}
 
 // attachToRunning asks the process that runs on the data directory to mount at s.point, too. done
 // is false if there is no such process. If the process is ending, attachToRunning waits for it.
@@ -64,5 +46,23 @@ func (s *mountSettings) attachToRunning(ctx context.Context) (done bool, err err
 	}
 }
 
-// errAttached means that another process runs the cluster, and has made this mount, too.
-var errAttached = errors.New("mounted by another process")
+// holdMount waits while another process serves the mount. It returns nil if that process has ended
+// or the kernel has aborted the mount, and errReleased after an unmount. When ctx ends, holdMount
+// has the mount removed and flushed.
+func (s *mountSettings) holdMount(ctx context.Context) error {
+	owner := daemon.Owner(context.WithoutCancel(ctx), s.dataDir)
+	if owner == nil {
+		return nil
+	}
+	stopped, err := owner.HoldMount(ctx, s.point)
+	if ctx.Err() != nil {
+		stopped, err = false, owner.ReleaseMount(context.WithoutCancel(ctx), s.point)
+	}
+	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
+	case ctx.Err() == nil && (stopped || gone):
+		return nil
+	case err == nil, gone, errors.Is(err, daemon.ErrOlder): // an older process keeps the mount until an unmount
+		return errReleased
+	}
+	return cli.Fail("unmount "+s.point, err, "")
+}

@@ -131,144 +131,38 @@ func (o *mountOptions) check(cmd *cobra.Command) error {
 	return errors.Join(checkWritableDir(o.dataDir, "--data-dir"), refuseNestedDirs(o.point, o.dataDir))
 }
 
-// refuseNewVolume refuses to create a new volume if the user probably meant to mount the volume of
-// a cluster.
-func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
-	var remedies []string
-	for _, masters := range membership.MastersOfJoinedClusters(o.stateDir) {
-		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+membership.FormatMountFlags(o.stateDir, masters), o.point))
+// useKeyDir makes a mount with --keys-from use the membership in that directory.
+func (o *mountOptions) useKeyDir() error {
+	what := "use the keys in " + o.keysFrom
+	if o.Join != "" {
+		return cli.Fail(what, errors.New("--join would make other keys"), "leave out --join or --keys-from")
 	}
-	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
+	if err := settings.MakeAbsolute(&o.keysFrom); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(o.keysFrom, pki.IdentityFile)); err != nil {
+		return cli.Fail(what, err, "give a directory that 'lcfs key create' has made")
+	}
+	given, err := membership.Load(o.keysFrom)
 	if err != nil {
-		if err := settings.RefuseUnmountedDisk(o.dataDir); err != nil {
-			return cli.Fail("mount at "+o.point, err, "")
+		return err
+	}
+	if given.Keys.Volume == (lcfs.VolumeID{}) { // the mount would make a volume, and keep its root key
+		return cli.Fail(what, errors.New("the key names no volume"), "give a directory that 'lcfs key create' has made")
+	}
+	o.identityDir = filepath.Join(o.stateDir, given.Identity.CID.String())
+	if !o.fake {
+		if given, err = membership.AdoptKeyDir(given, o.identityDir); err != nil {
+			return cli.Fail(what, err, "choose another --state-dir")
 		}
 	}
-	chosen := err == nil || cmd.Flags().Changed("data-dir")
-	if o.blank != "--join" && (chosen || o.blank == "" && len(remedies) == 0) {
-		return nil
+	if len(o.Masters) == 0 {
+		o.Masters = given.Masters
 	}
-	why := "this machine has joined a cluster, and without --master this would make a new volume"
-	if o.blank != "" {
-		why = o.blank + " is empty"
-	}
-	own := cli.QuoteCommand("lcfs mount", o.point)
-	if len(remedies) > 0 {
-		own = cli.QuoteCommand("lcfs mount --data-dir "+cli.QuoteForShell(o.dataDir), o.point)
-	}
-	return &cli.Failure{What: "mount at " + o.point, Why: why, Status: cli.ExitFailure,
-		Remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
-}
-
-// checkWritableDir refuses a path that is not a writable directory and cannot be created as one.
-func checkWritableDir(dir, flag string) error {
-	for at := dir; ; at = filepath.Dir(at) {
-		info, err := os.Stat(at)
-		if errors.Is(err, os.ErrNotExist) && at != "/" {
-			continue
-		}
-		if err == nil && !info.IsDir() {
-			err = unix.ENOTDIR
-		}
-		if err == nil {
-			err = unix.Access(at, unix.W_OK|unix.X_OK)
-		}
-		return cli.Fail("use "+dir, cli.WithoutPath(err), "choose a directory that you may write to with "+flag)
-	}
-}
-
-// makeMountPoint creates a missing directory in /mnt or /media, which hold only mount points. It
-// reports whether it created one.
-func makeMountPoint(path string) bool {
-	parent := filepath.Dir(filepath.Clean(path))
-	return (parent == "/mnt" || parent == "/media") && os.Mkdir(path, 0o755) == nil
-}
-
-// resolveMountPoint checks that something can be mounted at path, and returns the path that the
-// kernel will show.
-func resolveMountPoint(ctx context.Context, path string) (string, error) {
-	bad := func(why error, remedy string) (string, error) { return "", cli.Fail("mount at "+path, why, remedy) }
-	daemon.RemoveDead(ctx, path)
-	real, err := filepath.EvalSymlinks(path)
-	if errors.Is(err, unix.ENOTCONN) {
-		return bad(errors.New("a mount whose process has died is still there"),
-			"remove it with "+cli.QuoteCommand("umount -l", path)+" as root")
-	}
-	if err == nil {
-		real, err = filepath.Abs(real)
-	}
-	if errors.Is(err, os.ErrNotExist) {
-		return bad(cli.WithoutPath(err), "make the directory first: mkdir -p "+cli.QuoteForShell(path))
-	}
-	if err != nil {
-		if why := mountErrorAt(ctx, path); why != nil {
-			return bad(why, "unmount it, or choose another directory")
-		}
-		return bad(cli.WithoutPath(err), "choose another directory")
-	}
-	info, err := os.Stat(real)
-	if err != nil {
-		return bad(cli.WithoutPath(err), "choose a directory that can be read")
-	}
-	if !info.IsDir() {
-		return bad(errors.New("not a directory"), "choose a directory")
-	}
-	if daemon.Mounted(real) {
-		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")
-	}
-	return real, nil
-}
-
-// mountErrorAt returns the error with which an lcfs mount at path refuses requests. It returns nil
-// if there is no such mount, or the mount works.
-func mountErrorAt(ctx context.Context, path string) error {
-	p, q, err := daemon.Serving(ctx, path)
-	if err != nil {
-		return nil
-	}
-	_, err = p.Info(ctx, q)
-	return err
-}
-
-// refuseNestedDirs refuses a mount point inside the data directory, and the reverse: the filesystem
-// would contain itself.
-func refuseNestedDirs(point, data string) error {
-	for dir := data; ; dir = filepath.Dir(dir) { // resolve the links in the part of the path that exists
-		if real, err := filepath.EvalSymlinks(dir); err == nil {
-			data = filepath.Join(real, strings.TrimPrefix(data, dir))
-			break
-		}
-	}
-	inside := func(a, b string) bool { return a == b || strings.HasPrefix(a, strings.TrimSuffix(b, "/")+"/") }
-	if inside(point, data) || inside(data, point) {
-		return cli.Fail("mount at "+point, fmt.Errorf("the data directory %s lies in the same place", data),
-			"choose a mount point and a --data-dir of which neither is in the other")
+	if len(o.Masters) == 0 {
+		return cli.Fail(what, errors.New("the directory names no master"), "give --master HOST")
 	}
 	return nil
-}
-
-// warnOfHiddenFiles warns that a mount at point will hide the files in that directory.
-func warnOfHiddenFiles(w io.Writer, point string) {
-	const named = 3
-	if daemon.Automounted(point) { // reading the directory would trigger the mount
-		return
-	}
-	dir, err := os.Open(point)
-	if err != nil {
-		return // the user could not see these files anyway
-	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(1000)
-	if len(names) == 0 {
-		return
-	}
-	slices.Sort(names)
-	list := strings.Join(cli.QuoteAll(names[:min(len(names), named)]), ", ")
-	if len(names) > named {
-		list += ", …"
-	}
-	fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, the mount hides the files there (%s); "+
-		"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
 }
 
 // skipJoin turns a mount with --join and --if-new into a mount of the cluster, if this machine has
@@ -301,40 +195,6 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 	}
 	if len(o.Masters) == 0 {
 		return cli.Fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
-	}
-	return nil
-}
-
-// useKeyDir makes a mount with --keys-from use the membership in that directory.
-func (o *mountOptions) useKeyDir() error {
-	what := "use the keys in " + o.keysFrom
-	if o.Join != "" {
-		return cli.Fail(what, errors.New("--join would make other keys"), "leave out --join or --keys-from")
-	}
-	if err := settings.MakeAbsolute(&o.keysFrom); err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(o.keysFrom, pki.IdentityFile)); err != nil {
-		return cli.Fail(what, err, "give a directory that 'lcfs key create' has made")
-	}
-	given, err := membership.Load(o.keysFrom)
-	if err != nil {
-		return err
-	}
-	if given.Keys.Volume == (lcfs.VolumeID{}) { // the mount would make a volume, and keep its root key
-		return cli.Fail(what, errors.New("the key names no volume"), "give a directory that 'lcfs key create' has made")
-	}
-	o.identityDir = filepath.Join(o.stateDir, given.Identity.CID.String())
-	if !o.fake {
-		if given, err = membership.AdoptKeyDir(given, o.identityDir); err != nil {
-			return cli.Fail(what, err, "choose another --state-dir")
-		}
-	}
-	if len(o.Masters) == 0 {
-		o.Masters = given.Masters
-	}
-	if len(o.Masters) == 0 {
-		return cli.Fail(what, errors.New("the directory names no master"), "give --master HOST")
 	}
 	return nil
 }
@@ -400,4 +260,144 @@ func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membershi
 		return nil, err
 	}
 	return m, m.MarkJoined()
+}
+
+// refuseNewVolume refuses to create a new volume if the user probably meant to mount the volume of
+// a cluster.
+func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
+	var remedies []string
+	for _, masters := range membership.MastersOfJoinedClusters(o.stateDir) {
+		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+membership.FormatMountFlags(o.stateDir, masters), o.point))
+	}
+	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
+	if err != nil {
+		if err := settings.RefuseUnmountedDisk(o.dataDir); err != nil {
+			return cli.Fail("mount at "+o.point, err, "")
+		}
+	}
+	chosen := err == nil || cmd.Flags().Changed("data-dir")
+	if o.blank != "--join" && (chosen || o.blank == "" && len(remedies) == 0) {
+		return nil
+	}
+	why := "this machine has joined a cluster, and without --master this would make a new volume"
+	if o.blank != "" {
+		why = o.blank + " is empty"
+	}
+	own := cli.QuoteCommand("lcfs mount", o.point)
+	if len(remedies) > 0 {
+		own = cli.QuoteCommand("lcfs mount --data-dir "+cli.QuoteForShell(o.dataDir), o.point)
+	}
+	return &cli.Failure{What: "mount at " + o.point, Why: why, Status: cli.ExitFailure,
+		Remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
+}
+
+// checkWritableDir refuses a path that is not a writable directory and cannot be created as one.
+func checkWritableDir(dir, flag string) error {
+	for at := dir; ; at = filepath.Dir(at) {
+		info, err := os.Stat(at)
+		if errors.Is(err, os.ErrNotExist) && at != "/" {
+			continue
+		}
+		if err == nil && !info.IsDir() {
+			err = unix.ENOTDIR
+		}
+		if err == nil {
+			err = unix.Access(at, unix.W_OK|unix.X_OK)
+		}
+		return cli.Fail("use "+dir, cli.WithoutPath(err), "choose a directory that you may write to with "+flag)
+	}
+}
+
+// refuseNestedDirs refuses a mount point inside the data directory, and the reverse: the filesystem
+// would contain itself.
+func refuseNestedDirs(point, data string) error {
+	for dir := data; ; dir = filepath.Dir(dir) { // resolve the links in the part of the path that exists
+		if real, err := filepath.EvalSymlinks(dir); err == nil {
+			data = filepath.Join(real, strings.TrimPrefix(data, dir))
+			break
+		}
+	}
+	inside := func(a, b string) bool { return a == b || strings.HasPrefix(a, strings.TrimSuffix(b, "/")+"/") }
+	if inside(point, data) || inside(data, point) {
+		return cli.Fail("mount at "+point, fmt.Errorf("the data directory %s lies in the same place", data),
+			"choose a mount point and a --data-dir of which neither is in the other")
+	}
+	return nil
+}
+
+// makeMountPoint creates a missing directory in /mnt or /media, which hold only mount points. It
+// reports whether it created one.
+func makeMountPoint(path string) bool {
+	parent := filepath.Dir(filepath.Clean(path))
+	return (parent == "/mnt" || parent == "/media") && os.Mkdir(path, 0o755) == nil
+}
+
+// resolveMountPoint checks that something can be mounted at path, and returns the path that the
+// kernel will show.
+func resolveMountPoint(ctx context.Context, path string) (string, error) {
+	bad := func(why error, remedy string) (string, error) { return "", cli.Fail("mount at "+path, why, remedy) }
+	daemon.RemoveDead(ctx, path)
+	real, err := filepath.EvalSymlinks(path)
+	if errors.Is(err, unix.ENOTCONN) {
+		return bad(errors.New("a mount whose process has died is still there"),
+			"remove it with "+cli.QuoteCommand("umount -l", path)+" as root")
+	}
+	if err == nil {
+		real, err = filepath.Abs(real)
+	}
+	if errors.Is(err, os.ErrNotExist) {
+		return bad(cli.WithoutPath(err), "make the directory first: mkdir -p "+cli.QuoteForShell(path))
+	}
+	if err != nil {
+		if why := mountErrorAt(ctx, path); why != nil {
+			return bad(why, "unmount it, or choose another directory")
+		}
+		return bad(cli.WithoutPath(err), "choose another directory")
+	}
+	info, err := os.Stat(real)
+	if err != nil {
+		return bad(cli.WithoutPath(err), "choose a directory that can be read")
+	}
+	if !info.IsDir() {
+		return bad(errors.New("not a directory"), "choose a directory")
+	}
+	if daemon.Mounted(real) {
+		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")
+	}
+	return real, nil
+}
+
+// mountErrorAt returns the error with which an lcfs mount at path refuses requests. It returns nil
+// if there is no such mount, or the mount works.
+func mountErrorAt(ctx context.Context, path string) error {
+	p, q, err := daemon.Serving(ctx, path)
+	if err != nil {
+		return nil
+	}
+	_, err = p.Info(ctx, q)
+	return err
+}
+
+// warnOfHiddenFiles warns that a mount at point will hide the files in that directory.
+func warnOfHiddenFiles(w io.Writer, point string) {
+	const named = 3
+	if daemon.Automounted(point) { // reading the directory would trigger the mount
+		return
+	}
+	dir, err := os.Open(point)
+	if err != nil {
+		return // the user could not see these files anyway
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(1000)
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	list := strings.Join(cli.QuoteAll(names[:min(len(names), named)]), ", ")
+	if len(names) > named {
+		list += ", …"
+	}
+	fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, the mount hides the files there (%s); "+
+		"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
 }

@@ -51,7 +51,8 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&o.Show.Source, "source", "", "")
 	f.BoolVar(&o.sloppy, "sloppy", false, "")
 	f.BoolVar(&o.fake, "fake", false, "")
-	for _, name := range []string{"ready-fd", holder.HolderFDFlag, holder.WorkerFDFlag, holder.ProbeFlag, "source", "sloppy", "fake"} {
+	for _, name := range []string{"ready-fd", holder.HolderFDFlag, holder.WorkerFDFlag, holder.ProbeFlag,
+		"source", "sloppy", "fake"} {
 		_ = f.MarkHidden(name)
 	}
 	f.VarP(&tableOptions{o, cmd}, "options", "o",

@@ -16,6 +16,14 @@ import (
 // see systemd.generator(7).
 const GeneratorName = "lcfs-fstab-generator"
 
+// RunGenerator is the program under GeneratorName. Its first argument is the directory for units.
+func RunGenerator(newRoot func() *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return fmt.Errorf("%s: expected a directory; systemd calls this program, see mount.lcfs(8)", GeneratorName)
+	}
+	return writeDropIns(newRoot, args[0])
+}
+
 // writeDropIns writes a drop-in into dir for the mount unit of each line of lcfs.
 func writeDropIns(newRoot func() *cobra.Command, dir string) (err error) {
 	for _, line := range settings.ReadFstab() {
@@ -25,12 +33,4 @@ func writeDropIns(newRoot func() *cobra.Command, dir string) (err error) {
 			[]byte("# Made by "+GeneratorName+" from /etc/fstab\n"+m.DropIn()), 0o644))
 	}
 	return err
-}
-
-// RunGenerator is the program under GeneratorName. Its first argument is the directory for units.
-func RunGenerator(newRoot func() *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return fmt.Errorf("%s: expected a directory; systemd calls this program, see mount.lcfs(8)", GeneratorName)
-	}
-	return writeDropIns(newRoot, args[0])
 }

@@ -28,10 +28,9 @@ const holderName = "lcfs-holder"
 // process ends as its last worker did.
 func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	holder.SetName(holderName)
-	process.LiftLimits(io.Discard) // the worker warns
+	process.LiftLimits(io.Discard) // the checks warn
 	cfg := holder.Config{Command: counterpartCommand(holder.HolderFDFlag), Background: o.readyFD > 0,
-		Log:  process.NewLog(cmd),
-		Room: process.CgroupRoom,
+		Log: process.NewLog(cmd), Room: process.CgroupRoom,
 		Started: func() {
 			if o.readyFD > 0 {
 				unix.Close(o.readyFD)

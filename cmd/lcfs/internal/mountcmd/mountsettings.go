@@ -54,8 +54,8 @@ type encodedSettings struct {
 }
 
 func (s *mountSettings) encode() (json.RawMessage, error) {
-	return json.Marshal(encodedSettings{[]byte(s.point), []byte(s.identityDir), []byte(s.dataDir), []byte(s.stateDir),
-		*s})
+	return json.Marshal(encodedSettings{Point: []byte(s.point), IdentityDir: []byte(s.identityDir),
+		DataDir: []byte(s.dataDir), StateDir: []byte(s.stateDir), mountSettings: *s})
 }
 
 func decodeSettings(r io.Reader) (mountSettings, error) {

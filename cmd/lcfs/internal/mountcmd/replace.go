@@ -117,8 +117,7 @@ func replaceAllWorkers(cmd *cobra.Command) error {
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
-func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (version string,
-	err error) {
+func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (string, error) {
 	var kept json.RawMessage
 	if err := w.link.Process().ReadNote(settingsNote, &kept); err != nil {
 		return "", err

@@ -364,10 +364,9 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 	c := daemon.Config{IdentityDir: m.Dir, SaveKeys: m.SaveKeys, Cluster: cluster, DataDir: w.dataDir,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: m.Keys,
-			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Host: host, Zone: w.Zone,
-			MemoryLimit: w.MemoryLimit / 2,
-			TarRuns:     filepath.Join(m.Dir, "tar-runs"), LookFor: cli.Patience, Metrics: w.counters, Log: w.log,
-			Fault: w.faults},
+			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
+			Host: host, Zone: w.Zone, MemoryLimit: w.MemoryLimit / 2, LookFor: cli.Patience,
+			Metrics: w.counters, Log: w.log, Fault: w.faults},
 		Made: func() {
 			w.say("This volume is new. Its key is in %s\nWithout that file nobody can read the data: keep it, and keep a copy elsewhere,\nwhich 'lcfs key recovery' prints.", m.Dir)
 			if cluster != nil && !cli.IsRoot() && settings.HasServices() {

@@ -10,6 +10,11 @@ import (
 	"strings"
 )
 
+const (
+	LeastMemory   = 64 << 20  // the lowest --memory-limit
+	defaultMemory = 512 << 20 // the --memory-limit that gives fs.Config.MemoryLimit its default
+)
+
 // LimitMemory sets Go's memory limit if a control group limits the process, so that garbage is
 // collected in time. A quarter is left for the page cache and the kernel's own memory. GOMEMLIMIT
 // and --memory-limit take precedence.
@@ -28,11 +33,6 @@ func CgroupLimit() int64 {
 	}
 	return lowestCgroupLimit("/sys/fs/cgroup", string(groups))
 }
-
-const (
-	LeastMemory   = 64 << 20  // for --memory-limit
-	defaultMemory = 512 << 20 // the --memory-limit that gives fs.Config.MemoryLimit its default
-)
 
 // LimitForSmallCgroup returns the --memory-limit for a mount whose control group is too small for
 // the default caches, and otherwise 0.

@@ -24,7 +24,7 @@ type projectDir struct {
 	path    string // absolute, without symbolic links
 	process *daemon.Client
 	request daemon.Request
-	list    daemon.ProjectList // as of the last call of read
+	list    daemon.ProjectList // as of the last call of readProjects
 }
 
 // openProjectDir finds the directory at path, and reads the projects of its volume.
@@ -133,8 +133,8 @@ func (d *projectDir) checkWritable() error {
 }
 
 // createProject makes a project in this directory, as mkdir(2) would make a directory.
-func (d *projectDir) createProject(ctx context.Context, name string, mode uint32, c fs.ProjectChange) (fs.Project,
-	error) {
+func (d *projectDir) createProject(ctx context.Context, name string, mode uint32,
+	c fs.ProjectChange) (fs.Project, error) {
 	if err := d.checkWritable(); err != nil {
 		return fs.Project{}, err
 	}

@@ -67,8 +67,8 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 
 // saveBackup passes a master's backup to store, and tells the masters the outcome. unheld says why
 // they may not hold the backup's chunks.
-func saveBackup(ctx context.Context, c wire.AdminClient, store func(func(io.Writer) error) error) (unheld string,
-	err error) {
+func saveBackup(ctx context.Context, c wire.AdminClient,
+	store func(func(io.Writer) error) error) (unheld string, err error) {
 	var number uint64
 	err = store(func(w io.Writer) error {
 		ctx, cancel := context.WithCancel(ctx)

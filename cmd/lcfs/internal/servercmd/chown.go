@@ -107,8 +107,8 @@ func isEmptyDisk(dir string) bool {
 }
 
 // chownTree changes the owner of everything in dir. The new owner may have had access before, so
-// give follows no symbolic link and skips files with several hard links: they could lead outside
-// dir. If known is set, give skips the content of chunk folders that the user already owns.
+// chownTree follows no symbolic link and skips files with several hard links: they could lead
+// outside dir. If known is set, chownTree skips the content of chunk folders that the user owns.
 func chownTree(dir string, uid, gid int, known bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -149,7 +149,7 @@ func chownTree(dir string, uid, gid int, known bool) error {
 // printNextSteps prints how to start the service, and the flags of this command that the service
 // needs in the configuration file.
 func (h *ownerChange) printNextSteps(cmd *cobra.Command) {
-	file, path, _ := settings.ReadConfig(cmd) // configure has already refused a broken file
+	file, path, _ := settings.ReadConfig(cmd) // settings.Configure has already refused a broken file
 	var missing string
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()

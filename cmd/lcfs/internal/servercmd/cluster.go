@@ -21,8 +21,8 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// This file has the commands 'lcfs cluster create' and 'join'. Each reads a plan (clusterplan.go),
-// checks the machine (clustercheck.go), and only then changes it (clustersteps.go). Each step
+// This file has the commands 'lcfs cluster create' and 'join'. Each reads a plan (cluster_plan.go),
+// checks the machine (cluster_check.go), and only then changes it (cluster_steps.go). Each step
 // finds out by itself whether it is done, so a command can be run again at any time.
 
 const defaultUses = 10 // machines for one token
@@ -168,7 +168,8 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 		return err
 	}
 	p.say("\nThe cluster runs. On each further machine, run 'sudo lcfs cluster join' and paste this token.\n"+
-		"Keep it secret: it admits %s within %s, the first two as masters.\n", units.Count(int(uses), "machine"), units.RoughDuration(ttl))
+		"Keep it secret: it admits %s within %s, the first two as masters.\n",
+		units.Count(int(uses), "machine"), units.RoughDuration(ttl))
 	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
 		return cli.Fail("print the token", err, "make another with 'lcfs token create'")
 	}
@@ -176,7 +177,7 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 	return nil
 }
 
-// Join adds this machine to the token's cluster.
+// joinCluster adds this machine to the token's cluster.
 func (p *machinePlan) joinCluster(ctx context.Context, token pki.Token) error {
 	if err := p.chooseRoles(token); err != nil {
 		return err
@@ -213,7 +214,7 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 		return
 	}
 	mount := "sudo lcfs mount /mnt/team"
-	setting, _ := settings.OfService(p.cmd, "mount") // begin has read the file
+	setting, _ := settings.OfService(p.cmd, "mount") // readAndLock has read the file
 	if membership.ClusterOfMachine(p.cmd, p.stateDir) != t.CID || setting("data-dir") != settings.DefaultDataDir() {
 		mount = "sudo lcfs mount " + membership.FormatMountFlags(p.stateDir, m.Masters) + " /mnt/team"
 	}

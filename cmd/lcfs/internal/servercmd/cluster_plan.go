@@ -299,7 +299,7 @@ func (p *machinePlan) portsOf(role lcfs.Role, masters []string) []port {
 	return all
 }
 
-// DirsOfMount returns the directories of a server; the first one holds its identity.
+// dirsOf returns the directories of a server; the first one holds its identity.
 func (p *machinePlan) dirsOf(role lcfs.Role) []string {
 	if role == lcfs.RoleMaster {
 		return []string{p.master.Dir}

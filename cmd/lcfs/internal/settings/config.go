@@ -18,12 +18,13 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 )
 
-// CommandLineOnly are flags that make sense on the command line only.
-var CommandLineOnly = map[string]bool{"config": true, "help": true, "version": true, "init": true, "foreground": true, "ready-fd": true,
-	"json": true, "bare": true,
-	"role": true, "hand-to": true, "ttl": true, "uses": true, "label": true, "mount": true,
-	"options": true, "source": true, "sloppy": true, "fake": true,
-	"replace": true, "all": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true}
+// CommandLineOnly has the flags that make sense only on the command line.
+var CommandLineOnly = map[string]bool{
+	"config": true, "help": true, "version": true, "json": true, "bare": true, "mount": true,
+	"init": true, "hand-to": true, "role": true, "ttl": true, "uses": true, "label": true,
+	"foreground": true, "replace": true, "all": true, "options": true, "source": true, "sloppy": true, "fake": true,
+	"ready-fd": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true,
+}
 
 // Configure sets each flag that is not on the command line from the environment or the
 // configuration file, and resolves the paths among the flags.
@@ -55,7 +56,7 @@ func Configure(cmd *cobra.Command) error {
 	return ResolvePaths(cmd, fileOf)
 }
 
-// configured is the annotation of a flag that configure has set.
+// configured is the annotation of a flag that Configure has set.
 const configured = "configured"
 
 // OnCommandLine reports whether the command has this flag, and the user has typed it.

@@ -8,6 +8,10 @@ import (
 	"lcfs/pkg/pki"
 )
 
+// DataFile holds the path of the data directory of a mount's own cluster.
+const DataFile = "data-dir"
+
+// ConfigDir returns the directory of this user's configuration file.
 func ConfigDir() string {
 	if cli.IsRoot() {
 		return "/etc/lcfs"
@@ -15,6 +19,7 @@ func ConfigDir() string {
 	return userDir("XDG_CONFIG_HOME", ".config")
 }
 
+// DefaultDataDir returns the directory below which servers keep their data by default.
 func DefaultDataDir() string {
 	if cli.IsRoot() {
 		return "/var/lib/lcfs"
@@ -22,8 +27,10 @@ func DefaultDataDir() string {
 	return userDir("XDG_DATA_HOME", ".local/share")
 }
 
+// DefaultStateDir returns the default of --state-dir.
 func DefaultStateDir() string { return filepath.Join(ConfigDir(), "keys") }
 
+// LogDir returns the directory for the logs of mounts in the background.
 func LogDir() string {
 	if cli.IsRoot() {
 		return "/var/log/lcfs"
@@ -56,9 +63,6 @@ func MakeAbsolute(dirs ...*string) (err error) {
 	}
 	return nil
 }
-
-// DataFile holds the path of the data directory of a mount's own cluster.
-const DataFile = "data-dir"
 
 // ListMembershipDirs lists the directories of the clusters that this machine has joined.
 func ListMembershipDirs(dir string) []string {

@@ -9,10 +9,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// DeclareStateDir declares --state-dir.
 func DeclareStateDir(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "state-dir", DefaultStateDir(), "directory of this machine's identities and keys")
 }
 
+// DeclareMasters declares --master.
 func DeclareMasters(cmd *cobra.Command, to *[]string) {
 	cmd.Flags().Var(addresses{to}, "master", "HOST:PORT of a master; several for several masters")
 }
@@ -26,6 +28,7 @@ func DeclareIfNew(cmd *cobra.Command, to *bool, flags string) {
 // addresses is a flag value that lists masters.
 type addresses struct{ to *[]string }
 
+// NewAddressList returns a flag value that collects masters' addresses, and adds a missing port.
 func NewAddressList(to *[]string) pflag.Value { return addresses{to} }
 
 func (a addresses) String() string {

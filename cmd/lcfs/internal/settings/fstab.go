@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// ReadFstab returns the lines for lcfs in /etc/fstab.
 func ReadFstab() []systemd.Line {
 	text, _ := os.ReadFile("/etc/fstab") // a machine needs none
 	return systemd.ParseFstab(string(text))

@@ -142,6 +142,7 @@ func holdsFiles(path string) bool {
 	return err != nil || len(entries) > 0
 }
 
+// SameFile reports whether both paths lead to the same existing file.
 func SameFile(a, b string) bool {
 	x, errA := os.Stat(a)
 	y, errB := os.Stat(b)

@@ -14,6 +14,7 @@ import (
 // ServerRoles lists the roles that run as services, in the order in which they start.
 var ServerRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver}
 
+// UnitOf returns the name of a server's service, and of its section in the configuration file.
 func UnitOf(role lcfs.Role) string { return "lcfs-" + role.String() }
 
 // HasServices reports whether this machine starts a master or a chunkserver at boot.
@@ -21,6 +22,7 @@ func HasServices() bool {
 	return slices.ContainsFunc(ServerRoles, func(r lcfs.Role) bool { return systemd.Enabled(UnitOf(r)) })
 }
 
+// FilePath returns the default path of the configuration file.
 func FilePath() string { return filepath.Join(ConfigDir(), "lcfs.toml") }
 
 // OfService returns a function that looks up a setting as the service of a command sees it.
@@ -45,7 +47,7 @@ func ServiceDir(cmd *cobra.Command) string {
 	if err != nil {
 		return ""
 	}
-	settings, _, _ := ReadConfig(service) // configure has already refused a broken file
+	settings, _, _ := ReadConfig(service) // Configure has already refused a broken file
 	dir, _ := settings["data-dir"].(string)
 	if dir, _ = ExpandHome(dir); !filepath.IsAbs(dir) { // the master refuses such a setting
 		return ""
@@ -57,7 +59,7 @@ func ServiceDir(cmd *cobra.Command) string {
 func ServerDirs(cmd *cobra.Command) (masterDir, firstDisk string) {
 	m, err1 := OfService(cmd, "master")
 	c, err2 := OfService(cmd, "chunkserver")
-	if err1 != nil || err2 != nil { // configure has already refused a broken file
+	if err1 != nil || err2 != nil { // Configure has already refused a broken file
 		return "", ""
 	}
 	firstDisk, _, _ = strings.Cut(c("disk"), ",")

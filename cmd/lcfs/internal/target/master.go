@@ -44,19 +44,20 @@ type Master struct {
 // it.
 func MasterIn(cmd *cobra.Command, dataDir string) *Master { return &Master{cmd: cmd, dataDir: dataDir} }
 
-// DeclareClientFlags adds the flags of a command that also works on machines without a master.
-func (a *Master) DeclareClientFlags(cmd *cobra.Command) {
-	a.DeclareFlags(cmd)
-	settings.DeclareStateDir(cmd, &a.stateDir)
-	settings.DeclareMasters(cmd, &a.masters)
-}
-
+// DeclareFlags adds --data-dir and --mount, and makes cmd choose its cluster before it runs.
 func (a *Master) DeclareFlags(cmd *cobra.Command) {
 	a.cmd = cmd
 	cmd.Flags().StringVar(&a.dataDir, "data-dir", settings.DefaultDataDir(),
 		"data directory of a master on this machine, or of a mount with its own cluster")
 	cmd.Flags().StringVar(&a.Mount, "mount", "", "mount point of the cluster, if this machine has several")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return a.chooseCluster(cmd) }
+}
+
+// DeclareClientFlags adds the flags of a command that also works on machines without a master.
+func (a *Master) DeclareClientFlags(cmd *cobra.Command) {
+	a.DeclareFlags(cmd)
+	settings.DeclareStateDir(cmd, &a.stateDir)
+	settings.DeclareMasters(cmd, &a.masters)
 }
 
 // listMasterDirs returns the directories in which a master on this machine may have its data:
@@ -83,7 +84,8 @@ func (a *Master) DialLocal() (wire.AdminClient, func(), error) {
 		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
 		// a killed master leaves its socket behind
 		if probe, err := net.Dial("unix", socket); errors.Is(err, os.ErrPermission) {
-			return nil, nil, cli.Fail(what, errors.New("only the user who runs the master may connect to it"), cli.PermissionRemedy(&fs.PathError{Path: dir}))
+			return nil, nil, cli.Fail(what, errors.New("only the user who runs the master may connect to it"),
+				cli.PermissionRemedy(&fs.PathError{Path: dir}))
 		} else if err != nil {
 			continue
 		} else {
@@ -135,7 +137,7 @@ func (a *Master) identitiesDir() string {
 }
 
 // CallAnyMaster calls the master on this machine whose data directory was given. If that master
-// does not run, anywhere calls a master of the cluster that this machine has joined.
+// does not run, CallAnyMaster calls a master of the cluster that this machine has joined.
 func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, wire.AdminClient) error) error {
 	masters, missing := a.masters, error(nil)
 	if len(masters) == 0 {

@@ -14,14 +14,6 @@ import (
 	"lcfs/fs"
 )
 
-// WarnIfSlow makes p tell the person about requests that take long, and returns p.
-func WarnIfSlow(p *daemon.Client) *daemon.Client {
-	p.OnSlow = func() {
-		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
-	}
-	return p
-}
-
 // FindProcess finds the process behind the mount that contains path, and builds a request about
 // path.
 func FindProcess(ctx context.Context, path string) (*daemon.Client, daemon.Request, error) {
@@ -30,6 +22,14 @@ func FindProcess(ctx context.Context, path string) (*daemon.Client, daemon.Reque
 		return nil, q, ExplainNoProcess(path, q, err)
 	}
 	return WarnIfSlow(p), q, nil
+}
+
+// WarnIfSlow makes p tell the person about requests that take long, and returns p.
+func WarnIfSlow(p *daemon.Client) *daemon.Client {
+	p.OnSlow = func() {
+		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
+	}
+	return p
 }
 
 // ExplainNoProcess explains why there is no process to ask about a path.
@@ -44,8 +44,7 @@ func ExplainNoProcess(path string, q daemon.Request, err error) error {
 }
 
 // ExplainNoSnapshots replaces the error of a command that needs snapshots, if path lies in a mount
-// with
-// --snapshots=off. Only the user who has mounted it can find that out.
+// with --snapshots=off. Only the user who has mounted it can find that out.
 func ExplainNoSnapshots(ctx context.Context, what, path string, err error) error {
 	if p, q, e := daemon.Serving(ctx, path); e == nil && p.HidesSnapshots(q.Mount) {
 		return cli.Fail(what, fs.ErrNoSnapshots, "")

@@ -22,14 +22,15 @@ type Volume struct {
 	StateDir string // only 'key list' has this flag
 }
 
+// DeclareFlags adds --mount.
 func (k *Volume) DeclareFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.Point, "mount", "", "mount point of the volume, if several volumes are mounted")
 }
 
 // FindProcess returns the process behind --mount. Without that flag, the volume is the one in which
 // the working directory lies, or the only one that this user has mounted. Several identities may
-// have mounted that volume: find prefers the identity in the state directory, then the volume's
-// creator, who alone may change keys.
+// have mounted that volume: FindProcess prefers the identity in the state directory, then the
+// volume's creator, who alone may change keys.
 func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Request, error) {
 	if k.Point != "" {
 		return FindProcess(ctx, k.Point)
@@ -54,8 +55,7 @@ func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Reques
 	}
 	all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return !volumes[p.Volume] })
 	i := slices.IndexFunc(all, func(p *daemon.Client) bool {
-		return settings.SameFile(filepath.Dir(p.IdentityDir),
-			k.StateDir)
+		return settings.SameFile(filepath.Dir(p.IdentityDir), k.StateDir)
 	})
 	if i < 0 && len(all) > 1 {
 		i = slices.IndexFunc(all, func(p *daemon.Client) bool { return isCreator(ctx, p) })
