@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -360,6 +361,9 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 	}
 	if !info.IsDir() {
 		return bad(errors.New("not a directory"), "choose a directory")
+	}
+	if !utf8.ValidString(real) { // the masters and the control socket carry it as text
+		return bad(errors.New("the path is no text in UTF-8"), "choose another directory")
 	}
 	if daemon.Mounted(real) {
 		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")

@@ -39,3 +39,14 @@ func TestTypedPathsInRemedies(t *testing.T) {
 		t.Errorf("the command is %s, want %s", got, want)
 	}
 }
+
+// TestMountPointNotUTF8: such a mount would fail later, and blame the masters.
+func TestMountPointNotUTF8(t *testing.T) {
+	dir := t.TempDir() + "/gr\xf6\xdfe"
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := resolveMountPoint(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+		t.Errorf("the error is %v", err)
+	}
+}
