@@ -51,7 +51,7 @@ func listRefusals(master, taken string) []refusal {
 		{"chunkserver --listen 127.0.0.1:0 --gossip= --http= --disk @/third/data/chunkserver-1 --disk @/newer/chunkserver-1",
 			"run chunkserver: @/newer/chunkserver-1 belongs to lcfs://OTHER/chunkserver/chunkserver-1, not to lcfs://THIRD/chunkserver/chunkserver-1; a disk stays with its chunkserver: start that chunkserver with the disk, or name an empty directory", 0},
 		{"master --init --data-dir @/free/master --gossip= --http= --listen 127.0.0.1:" + taken,
-			"make a master: port " + taken + " is taken by person.test, process " + fmt.Sprint(os.Getpid()) +
+			"make a master: port " + taken + " is taken by cli.test, process " + fmt.Sprint(os.Getpid()) +
 				"; stop the process that has it, or choose another port with --listen", 0},
 		{"mount @/free --state-dir @/open --master " + master,
 			"read the volume's key: others can read the secret key in OPEN/volume.key; run 'chmod 600 OPEN/volume.key'", 0},
@@ -168,7 +168,7 @@ func TestRefused(t *testing.T) {
 	}
 	got := h.refused(t, 1, "chunkserver", "--disk", "@/stopped/chunkserver-1", "--listen", "127.0.0.1:"+taken)
 	got = got[strings.LastIndexByte(got, '\n')+1:] // by now it may have said that its disk is loaded
-	if !strings.HasPrefix(got, "lcfs: run chunkserver: port "+taken+" is taken by person.test") {
+	if !strings.HasPrefix(got, "lcfs: run chunkserver: port "+taken+" is taken by cli.test") {
 		t.Error(got)
 	}
 }

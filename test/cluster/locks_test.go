@@ -50,7 +50,7 @@ func TestLocks(t *testing.T) {
 		must(t, flockFile(a, unix.LOCK_EX))
 		c.Kill(t, "mount-1")
 		must(t, flockFile(b, unix.LOCK_EX)) // waits until the session has ended
-		_ = a.Close()                     // its filesystem is gone
+		_ = a.Close()                       // its filesystem is gone
 	})
 }
 

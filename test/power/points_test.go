@@ -79,7 +79,7 @@ func (r *rig) shuffled(points []point) []point {
 // TestAllPoints looks for fault points in the sources: the list has them all.
 func TestAllPoints(t *testing.T) {
 	var found []string
-	call := regexp.MustCompile(`(?:[fF]ault|points)\.At\("([^"]*)"\)`)
+	call := regexp.MustCompile(`(?:[fF]aults?|points)\.At\("([^"]*)"\)`)
 	err := filepath.WalkDir("../..", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
 			e.Name() == "doc.go" {
