@@ -68,7 +68,7 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 	t.Helper()
 	for _, id := range []lcfs.ServerID{"master-1", "master-2", "master-3"} {
 		c := testConfig(t)
-		c.ID = id
+		c.ID, c.heartbeat = id, slowHeartbeat
 		var m *Master
 		var stop func()
 		if first == nil {
@@ -84,6 +84,7 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 			}
 			m, stop = start(t, c)
 		}
+		c.heartbeat = 0 // for later starts, whose elections would take too long
 		configs, stops = append(configs, c), append(stops, stop)
 		waitFor(t, string(id)+" to vote", func() bool { return first.self.Votes(m.self.Node.Peer()) })
 	}
