@@ -2,8 +2,11 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"strconv"
+
+	"github.com/spf13/cobra"
 
 	"lcfs/internal/status"
 )
@@ -13,6 +16,12 @@ func PrintJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
+}
+
+// PrintSuccess says in one line what a command has done. The line goes to stderr, because scripts
+// read stdout.
+func PrintSuccess(cmd *cobra.Command, format string, args ...any) {
+	fmt.Fprintln(cmd.ErrOrStderr(), EscapeMessage(fmt.Sprintf(format, args...)))
 }
 
 // Size formats a number of bytes for people.

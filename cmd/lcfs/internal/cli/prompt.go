@@ -9,11 +9,12 @@ import (
 	"os"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
 
-// readHidden reads a line from the terminal without showing it.
-func readHidden(ctx context.Context) (string, error) {
+// ReadHidden reads a line from the terminal without showing it.
+func ReadHidden(ctx context.Context) (string, error) {
 	fd := int(os.Stdin.Fd())
 	before, err := term.GetState(fd)
 	if err != nil {
@@ -35,6 +36,24 @@ func Confirm(ctx context.Context, w io.Writer, question string) bool {
 	}
 	answer = strings.ToLower(strings.TrimSpace(answer))
 	return answer == "y" || answer == "yes"
+}
+
+// DeclareYes gives a command the flag that answers the question of ConfirmRisk.
+func DeclareYes(cmd *cobra.Command) {
+	cmd.Flags().BoolP("yes", "y", false, "do not ask at a terminal")
+}
+
+// ConfirmRisk tells the person at the terminal how a command lowers safety, and returns an error
+// unless that person agrees. risk is a whole sentence. Scripts are not asked: without a terminal,
+// or with --yes, the command goes on.
+func ConfirmRisk(cmd *cobra.Command, risk string) error {
+	yes, _ := cmd.Flags().GetBool("yes")
+	if yes || !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stderr.Fd())) ||
+		Confirm(cmd.Context(), cmd.ErrOrStderr(), EscapeMessage(risk)+" Go on?") {
+		return nil
+	}
+	return &Failure{What: strings.TrimPrefix(cmd.CommandPath(), "lcfs "), Why: "nothing has changed",
+		Remedy: "answer y, or give --yes", Status: ExitFailure}
 }
 
 // UntilInterrupted returns the result of read, which waits for a person, or ctx's error after
@@ -72,7 +91,7 @@ func AskPassphrase(ctx context.Context, prompts ...string) (string, error) {
 	var first string
 	for i, prompt := range prompts {
 		fmt.Fprint(os.Stderr, prompt)
-		b, err := readHidden(ctx)
+		b, err := ReadHidden(ctx)
 		fmt.Fprintln(os.Stderr)
 		switch {
 		case err != nil:
