@@ -118,7 +118,7 @@ func (l *rollback) Reasons() (out []status.Reason) {
 	}
 	if lost := events.ParseLost(l.recordedEvent()); lost != nil && time.Since(lost.Told) < remindFor {
 		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
-			Remedy: "see 'The masters have gone back' in docs/TROUBLE.md"})
+			Remedy: "see 'The masters have gone back' in docs/12-repair.md"})
 	}
 	return append(out, describeKeyringRefusal(l.mounts.RefusingKeyring())...)
 }
@@ -136,7 +136,7 @@ func describeKeyringRefusal(places []string) []status.Reason {
 	}
 	return []status.Reason{{Health: status.Degraded,
 		What:   "the masters' keyring is older than that of " + who + ": files may be unreadable, and removed members may be back",
-		Remedy: "see 'The masters have an old keyring' in docs/TROUBLE.md"}}
+		Remedy: "see 'The masters have an old keyring' in docs/12-repair.md"}}
 }
 
 // beginIncarnation handles a chunkserver that has obeyed a leader whom these masters do not know.

@@ -1,4 +1,4 @@
-# The CSI driver of lcfs. docs/KUBERNETES.md says how to install it.
+# The CSI driver of lcfs. docs/gateways/kubernetes.md says how to install it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 images:

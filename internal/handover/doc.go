@@ -1,7 +1,7 @@
 // Package handover lets a mount outlive its process. The process keeps all that programs rely on in
 // shared memory, and a Holder in another process keeps that memory and the kernel's connection. The
-// next process goes on from there. docs/adr/0012 has the design; this package has the parts that
-// all layers of a mount share.
+// next process goes on from there. docs/internals/adr/0012 has the design; this package has the
+// parts that all layers of a mount share.
 //
 // # Records
 //

@@ -2,9 +2,9 @@
 // every report reads it: `lcfs status` as text and as JSON, the metrics, the events and the
 // dashboard.
 //
-// The JSON names are a contract (docs/CONTRACTS.md): add fields, never rename them. A field with
-// the name "-" stays on the leader. The command may talk to an older master, so it must read a
-// missing field as unknown.
+// The JSON names are a contract (docs/reference/scripting.md): add fields, never rename them. A
+// field with the name "-" stays on the leader. The command may talk to an older master, so it must
+// read a missing field as unknown.
 //
 // A new fact touches three files: its field here; the file that fills it; and the report that shows
 // it, such as admincmd/status.go. These files fill a Cluster:

@@ -1,6 +1,6 @@
 // Package erasure defines the shards of a closed chunk: their geometry, their parity, and how many
-// losses a set of shards survives. All functions are pure. docs/FORMATS.md defines the bytes, and
-// docs/CHUNKS.md describes how a chunk becomes shards.
+// losses a set of shards survives. All functions are pure. docs/internals/FORMATS.md defines the
+// bytes, and docs/internals/CHUNKS.md describes how a chunk becomes shards.
 //
 // A code has k data shards and m parity shards, m being 1 or 2. Any k shards give the chunk.
 //

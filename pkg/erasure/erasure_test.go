@@ -61,7 +61,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestExample checks the example in docs/FORMATS.md.
+// TestExample checks the example in docs/internals/FORMATS.md.
 func TestExample(t *testing.T) {
 	if got := withParity(Code{3, 2}, [][]byte{{0x01}, {0x80}, {0x03}}, 1); got[3][0] != 0x82 || got[4][0] != 0x10 {
 		t.Errorf("P = %x, Q = %x", got[3], got[4])

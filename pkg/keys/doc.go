@@ -23,5 +23,6 @@
 // has not passed Verify. A Keyring never changes, an Identity changes only in Format, and a Ring
 // only in Renew. All three are safe for concurrent use.
 //
-// This is the only package that imports age. docs/FORMATS.md has the layouts byte by byte.
+// This is the only package that imports age. docs/internals/FORMATS.md has the layouts byte by
+// byte.
 package keys

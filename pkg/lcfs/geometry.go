@@ -15,7 +15,8 @@ func (r Range) Intersect(s Range) Range {
 	return Range{Off: off, Len: end - off}
 }
 
-// Geometry in bytes. The formats on disk and wire depend on these values; see docs/FORMATS.md.
+// Geometry in bytes. The formats on disk and wire depend on these values; see
+// docs/internals/FORMATS.md.
 const (
 	WindowSize      = 64 << 20 // of a file's offsets; no extent crosses its border
 	MaxChunkSize    = 65 << 20 // ciphertext, header included

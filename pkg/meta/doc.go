@@ -1,7 +1,7 @@
 // Package meta encodes the metadata of a volume: the rows that masters store and mounts
 // authenticate, and the Commit with which a mount changes them. Layouts are fixed and big-endian,
-// and each record begins with a version byte; docs/FORMATS.md has them byte by byte. The package
-// does no I/O, has no keys, and imports only the standard library, lcfs and fields.
+// and each record begins with a version byte; docs/internals/FORMATS.md has them byte by byte. The
+// package does no I/O, has no keys, and imports only the standard library, lcfs and fields.
 //
 // Masters can read an inode's record. Store any further data about a file in an extended attribute:
 // its name and value are sealed, and it needs no new format.

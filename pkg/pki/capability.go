@@ -25,8 +25,8 @@ const (
 	OpCopy                   // read it as a chunkserver that makes a new replica
 )
 
-// ChunkHeader is the first 64 bytes of a chunk's file (docs/FORMATS.md, "Chunk and block"); opaque
-// here.
+// ChunkHeader is the first 64 bytes of a chunk's file (docs/internals/FORMATS.md, "Chunk and
+// block"); opaque here.
 type ChunkHeader = [lcfs.ChunkHeaderSize]byte
 
 // Capability lets its holder work on one replica of one chunk.

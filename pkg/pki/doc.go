@@ -60,8 +60,8 @@
 // at most MaxCredentialLife, and each key arrives long before its first use. The tickets of a
 // session expire when the chunkserver learns that the session has ended (ServerKeys.End).
 //
-// Every key and every HMAC input has its own label lcfs/v1/…; docs/FORMATS.md, "Wire: credentials",
-// has all layouts.
+// Every key and every HMAC input has its own label lcfs/v1/…; docs/internals/FORMATS.md, "Wire:
+// credentials", has all layouts.
 //
 // Errors are *lcfs.Error: Unauthenticated for a wrong, expired or foreign credential, Invalid for a
 // mistyped token, VersionMismatch for the format of a newer lcfs.

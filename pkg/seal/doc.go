@@ -1,7 +1,7 @@
 // Package seal encrypts (seals) and decrypts (opens) all data that leaves a mount: blocks, names
 // and values. It also computes the digests and authenticators by which a mount detects metadata
-// that a master has withheld, mixed up or replayed. docs/FORMATS.md has every construction byte by
-// byte.
+// that a master has withheld, mixed up or replayed. docs/internals/FORMATS.md has every
+// construction byte by byte.
 //
 // Keys holds the purpose keys under one key K[d,e] of a volume (key domain d, key epoch e). Every
 // input of HKDF, HMAC and AES-SIV begins with a label from labels.go. No label is a prefix of

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// TestLabels finds every label in the tree. docs/FORMATS.md must list them all, and none of this
-// package may be the beginning of another.
+// TestLabels finds every label in the tree. docs/internals/FORMATS.md must list them all, and none
+// of this package may be the beginning of another.
 func TestLabels(t *testing.T) {
 	const root = "../.."
-	formats, err := os.ReadFile(filepath.Join(root, "docs", "FORMATS.md"))
+	formats, err := os.ReadFile(filepath.Join(root, "docs", "internals", "FORMATS.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestLabels(t *testing.T) {
 		b, err := os.ReadFile(path)
 		for _, m := range label.FindAllStringSubmatch(string(b), -1) {
 			if !strings.Contains(string(formats), "`"+m[1]+"`") {
-				t.Errorf("%s: label %s is not in docs/FORMATS.md", path, m[1])
+				t.Errorf("%s: label %s is not in docs/internals/FORMATS.md", path, m[1])
 			}
 			if filepath.Base(path) == "labels.go" {
 				ours = append(ours, m[1])

@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// DataOp is the type of a data frame. The numbers are on the wire; docs/FORMATS.md, "Data frames",
-// describes the exchange.
+// DataOp is the type of a data frame. The numbers are on the wire; docs/internals/FORMATS.md, "Data
+// frames", describes the exchange.
 type DataOp uint8
 
 // The types of frames. Only servers send the types from OpReply on.

@@ -13,5 +13,5 @@
 //	bench -report [-chart SVG] [-only REGEXP] FILE…
 //
 // With -report, bench measures nothing. It reads the JSON files of earlier runs (record.go), prints
-// the Markdown table of docs/PERFORMANCE.md (report.go), and draws that table (chart.go).
+// the Markdown table of docs/internals/benchmarks.md (report.go), and draws that table (chart.go).
 package main

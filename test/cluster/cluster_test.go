@@ -68,7 +68,7 @@ func expectManifest(t *testing.T, want map[string]string, dir string) {
 	}
 }
 
-// checkStatus holds the fields of `lcfs status --json` that docs/CONTRACTS.md has.
+// checkStatus holds the fields of `lcfs status --json` that docs/reference/scripting.md has.
 func checkStatus(t *testing.T, c *Cluster) {
 	Wait(t, "the cluster to be healthy", func() error {
 		if s, err := c.Status(); err != nil || s.Health != "HEALTHY" {

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestPromises holds what docs/CONSISTENCY.md says that two mounts see of one another, line by
-// line.
+// TestPromises holds what docs/reference/semantics.md says that two mounts see of one another, line
+// by line.
 func TestPromises(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
 	for _, line := range []struct {

@@ -105,10 +105,10 @@ func (s shell) want(line, script string) {
 	}
 }
 
-// commandsOfPage returns the commands below a heading of docs/CONTAINERS.md.
+// commandsOfPage returns the commands below a heading of docs/gateways/containers.md.
 func commandsOfPage(t *testing.T, heading string) (script string) {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/CONTAINERS.md")
+	text, err := os.ReadFile("../../docs/gateways/containers.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")

@@ -13,9 +13,9 @@
 //
 // TestTrouble runs the same in two mounts, and each worker alternates between them. Meanwhile
 // servers and mounts are killed or briefly stopped, and a third mount comes and goes. Programs may
-// notice only the effects that docs/CONSISTENCY.md allows: written data must be synced or closed
-// before another mount sees it, and a program that holds a file open may not see another mount's
-// changes to the file.
+// notice only the effects that docs/reference/semantics.md allows: written data must be synced or
+// closed before another mount sees it, and a program that holds a file open may not see another
+// mount's changes to the file.
 //
 // TestTwin runs workers that make each call in a mount and on ext4, and compare the results
 // (package twin). TestChores runs a compile, git and SQLite beside a loop of chmod -R and rm -rf.

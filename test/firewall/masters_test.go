@@ -81,7 +81,7 @@ func loseTwoMachines(c *machines) {
 	c.Plug(3)
 }
 
-// restoreElsewhere takes the steps of docs/BACKUPS.md for a master with a new address.
+// restoreElsewhere takes the steps of docs/12-repair.md for a master with a new address.
 func restoreElsewhere(c *machines) {
 	n := c.AddMachine()
 	dir := c.Dir(fmt.Sprint("master-", n))

@@ -148,7 +148,7 @@ func TestKubernetes(t *testing.T) {
 	m := startMachines(t, "a")[0]
 	createCluster(t, m)
 	m.Run(t, "lcfs mount /mnt/team; mount --make-rshared /")
-	followPage(t, m, "KUBERNETES.md", "Make two keys")
+	followPage(t, m, "gateways/kubernetes.md", "Make two keys")
 	for _, name := range []string{"lcfs-node", "lcfs-mount", "lcfs-controller"} { // a driver may be first
 		startPod(t, m, name, pods[name])
 	}
@@ -190,6 +190,6 @@ func TestKubernetes(t *testing.T) {
 	inPod("pvc-1", intact)
 
 	m.Run(t, "systemctl stop lcfs-mount-mount")
-	followPage(t, m, "KUBERNETES.md", "Nodes that mount by themselves")
+	followPage(t, m, "gateways/kubernetes.md", "Nodes that mount by themselves")
 	inPod("pvc-1", intact)
 }

@@ -49,7 +49,7 @@ func startMachines(t *testing.T, names ...string) []*machine.Machine {
 	return machines
 }
 
-// createCluster does what docs/INSTALL.md says before the first mount, with servers on the first
+// createCluster does what docs/03-cluster.md says before the first mount, with servers on the first
 // machine alone. Then 'lcfs mount /mnt/team' works on each machine. Nothing is mounted yet.
 func createCluster(t *testing.T, machines ...*machine.Machine) {
 	t.Helper()

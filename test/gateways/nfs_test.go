@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	nfsPage = "NFS.md"
+	nfsPage = "gateways/nfs.md"
 	nfsDir  = "/mnt/nfs/shared"
 	nfsAtA  = "nfs://10.0.0.1/shared"
 	nfsAtB  = "nfs://10.0.0.2/shared"
@@ -40,7 +40,7 @@ check(lib.nfs_lockf(nfs, file, UNLOCK, length))
 sys.exit(status != 0)
 `
 
-// TestNFS follows docs/NFS.md on two machines, and uses the servers with libnfs.
+// TestNFS follows docs/gateways/nfs.md on two machines, and uses the servers with libnfs.
 func TestNFS(t *testing.T) {
 	machines := startMachines(t, "a", "b")
 	createCluster(t, machines...)

@@ -27,8 +27,8 @@ import (
 
 const s3Address = "127.0.0.1:7070"
 
-// TestS3 follows docs/S3.md on two machines, and checks what the page promises. The servers are on
-// a, which also has an ordinary mount.
+// TestS3 follows docs/gateways/s3.md on two machines, and checks what the page promises. The
+// servers are on a, which also has an ordinary mount.
 func TestS3(t *testing.T) {
 	machines := startMachines(t, "a", "b")
 	program := buildVersitygw(t)
@@ -38,13 +38,13 @@ func TestS3(t *testing.T) {
 	for _, m := range machines {
 		copyFile(t, m, program, "/usr/local/bin/versitygw")
 		m.Run(t, "chmod 755 /usr/local/bin/versitygw; ln -s /usr/local/bin/versitygw /usr/bin") // Run's PATH
-		followPage(t, m, "S3.md", "Start the gateway")
+		followPage(t, m, "gateways/s3.md", "Start the gateway")
 	}
 	one, two := connectS3(t, a, s3Address), connectS3(t, b, s3Address)
 
 	t.Run("join", func(t *testing.T) { s3Join(t, one, two) }) // first: no compaction moves bytes yet
 	t.Run("clients", func(t *testing.T) {
-		if said := followPage(t, a, "S3.md", "Use it"); !strings.Contains(said, "no errors were found") {
+		if said := followPage(t, a, "gateways/s3.md", "Use it"); !strings.Contains(said, "no errors were found") {
 			t.Error("restic has not checked its data")
 		}
 		a.Run(t, `mkdir tree; cp -r /etc/samba /etc/apt tree; head -c 11M /dev/urandom >"tree/odd ä+%.bin"
@@ -62,7 +62,7 @@ rclone sync --s3-upload-cutoff 5M tree lcfs:first/tree; rclone check --download 
 // buildVersitygw returns the path of the versitygw that the page installs. The machines have no
 // network, so the host builds the program, once.
 func buildVersitygw(t *testing.T) string {
-	words := strings.Fields(codeBlocks(t, "S3.md", "Install versitygw", "sh")[0])
+	words := strings.Fields(codeBlocks(t, "gateways/s3.md", "Install versitygw", "sh")[0])
 	path, version, _ := strings.Cut(words[len(words)-1], "@")
 	var said strings.Builder
 	build := exec.Command("bash", "-ec", `. scripts/lib.sh; need_go; CGO_ENABLED=0 go_tool versitygw "$0" "$1"`,
@@ -259,7 +259,7 @@ func s3Snapshots(t *testing.T, g s3Gateway) {
 
 // s3Users adds a user through one gateway, and uses the key at the other.
 func s3Users(t *testing.T, one, two s3Gateway) {
-	said := strings.Fields(followPage(t, one.m, "S3.md", "Add a user"))
+	said := strings.Fields(followPage(t, one.m, "gateways/s3.md", "Add a user"))
 	ann := s3Gateway{newS3Client(t, two.m, s3Address, "ann", said[len(said)-1], nil), two.m}
 	ann.put(t, "ann", "hers", "mine")
 	one.want(t, "ann", "hers", "mine")
@@ -329,7 +329,7 @@ func s3OpenWithTLS(t *testing.T, g s3Gateway, from *machine.Machine) s3Gateway {
 	cert = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
 	g.m.WriteFile(t, "/root/cert.pem", cert)
 	g.m.WriteFile(t, "/root/key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
-	followPage(t, g.m, "S3.md", "Open it to other machines")
+	followPage(t, g.m, "gateways/s3.md", "Open it to other machines")
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	g.Client = newS3Client(t, from, "10.0.0.2:7070", "admin", s3Secret(t, g.m), roots)

@@ -35,7 +35,7 @@ func startSamba(t *testing.T, m *machine.Machine, sections ...string) smb {
 	t.Helper()
 	script := "set -o pipefail\n"
 	for _, heading := range append([]string{"Share a directory", "Add a user"}, sections...) {
-		script += strings.Join(codeBlocks(t, "SMB.md", heading, "sh"), "")
+		script += strings.Join(codeBlocks(t, "gateways/smb.md", heading, "sh"), "")
 	}
 	_, rest, _ := strings.Cut(m.Run(t, script), "alice has the password ")
 	password, _, _ := strings.Cut(rest, "\n")
@@ -118,8 +118,8 @@ func smbRefusesWrites(t *testing.T, s smb, version string) {
 
 // smbForMacs changes the configuration as the page says, and uses a stream and a version.
 func smbForMacs(t *testing.T, s smb) {
-	s.WriteFile(t, "/tmp/macs", []byte(codeBlocks(t, "SMB.md", "Macs", "ini")[0]))
-	s.WriteFile(t, "/tmp/global", []byte(codeBlocks(t, "SMB.md", "Macs", "ini")[1]))
+	s.WriteFile(t, "/tmp/macs", []byte(codeBlocks(t, "gateways/smb.md", "Macs", "ini")[0]))
+	s.WriteFile(t, "/tmp/global", []byte(codeBlocks(t, "gateways/smb.md", "Macs", "ini")[1]))
 	s.Run(t, `sed -i -e '/vfs objects = shadow/{r /tmp/macs' -e 'd}' -e '/^.global/r /tmp/global' /etc/samba/smb.conf
 		testparm -s --section-name homes --parameter-name 'vfs objects' | grep fruit
 		grep fruit /etc/samba/smb.conf; systemctl restart smbd`)

@@ -19,10 +19,10 @@
 // read must fit the order exactly. So must a listing as a whole, because it is short enough to show
 // one moment.
 //
-// Written bytes must be visible once close or fsync has returned, as docs/CONSISTENCY.md says. So a
-// write and the close or fsync after it count as one call, and the bytes may appear at any moment
-// of that call. The writing mount sees the bytes earlier than other mounts. Therefore only one
-// program of each mount works with content, and the other programs work with names.
+// Written bytes must be visible once close or fsync has returned, as docs/reference/semantics.md
+// says. So a write and the close or fsync after it count as one call, and the bytes may appear at
+// any moment of that call. The writing mount sees the bytes earlier than other mounts. Therefore
+// only one program of each mount works with content, and the other programs work with names.
 //
 // A mount that dies, or is cut off until its session ends, may lose its latest changes. It loses
 // all changes from some moment on, but none from before an fsync that returned. So the checker

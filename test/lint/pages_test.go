@@ -31,10 +31,10 @@ func TestPagesNameFiles(t *testing.T) {
 	}
 }
 
-// TestMap holds that docs/ARCHITECTURE.md has every package of the product, at least by the end of
-// its path.
+// TestMap holds that docs/internals/ARCHITECTURE.md has every package of the product, at least by
+// the end of its path.
 func TestMap(t *testing.T) {
-	text, err := os.ReadFile("../../docs/ARCHITECTURE.md")
+	text, err := os.ReadFile("../../docs/internals/ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestMap(t *testing.T) {
 		name := path.Base(p.ImportPath)
 		if len(p.GoFiles) > 0 && !strings.HasPrefix(p.ImportPath, module+"test/") &&
 			!strings.Contains(string(text), "`"+name+"`") && !strings.Contains(string(text), "/"+name+"`") {
-			t.Errorf("docs/ARCHITECTURE.md does not say what %s owns", p.ImportPath)
+			t.Errorf("docs/internals/ARCHITECTURE.md does not say what %s owns", p.ImportPath)
 		}
 	}
 }

@@ -16,7 +16,7 @@ var (
 // TestThreatModel holds that every test which the threat model names exists in the package named
 // before it, and that each row of what is held names one.
 func TestThreatModel(t *testing.T) {
-	text, err := os.ReadFile("../../docs/THREAT-MODEL.md")
+	text, err := os.ReadFile("../../docs/internals/THREAT-MODEL.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,11 +72,11 @@ func checkThreats(text string, exists func(pkg, test string) bool) (problems []s
 				continue
 			}
 			if tests++; !exists(pkg, m[2]) {
-				problems = append(problems, "docs/THREAT-MODEL.md names "+m[2]+", which is not in "+pkg)
+				problems = append(problems, "docs/internals/THREAT-MODEL.md names "+m[2]+", which is not in "+pkg)
 			}
 		}
 		if held && tests == 0 && !header.MatchString(line) && !strings.HasPrefix(line, "| ---") {
-			problems = append(problems, "docs/THREAT-MODEL.md names no test for: "+line)
+			problems = append(problems, "docs/internals/THREAT-MODEL.md names no test for: "+line)
 		}
 	}
 	return problems

@@ -11,7 +11,7 @@ func retryScript(command string) string {
 	return "for ((i = 0; ; i++)); do " + command + " && break; [ $i -lt 120 ]; sleep 1; done\n"
 }
 
-// TestBrokenMachines types the commands of docs/BROKEN.md. First the machine with the leader and
+// TestBrokenMachines types the commands of docs/12-repair.md. First the machine with the leader and
 // the key is lost, and later two machines at once.
 func TestBrokenMachines(t *testing.T) {
 	machines := freshMachines(t, "a", "b", "c", "d", "e")

@@ -82,8 +82,8 @@ func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	b.shows("#quotas[hidden]", "Projects")
 }
 
-// TestThreeMasters checks the page of the cluster that docs/INSTALL.md sets up. It also makes the
-// picture in the README: go test ./test/page -run TestThreeMasters -picture
+// TestThreeMasters checks the page of the cluster that docs/03-cluster.md sets up. It also makes
+// the picture in the README: go test ./test/page -run TestThreeMasters -picture
 func TestThreeMasters(t *testing.T) {
 	program := findChromium(t)
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})

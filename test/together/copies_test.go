@@ -16,7 +16,7 @@ import (
 
 const (
 	// catchUp is the time after which new bytes have to follow a new rule, or use a server that is
-	// back. docs/PROJECTS.md promises 8 s.
+	// back. docs/reference/semantics.md promises 8 s.
 	catchUp = 12 * time.Second
 	// The leader waits a second for a server's answer, and leaves the server out of a chunk
 	// otherwise. So if the machine stalls for longer than stall, chunks may have too few replicas
@@ -137,8 +137,8 @@ func (r *rig) inspect(path string) (info fs.Info, err error) {
 	return info, err
 }
 
-// countCopies returns 1 + the margin of a chunk (docs/CHUNKS.md). A replica counts if the masters
-// know it, and its server's disk has the file. complete says that no such file is missing.
+// countCopies returns 1 + the margin of a chunk (docs/internals/CHUNKS.md). A replica counts if the
+// masters know it, and its server's disk has the file. complete says that no such file is missing.
 func (r *rig) countCopies(chunk fs.ChunkInfo) (copies int, complete bool) {
 	shards := map[string]bool{}
 	complete = true

@@ -79,7 +79,7 @@ func (r *rig) awaitCompaction() {
 	})
 }
 
-// restoreMasters loses all masters, and follows the recipe of docs/BACKUPS.md. One mount stays.
+// restoreMasters loses all masters, and follows the recipe of docs/12-repair.md. One mount stays.
 func (r *rig) restoreMasters() {
 	if r.backup == nil {
 		r.backUp()

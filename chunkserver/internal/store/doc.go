@@ -9,7 +9,7 @@
 //	failed                       exists once the disk has failed, until a person deletes it;
 //	                             nothing new is written here, even after a restart
 //	foreign                      exists while this user cannot read some file here
-//	chunks/ef/0123456789abcdef.chunk    the chunk's bytes, see docs/FORMATS.md
+//	chunks/ef/0123456789abcdef.chunk    the chunk's bytes, see docs/internals/FORMATS.md
 //	chunks/ef/0123456789abcdef.leaves   state, epoch, length, root and, once finalized, the leaves
 //	chunks/ef/0123456789abcdef.shard, .shardleaves    the same for a shard
 //	index/ef                     the heads of the .leaves and .shardleaves files in chunks/ef

@@ -11,10 +11,10 @@
 // (kernelcache_removed.go).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
-// (docs/adr/0006). The kernel may cache metadata only as long as the mount trusts its leases. So
-// the timeouts of names and attributes are 0 where other mounts may work too, and at most a second
-// elsewhere. The kernel caches listings for longer, but asks for the directory's attributes before
-// it uses them.
+// (docs/internals/adr/0006). The kernel may cache metadata only as long as the mount trusts its
+// leases. So the timeouts of names and attributes are 0 where other mounts may work too, and at
+// most a second elsewhere. The kernel caches listings for longer, but asks for the directory's
+// attributes before it uses them.
 //
 // # Parts
 //

@@ -16,7 +16,7 @@ import (
 const shellReads = time.Minute
 
 // latestPins remembers which snapshots each program has got as the newest, so that a backup which
-// runs for hours reads one snapshot. See docs/adr/0011.
+// runs for hours reads one snapshot. See docs/internals/adr/0011.
 type latestPins struct {
 	shared *handover.Memory
 

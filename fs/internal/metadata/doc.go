@@ -51,8 +51,8 @@
 //
 // If the masters refuse a batch of the journal, its operations have already returned. The journal
 // records the loss for each inode in Config.Losses, and all later pending changes are lost, too
-// (journal_order.go). docs/adr/0002 says why a healthy mount's batches are not refused. While the
-// masters are out of space, changes bypass the journal, so that callers get the error.
+// (journal_order.go). docs/internals/adr/0002 says why a healthy mount's batches are not refused.
+// While the masters are out of space, changes bypass the journal, so that callers get the error.
 //
 // The masters free an inode without a name unless a handle keeps it, so a Tx changes no other such
 // inode. The kernel's use of a removed inode counts as a handle (open_kernelholds.go).

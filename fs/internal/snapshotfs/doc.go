@@ -34,7 +34,7 @@
 // Incremental backups recognise files by path and inode number. So the directory Backup shows any
 // snapshot under one path, and with the same upper bits (backup.go). Each snapshot still has its
 // own nodes there, so the kernel caches never mix two moments. The caller chooses the snapshot.
-// For the sake of tar, a few files there show a later ctime (gaps.go). See docs/adr/0011.
+// For the sake of tar, a few files there show a later ctime (gaps.go). See docs/internals/adr/0011.
 //
 // # Caching
 //

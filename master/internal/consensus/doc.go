@@ -2,8 +2,8 @@
 // order on each master.
 //
 // The package owns one directory with the log, the votes and the snapshots; vote.go and
-// docs/FORMATS.md describe the bytes. Package logstore keeps the log's files. These two packages
-// are the only importers of hashicorp/raft, and they do not know the meaning of commands.
+// docs/internals/FORMATS.md describe the bytes. Package logstore keeps the log's files. These two
+// packages are the only importers of hashicorp/raft, and they do not know the meaning of commands.
 //
 // The path of a command: Node.Propose → raft's main loop → logstore.Store.StoreLogs (one write and
 // one sync for all waiting commands) → a majority has it → applier → Machine.Apply → the answer
@@ -66,5 +66,5 @@
 // singleVoter.applying, and last the locks of the log. The node's locks are held over syncs.
 //
 // Sources: Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, section 7 for
-// snapshots; docs/adr/0001 for the log store.
+// snapshots; docs/internals/adr/0001 for the log store.
 package consensus

@@ -61,7 +61,7 @@ func (d *diagnosis) describeDeadChunkserver(c *status.Chunkserver) status.Reason
 		r.Remedy += ", or wait until the drain that is under way has ended"
 	case d.Chunks.ByReplicas[0] > 0:
 		r.Remedy += ", as it may have the only copy of some chunks; if it is gone for good, see " +
-			"'Lost, stolen, or gone' in docs/OPERATIONS.md"
+			"'Lost, stolen, or gone' in docs/12-repair.md"
 	case d.canDrain():
 		r.Remedy += adviseDrain(c.ID)
 	default:
@@ -75,7 +75,7 @@ func adviseDrain(id lcfs.ServerID) string {
 }
 
 func adviseReplacement(id lcfs.ServerID, command string) string {
-	return fmt.Sprintf(", or take it out for good with 'lcfs %s %s' and add another: see docs/BROKEN.md", command, id)
+	return fmt.Sprintf(", or take it out for good with 'lcfs %s %s' and add another: see docs/12-repair.md", command, id)
 }
 
 // describeDeath says that a server is dead, and that its machine is down if it is.

@@ -213,7 +213,7 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	case len(out) > 0:
 	case d.private:
 		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
-			Remedy: "back up what matters, or add machines: see 'Growing' in docs/OPERATIONS.md"})
+			Remedy: "back up what matters, or add machines: see 'From one machine to three' in docs/03-cluster.md"})
 	case voters == 1:
 		out = append(out, newReason(d.Masters[0].ID, status.Healthy,
 			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data all files are lost",
@@ -255,12 +255,12 @@ func (d *diagnosis) checkDivergedMasters() (out []status.Reason) {
 		if m.Unkept != "" {
 			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s has changes that other masters lack, and does not follow them: %s", m.ID, m.Unkept),
-				"see 'Masters differ' in docs/TROUBLE.md"))
+				"see 'Masters differ' in docs/12-repair.md"))
 		}
 		if m.Kept != "" && m.Until != nil {
 			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s had changes up to %s that the other masters lack", m.ID, m.Until.Format(time.DateTime)),
-				fmt.Sprintf("look whether files are missing: %s on %s has them, see 'Masters differ' in docs/TROUBLE.md. "+
+				fmt.Sprintf("look whether files are missing: %s on %s has them, see 'Masters differ' in docs/12-repair.md. "+
 					"Then remove it", m.Kept, m.ID)))
 		}
 	}

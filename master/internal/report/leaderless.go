@@ -75,22 +75,22 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 		return newReason(self.ID, status.Unavailable,
 			fmt.Sprintf("%s knows no leader, as another master refuses it (%s)", self.ID, refusal),
 			"run 'lcfs status' on another machine: the cluster may work. If this master was taken out, stop it, and "+
-				"see 'Replace one server' in docs/BROKEN.md")
+				"see 'Replace one server' in docs/12-repair.md")
 	}
 	if holder, yes := self.Node.LacksEntries(); yes {
 		return newReason("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
-			"start the master that has the changes; if it is gone for good, see 'Masters differ' in docs/TROUBLE.md")
+			"start the master that has the changes; if it is gone for good, see 'Masters differ' in docs/12-repair.md")
 	}
 	if self.Node.Standing() == consensus.Differs {
 		return newReason("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
-			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/TROUBLE.md")
+			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/12-repair.md")
 	}
 	remedy := "wait some seconds for the election; if it brings no leader, see the logs of the masters"
 	switch {
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && !m.Alive && !m.Unreachable }):
 		remedy = "start the masters that do not answer: more than half of all have to run. If they run, this machine is " +
-			"cut off: run 'lcfs status' on theirs. If they are gone for good, see docs/BROKEN.md"
+			"cut off: run 'lcfs status' on theirs. If they are gone for good, see docs/12-repair.md"
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && m.Unreachable }):
 		remedy = "open the ports of the masters: more than half of them have to reach one another"
 	}

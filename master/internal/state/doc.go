@@ -11,10 +11,11 @@
 //
 // # Overlay and store
 //
-// Rows are sorted keys with values (keys.go; docs/FORMATS.md has the bytes). A command changes the
-// overlay in memory. Every second or 20,000 rows, a goroutine moves the overlay into the store
-// (package boltstore) in one synced transaction, together with the index of the last command. A
-// restart replays the log from that index, so only bbolt's transactions have to survive a crash.
+// Rows are sorted keys with values (keys.go; docs/internals/FORMATS.md has the bytes). A command
+// changes the overlay in memory. Every second or 20,000 rows, a goroutine moves the overlay into
+// the store (package boltstore) in one synced transaction, together with the index of the last
+// command. A restart replays the log from that index, so only bbolt's transactions have to survive
+// a crash.
 //
 // The overlay is a list of generations. The newest generation grows; the older ones are frozen
 // while the store or a raft snapshot receives them. A read searches all generations before the

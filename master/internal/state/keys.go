@@ -6,7 +6,7 @@ import (
 )
 
 // table is the first byte of a key. Package meta defines the tables of the volume's rows.
-// docs/FORMATS.md describes every key and value.
+// docs/internals/FORMATS.md describes every key and value.
 type table = meta.Table
 
 const (

@@ -112,7 +112,7 @@ func (s *totals) fields(c *codec) {
 // Formats of the row tTotals after the first. An older master would leave rows that it does not
 // know unchanged, also while it leads; the format keeps it from opening such a state. Released
 // masters leave all these formats behind, and a replay of the log passes through them
-// (docs/FORMATS.md).
+// (docs/internals/FORMATS.md).
 const (
 	versionedFormat = 2 // the row tClusterVersion exists
 	snapshotFormat  = 3 // a snapshot exists or has existed

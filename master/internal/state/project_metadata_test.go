@@ -8,7 +8,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// weighRows returns, for each inode, the costs that docs/FORMATS.md gives its rows up to a key.
+// weighRows returns, for each inode, the costs that docs/internals/FORMATS.md gives its rows up to
+// a key.
 func weighRows(r *reader, upTo string) map[lcfs.Ino]int64 {
 	costs := map[lcfs.Ino]int64{}
 	for t, cost := range map[table]func(key, val []byte) int{

@@ -23,7 +23,7 @@ const (
 	Release3 = ClusterVersion(kindAdoptReplica)
 	// Release4 adds projects.
 	Release4 = ClusterVersion(kindExpireReservation)
-	// Release5 adds overdrafts, and changes the effect of commands: see docs/FORMATS.md.
+	// Release5 adds overdrafts, and changes the effect of commands: see docs/internals/FORMATS.md.
 	Release5 = ClusterVersion(kindOverdrawRoom)
 	// Release6 adds the holds of backups.
 	Release6 = ClusterVersion(kindReleaseChunks)

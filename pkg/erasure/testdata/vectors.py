@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes vectors.txt: the shards of docs/FORMATS.md, computed without the Go code.
+"""Writes vectors.txt: the shards of docs/internals/FORMATS.md, computed without the Go code.
 
     python3 vectors.py > vectors.txt
 

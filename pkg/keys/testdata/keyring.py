@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes a keyring and an identity as docs/FORMATS.md has them, without pkg/keys, which must read both.
+"""Writes a keyring and an identity as docs/internals/FORMATS.md has them, without pkg/keys, which must read both.
 
     ./keyring.py        writes keyring.bin and identity.txt beside itself
 

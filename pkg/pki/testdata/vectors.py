@@ -1,4 +1,4 @@
-"""Makes vectors.txt from docs/FORMATS.md, "Wire: credentials", without any code of lcfs. Needs the package cryptography."""
+"""Makes vectors.txt from docs/internals/FORMATS.md, "Wire: credentials", without any code of lcfs. Needs the package cryptography."""
 import base64, hashlib, hmac, struct
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 

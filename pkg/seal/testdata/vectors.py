@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The constructions of pkg/seal written a second time, from docs/FORMATS.md, to check the first.
+"""The constructions of pkg/seal written a second time, from docs/internals/FORMATS.md, to check the first.
 
     ./vectors.py > vectors.json
 

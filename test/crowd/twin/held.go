@@ -128,7 +128,7 @@ func (t *twin) releaseAll() {
 
 func (t *twin) changeDirectory() {
 	x := t.chooseObject()
-	// In another mount, ".." may lead to an earlier parent; see docs/CONSISTENCY.md.
+	// In another mount, ".." may lead to an earlier parent; see docs/reference/semantics.md.
 	if len(t.pairs) == 1 && t.oneIn(3) && t.cwd.ino != t.statLocal(target{name: "."}).Ino {
 		x = target{way: byCwd, name: ".."}
 	}

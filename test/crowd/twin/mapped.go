@@ -22,7 +22,7 @@ type mapping struct {
 
 func (t *twin) mapFile() {
 	slot, ok := t.chooseFile()
-	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && cluster.LinuxBefore(6, 6) { // see docs/CONSISTENCY.md
+	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && cluster.LinuxBefore(6, 6) { // see docs/reference/semantics.md
 		return
 	}
 	i := t.IntN(len(t.mappings))
@@ -44,7 +44,7 @@ func (t *twin) mapFile() {
 }
 
 // storeToMapping stores only before the end of the file; see "Stores through a mapping" in
-// docs/CONSISTENCY.md.
+// docs/reference/semantics.md.
 func (t *twin) storeToMapping() {
 	i := t.IntN(len(t.mappings))
 	if !t.mappings[i].writable {

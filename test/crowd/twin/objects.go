@@ -22,7 +22,8 @@ func (t *twin) stat() {
 	})
 }
 
-// modes have the setgid bit only if the group may execute; see "setgid" in docs/CONSISTENCY.md.
+// modes have the setgid bit only if the group may execute; see "setgid" in
+// docs/reference/semantics.md.
 var modes = []uint32{0o777, 0o777, 0o666, 0o755, 0o644, 0o700, 0o444, 0o1777, 0o2777, 0o4777, 0o6775}
 
 func (t *twin) chmod() {
@@ -38,7 +39,7 @@ func (t *twin) chmod() {
 
 func (t *twin) chown() {
 	x, user, group := t.chooseObject(), pickOne(t, -1, 0, alice, bob), pickOne(t, -1, 0, alice, bob)
-	if user == -1 && group == -1 { // keeps the set-ID bits; see docs/CONSISTENCY.md
+	if user == -1 && group == -1 { // keeps the set-ID bits; see docs/reference/semantics.md
 		return
 	}
 	t.compareErrors(fmt.Sprintf("chown %v %d:%d", x, user, group), func(s *side) error {
@@ -119,7 +120,7 @@ func (t *twin) removeXattr() {
 
 func (t *twin) readXattrs() {
 	x := t.chooseObject()
-	t.statIfChangedElsewhere(x) // the kernel keeps access control lists; see docs/CONSISTENCY.md
+	t.statIfChangedElsewhere(x) // the kernel keeps access control lists; see docs/reference/semantics.md
 	t.compareResults(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
 }
 

@@ -43,8 +43,8 @@ func (t *twin) dropKernelCaches() {
 func (t *twin) changeMount() { t.switchToMount(pickOne(t, t.pairs...)) }
 
 // switchToMount continues in another mount. Descriptors and the working directory stay in the mount
-// that the twin leaves. It does what docs/CONSISTENCY.md asks of programs that share files between
-// mounts.
+// that the twin leaves. It does what docs/reference/semantics.md asks of programs that share files
+// between mounts.
 func (t *twin) switchToMount(next *pair) {
 	if next == t.pair {
 		return
@@ -97,7 +97,7 @@ func (t *twin) enterMount() {
 
 // releaseRemoved lets go of the objects that have no name, except for open files, if another mount
 // may have removed them. Before Linux 6.18, a mount does not keep all that it has removed itself,
-// either. docs/CONSISTENCY.md lists both.
+// either. docs/reference/semantics.md lists both.
 func (t *twin) releaseRemoved() {
 	if len(t.pairs) == 1 && !cluster.LinuxBefore(6, 18) {
 		return
@@ -114,8 +114,8 @@ func (t *twin) releaseRemoved() {
 }
 
 // refreshPermissions gives the kernel the present mode and owner of a target and of its directory,
-// before a call of an ordinary user; see "Permission checks" in docs/CONSISTENCY.md. It returns the
-// target.
+// before a call of an ordinary user; see "Permission checks" in docs/reference/semantics.md. It
+// returns the target.
 func (t *twin) refreshPermissions(x target) target {
 	if t.user != 0 {
 		t.statIfChangedElsewhere(x)

@@ -124,7 +124,7 @@ func (t *twin) compareResults(what string, call func(*side) (any, error)) bool {
 	}
 	want, got := t.local.runAsUser(t.user, call), t.mount.runAsUser(t.user, call)
 	if want.String() != got.String() && t.mayFailAfterMove(what, want.err, got.err) {
-		// docs/CONSISTENCY.md says to use the new names of the directories that have moved
+		// docs/reference/semantics.md says to use the new names of the directories that have moved
 		t.must(walkTree(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
 		got = t.mount.runAsUser(t.user, call)
 	}
@@ -180,8 +180,8 @@ func differingLines(want, got string) string {
 	return strings.Join(lines, "\n")
 }
 
-// mayFailAfterMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the
-// kernel has a directory in the place from which another mount has moved it.
+// mayFailAfterMove reports whether a call may have failed as docs/reference/semantics.md allows
+// while the kernel has a directory in the place from which another mount has moved it.
 func (t *twin) mayFailAfterMove(call string, want, got error) bool {
 	return len(t.pairs) > 1 && got != nil &&
 		(mayBeLoopRefusal(call, want) || mayBeLoopRefusal(call, got) || t.Takeovers && errors.Is(got, unix.ESTALE))
@@ -194,6 +194,6 @@ func mayBeLoopRefusal(call string, err error) bool {
 		strings.HasPrefix(call, "rename ") && (errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTEMPTY))
 }
 
-// isGone reports whether a call has failed as docs/CONSISTENCY.md allows for an object that another
-// mount has removed.
+// isGone reports whether a call has failed as docs/reference/semantics.md allows for an object that
+// another mount has removed.
 func isGone(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) }

@@ -9,8 +9,8 @@ import (
 )
 
 // model is what may be in one program's directory after its mount has died, by what
-// docs/CONSISTENCY.md promises: the changes of names up to some moment, in their order, with
-// everything before the last fsync among them; and in each file the bytes that were synced, or
+// docs/reference/semantics.md promises: the changes of names up to some moment, in their order,
+// with everything before the last fsync among them; and in each file the bytes that were synced, or
 // written since. For one goroutine.
 type model struct {
 	dir  string           // the program's own

@@ -21,7 +21,7 @@ const (
 	eventsEvery = time.Second // with --follow
 )
 
-// event is the JSON form of an event; docs/CONTRACTS.md describes the fields.
+// event is the JSON form of an event; docs/reference/scripting.md describes the fields.
 type event struct {
 	Number uint64    `json:"number"`
 	At     time.Time `json:"at"`

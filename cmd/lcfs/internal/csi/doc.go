@@ -1,6 +1,6 @@
 // Package csi is the driver for the Container Storage Interface. It offers projects in one
 // directory of a mount as volumes. Another process runs that mount, and the kernel keeps the bind
-// mounts, so programs never depend on the driver's process. See docs/adr/0015.
+// mounts, so programs never depend on the driver's process. See docs/internals/adr/0015.
 //
 // In this package, "volume" and "snapshot" have the meaning that they have in CSI.
 //

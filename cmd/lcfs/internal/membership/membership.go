@@ -77,7 +77,7 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 	if err != nil {
 		if len(masters) > 1 {
 			return nil, cli.Fail("reach a master", lcfs.Errorf("connect", lcfs.KindOf(err), "none answers at %s",
-				strings.Join(masters, ", ")), "start the masters; if they are gone for good, see docs/BROKEN.md")
+				strings.Join(masters, ", ")), "start the masters; if they are gone for good, see docs/12-repair.md")
 		}
 		return nil, cli.Fail("reach a master", err, "")
 	}

@@ -69,7 +69,7 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 				m.Dir+" away first")
 	case errors.Is(f.Err, fs.ErrOldKeyring):
 		return cli.Fail(what, f.Err, "check that the masters have all their data, and see 'The masters have an old keyring' in "+
-			"docs/TROUBLE.md; this machine's keyring is "+filepath.Join(m.Dir, membership.KeyringFile))
+			"docs/12-repair.md; this machine's keyring is "+filepath.Join(m.Dir, membership.KeyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
 		if !s.hasOwnCluster() && s.identityDir == "" {

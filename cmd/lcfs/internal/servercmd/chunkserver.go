@@ -30,7 +30,7 @@ func chunkserverCommand() *cobra.Command {
 needs --join and a token of role chunkserver; later starts find all they need on the first disk.
 
 If a chunkserver has lost its first disk, remove the chunkserver on a master, and let it join as a new one: see
-docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place.`,
+docs/12-repair.md. To replace any other disk, mount an empty disk at the same place.`,
 		Example: `  lcfs chunkserver --join - --disk /srv/lcfs
   lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2`,
 		Args: cli.ExactArgs(0, "no arguments"),

@@ -17,7 +17,7 @@ import (
 func CheckServices(ctx context.Context, units ...string) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil { // sd_booted(3)
 		return lcfs.WithRemedy(errors.New("systemd does not run on this machine"),
-			"see 'Without systemd' in INSTALL.md")
+			"see 'Without systemd' in docs/03-cluster.md")
 	}
 	for _, unit := range units {
 		state, err := runSystemctl(ctx, "show", "--property=LoadState", "--value", unit)

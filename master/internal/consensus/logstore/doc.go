@@ -1,8 +1,8 @@
 // Package logstore keeps the entries of the masters' raft log in segment files.
 //
-// A Store owns one directory; frame.go, terms.go and docs/FORMATS.md describe the bytes. It
-// implements raft.LogStore, and does not know the meaning of entries. Package consensus is its only
-// user, and tells it about snapshots and committed entries through the functions in Config.
+// A Store owns one directory; frame.go, terms.go and docs/internals/FORMATS.md describe the bytes.
+// It implements raft.LogStore, and does not know the meaning of entries. Package consensus is its
+// only user, and tells it about snapshots and committed entries through the functions in Config.
 //
 // # Invariants
 //
@@ -35,5 +35,5 @@
 // The lock order is Store.write or copyRoom.mu → Store.mu → spares.mu. Only Store.write is held
 // over syncs.
 //
-// Source: docs/adr/0001 says why the log is our own.
+// Source: docs/internals/adr/0001 says why the log is our own.
 package logstore

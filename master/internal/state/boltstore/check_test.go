@@ -30,7 +30,7 @@ func TestBboltVersion(t *testing.T) {
 		if _, v, ok := strings.Cut(strings.TrimSpace(line), "go.etcd.io/bbolt "); ok {
 			if named++; !checkedVersions[strings.TrimPrefix(v, "v")] || !checkedVersions[version.Version] {
 				t.Errorf("go.mod names bbolt %s, and %s is linked: compare its source with this package as "+
-					"docs/adr/0010 says, then add it to checkedVersions", v, version.Version)
+					"docs/internals/adr/0010 says, then add it to checkedVersions", v, version.Version)
 			}
 		}
 	}

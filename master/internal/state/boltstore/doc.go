@@ -11,8 +11,8 @@
 //   - Builder writes a new file from sorted rows (build.go).
 //   - Store.PrefetchPages finds the leaves of many keys and reads them in parallel (prefetch.go).
 //
-// The page format is internal to bbolt. docs/adr/0010 gives the reasons, and lists the points to
-// check before a change to another release of bbolt; TestBboltVersion fails until then.
+// The page format is internal to bbolt. docs/internals/adr/0010 gives the reasons, and lists the
+// points to check before a change to another release of bbolt; TestBboltVersion fails until then.
 //
 // # Goroutines and locks
 //
