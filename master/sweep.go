@@ -11,11 +11,13 @@ const sweepEvery = 250 * time.Millisecond
 
 // runSweeps drives the changes that concern too many rows for one command, until the term ends.
 // After each step it leaves the log to other commands for as long as the step took.
-func (l *leader) runSweeps() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).NeedsSweep) }
+func (l *leader) runSweeps() {
+	l.repeatStep(&state.Sweep{}, state.WithSnapshots, (*state.View).NeedsSweep)
+}
 
 // countMetadata is like runSweeps, for the metadata that projects had before an upgrade.
 func (l *leader) countMetadata() {
-	l.repeatStep(&state.CountMetadata{}, state.Release7, (*state.View).NeedsMetadataCount)
+	l.repeatStep(&state.CountMetadata{}, state.WithMetadataCounts, (*state.View).NeedsMetadataCount)
 }
 
 func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasWork func(*state.View) bool) {

@@ -2843,7 +2843,7 @@ type Command struct {
 	Held  []uint64               `protobuf:"varint,3,rep,packed,name=held,proto3" json:"held,omitempty"`  // inodes that lose their last name in `commit`, or are made by it, and are held open by the session
 	Keep  []uint64               `protobuf:"varint,10,rep,packed,name=keep,proto3" json:"keep,omitempty"` // directories that `commit` makes and the session has a lease to write on from now on
 	// `commit` takes effect only if the command with this seq has; 0: in any case. acked stays below
-	// it. Masters ignore it before cluster version Release5.
+	// it. Masters ignore it before cluster version WithOverdrafts.
 	After uint64 `protobuf:"varint,15,opt,name=after,proto3" json:"after,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//

@@ -82,7 +82,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 // proposeNewAuthority puts the secrets of a new authority into the log.
 func (i *Issuer) proposeNewAuthority(force bool) error {
 	const op = "replace authority"
-	if !i.Term.ClusterReaches(state.Release2) {
+	if !i.Term.ClusterReaches(state.WithSnapshots) {
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master has an older lcfs, or does not answer")
 	}
 	i.issuing.Lock() // a certificate issued from here on would be missing from the list

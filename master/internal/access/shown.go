@@ -30,7 +30,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 	}
 	var shown string
 	t.View(func(v *state.View) { shown = v.Option(keyOfPrefix + client) })
-	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.Release2) {
+	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.WithSnapshots) {
 		return nil
 	}
 	_, err := t.Propose(&state.SetOption{Name: keyOfPrefix + client, Value: hex.EncodeToString(member[:])})

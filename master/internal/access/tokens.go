@@ -41,7 +41,7 @@ func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (strin
 	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
 		return "", err
 	}
-	if shared && (!i.Term.ClusterReaches(state.Release2) || i.hasOlderMaster()) {
+	if shared && (!i.Term.ClusterReaches(state.WithSnapshots) || i.hasOlderMaster()) {
 		return "", lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
 	}
 	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),

@@ -19,7 +19,7 @@ const (
 // BeginBackup has the masters hold the chunks of a backup that a master is about to write.
 func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (*wire.BeginBackupReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.BeginBackup, r, func(l *Leader) (*wire.BeginBackupReply, error) {
-		if !l.Term.ClusterReaches(state.Release6) {
+		if !l.Term.ClusterReaches(state.WithBackupHolds) {
 			return nil, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "%s is of an older release, or does not answer",
 				l.Term.OlderMaster())
 		}
@@ -36,7 +36,7 @@ func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (
 // then let go of those of the earlier backup.
 func (s *Service) EndBackup(ctx context.Context, r *wire.EndBackupRequest) (*wire.EndBackupReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.EndBackup, r, func(l *Leader) (*wire.EndBackupReply, error) {
-		if !l.Term.ClusterAtLeast(state.Release6) {
+		if !l.Term.ClusterAtLeast(state.WithBackupHolds) {
 			return nil, lcfs.Errorf("end backup", lcfs.NotFound, "no backup has begun")
 		}
 		_, err := l.Term.Propose(&state.EndBackup{Number: r.Number, Saved: r.Saved})

@@ -130,9 +130,9 @@ func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 
 // checkChange refuses a change that the masters or the disks do not allow.
 func (l *Leader) checkChange(next *settingsChange) error {
-	coding, version := next.options[replicas.OptionCoding], state.Release2
+	coding, version := next.options[replicas.OptionCoding], state.WithSnapshots
 	if coding == "on" {
-		version = state.Release3
+		version = state.WithShards
 	}
 	if len(next.options) > 0 && !l.Term.ClusterReaches(version) {
 		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s is of an older release, or does not answer",

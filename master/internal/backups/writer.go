@@ -84,7 +84,7 @@ func (w *Writer) readSchedule() (s schedule) {
 		}
 		s.every = v.TimeOption(OptionEvery, DefaultEvery)
 		s.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
-		s.unheld = v.ClusterVersion() >= state.Release6 && !slices.ContainsFunc(v.Backups(),
+		s.unheld = v.ClusterVersion() >= state.WithBackupHolds && !slices.ContainsFunc(v.Backups(),
 			func(b state.Backup) bool { return b.Automatic && b.Master == w.Self.ID && b.Saved && !b.Lapsed })
 	})
 	return s

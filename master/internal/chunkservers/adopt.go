@@ -71,4 +71,4 @@ func (c *Stream) adoptReplica(k *state.Chunk, h heldReplica, supported func() bo
 
 // canAdoptReplicas reports whether all masters know AdoptReplica. A backup may be older than that
 // command.
-func (all *Servers) canAdoptReplicas() bool { return all.term.ClusterReaches(state.Release3) }
+func (all *Servers) canAdoptReplicas() bool { return all.term.ClusterReaches(state.WithShards) }

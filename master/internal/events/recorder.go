@@ -62,7 +62,7 @@ func (r *Recorder) Start() {
 
 // clusterSupportsEvents reports whether the cluster version has events.
 func (r *Recorder) clusterSupportsEvents(now time.Time) (yes bool) {
-	if yes = r.Term.ClusterAtLeast(state.Release2); !yes {
+	if yes = r.Term.ClusterAtLeast(state.WithSnapshots); !yes {
 		r.later = now.Add(againAfter)
 	}
 	return yes

@@ -209,7 +209,7 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 func (q *commandPipeline) predecessorOf(c *wire.Command) (after uint64) {
 	if c.After != 0 {
 		q.term.View(func(v *state.View) {
-			if v.ClusterVersion() >= state.Release5 {
+			if v.ClusterVersion() >= state.WithOverdrafts {
 				after = c.After
 			}
 		})

@@ -226,7 +226,7 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 	var formatted, repeated, upgraded bool
 	t.term.View(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.Release2
+		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithSnapshots
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {

@@ -35,7 +35,7 @@ func (t *mountStream) recordLastMount() {
 	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
 		At: own.Began}
 	t.term.Go(func() {
-		if !t.term.ClusterAtLeast(state.Release2) {
+		if !t.term.ClusterAtLeast(state.WithSnapshots) {
 			return
 		}
 		if _, err := t.term.Propose(v); err != nil {

@@ -186,7 +186,7 @@ func (all *Mounts) watchTimeouts() {
 			return
 		case <-tick.C:
 			notes := false
-			all.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.Release2 })
+			all.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.WithSnapshots })
 			all.updateSessions(func(t *sessions.Table) {
 				t.Notes = notes
 				all.dropLateLockHolders(time.Now())

@@ -28,7 +28,7 @@ func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) 
 	var repeated, upgraded, exists bool
 	var p state.Project
 	t.term.View(func(v *state.View) {
-		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.Release4
+		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithProjects
 		if id != nil {
 			p, exists = v.Project(lcfs.ProjectID(*id))
 		}
@@ -58,7 +58,7 @@ func missingRightError(op, right, flag string) error {
 // prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first
 // project. It waits for the other masters. If it fails, the command that follows says why.
 func (t *mountStream) prepareProjects() {
-	if t.projectRight() == 0 || !t.term.ClusterReaches(state.Release4) {
+	if t.projectRight() == 0 || !t.term.ClusterReaches(state.WithProjects) {
 		return
 	}
 	sweep := false

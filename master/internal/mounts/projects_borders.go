@@ -18,7 +18,7 @@ func projectsMovedBy(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, 
 			continue
 		}
 		p, _ := v.Project(n.Project())
-		if p.Top != ino || p.Deleted || v.ClusterVersion() < state.Release5 {
+		if p.Top != ino || p.Deleted || v.ClusterVersion() < state.WithOverdrafts {
 			return nil, false
 		}
 		projects = append(projects, p.ID)

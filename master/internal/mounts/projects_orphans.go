@@ -141,7 +141,7 @@ func (all *Mounts) freeOrphans(inos []lcfs.Ino) bool {
 		return true
 	}
 	together := 1
-	if all.term.ClusterAtLeast(state.Release2) {
+	if all.term.ClusterAtLeast(state.WithSnapshots) {
 		together = freeTogether
 	}
 	var running sync.WaitGroup

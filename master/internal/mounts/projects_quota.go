@@ -33,7 +33,7 @@ func amountFromWire(a *wire.Amount) lcfs.Amount {
 // yet. Such a cluster has no projects, so every number stands for the volume.
 func (t *mountStream) isUnsupportedReservation(c *wire.Command) (yes bool) {
 	if c.GetReserveRoom() != nil {
-		t.term.View(func(v *state.View) { yes = v.ClusterVersion() < state.Release4 })
+		t.term.View(func(v *state.View) { yes = v.ClusterVersion() < state.WithProjects })
 	}
 	return yes
 }
@@ -45,7 +45,7 @@ func (t *mountStream) buildReserveRoom(r *wire.ReserveRoom) (k state.Command) {
 		Need: amountFromWire(r.Need), Want: amountFromWire(r.Want)}
 	k = &plain
 	t.term.View(func(v *state.View) {
-		if r.Overdraw && v.ClusterVersion() >= state.Release5 {
+		if r.Overdraw && v.ClusterVersion() >= state.WithOverdrafts {
 			k = &state.OverdrawRoom{ReserveRoom: plain}
 		}
 	})

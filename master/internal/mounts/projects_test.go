@@ -22,7 +22,7 @@ func TestProjectsBesideOlderMaster(t *testing.T) {
 	defer machine.Close()
 	machine.Load(1, func(l *state.Loader) {
 		l.Do(&state.Init{Cluster: state.Cluster{Settings: state.Settings{Replicas: 1, MinReplicas: 1}}})
-		l.Do(&state.RaiseClusterVersion{To: state.Release3})
+		l.Do(&state.RaiseClusterVersion{To: state.WithShards})
 	})
 	creator, err := keys.NewIdentity()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // writeSleepNote writes a silent session's leases, locks and open inodes to the log, in the form of
 // a hello. The next leader then need not wait for the mount's own hello.
 func (all *Mounts) writeSleepNote(sid lcfs.SessionID) {
-	if !all.term.ClusterAtLeast(state.Release2) {
+	if !all.term.ClusterAtLeast(state.WithSnapshots) {
 		return
 	}
 	now := time.Now()
@@ -80,7 +80,9 @@ func (all *Mounts) removeSleepNote(sid lcfs.SessionID) error {
 // each session without a note.
 func (all *Mounts) loadSleepNotes(now time.Time) {
 	var list []state.PutSleepNote
-	all.term.View(func(v *state.View) { list, all.table.Notes = v.SleepNotes(), v.ClusterVersion() >= state.Release2 })
+	all.term.View(func(v *state.View) {
+		list, all.table.Notes = v.SleepNotes(), v.ClusterVersion() >= state.WithSnapshots
+	})
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)

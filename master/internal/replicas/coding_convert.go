@@ -74,7 +74,7 @@ func (v *converter) newPlanner() *conversionPlanner {
 	o := &conversionPlanner{survey: m.recentSurvey()}
 	o.codingPolicy = m.currentCodingPolicy(&o.survey)
 	m.term.View(func(view *state.View) {
-		o.paused = !view.HeldRangesKnown() || view.ClusterVersion() < state.Release3
+		o.paused = !view.HeldRangesKnown() || view.ClusterVersion() < state.WithShards
 	})
 	o.paused = o.paused || o.leaving != "" || o.changing || m.isRepairing()
 	if !o.on {

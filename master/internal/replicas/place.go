@@ -60,7 +60,7 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	var asked uint8
 	var forMoves bool
 	m.term.View(func(v *state.View) {
-		forMoves = o.Compact && v.ClusterVersion() >= state.Release6
+		forMoves = o.Compact && v.ClusterVersion() >= state.WithBackupHolds
 		if v.HasProjects() { // so all masters know the field
 			asked = uint8(min(o.Replicas, lcfs.MaxReplicas))
 		}

@@ -28,7 +28,7 @@ func (r *Reporter) describeBackups(s *status.Backups) (f backupFacts) {
 	s.HeldChunks, s.HeldBytes, f.led = held.Chunks, held.Bytes, r.Term.Now().Sub(r.Term.Began)
 	r.Term.View(func(v *state.View) {
 		f.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
-		if _, formatted := v.Keyring(); formatted && !r.Self.Private && v.ClusterVersion() >= state.Release6 {
+		if _, formatted := v.Keyring(); formatted && !r.Self.Private && v.ClusterVersion() >= state.WithBackupHolds {
 			f.every = v.TimeOption(backups.OptionEvery, backups.DefaultEvery)
 		}
 		for _, b := range v.Backups() {

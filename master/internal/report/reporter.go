@@ -117,7 +117,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {
-		d.acceptsTwo, d.noOptions = v.Option(OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.Release2
+		d.acceptsTwo, d.noOptions = v.Option(OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.WithSnapshots
 	})
 	s.Snapshots.Garbage = r.Replicas.Waiting()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()

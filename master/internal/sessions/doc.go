@@ -97,7 +97,7 @@
 //   - An older mount that knows no sleep notes (Hello.forgets) keeps its read leases in the note.
 //     Its session ends when another session wants them.
 //   - An older master would stop at a sleep note. So the leader writes none until all masters
-//     support them (state.Release2); until then it waits for silent sessions or ends them.
+//     support them (state.WithSnapshots); until then it waits for silent sessions or ends them.
 //
 // # Upkeep
 //

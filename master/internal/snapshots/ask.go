@@ -168,7 +168,7 @@ func (m *Manager) takeSnapshot(name string, scheduled bool, now time.Time) (s st
 // checkVersion returns an error unless all masters support the snapshot commands. An older master
 // would stop at them.
 func (m *Manager) checkVersion() error {
-	if m.Term.ClusterReaches(state.Release2) {
+	if m.Term.ClusterReaches(state.WithSnapshots) {
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,

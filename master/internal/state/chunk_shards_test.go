@@ -195,7 +195,7 @@ func TestRandomShards(t *testing.T) {
 func TestCodedFormat(t *testing.T) {
 	w := newWorkload(t, 1)
 	id, code := w.addLargeFile(), Code{Code: erasure.Code{Data: 2, Parity: 1}}
-	w.mustApply(&RaiseClusterVersion{Release3})
+	w.mustApply(&RaiseClusterVersion{WithShards})
 	for w.mustApply(&Sweep{}).More {
 	}
 	w.mustApply(&PlaceReplica{Chunk: id, Server: "c"})

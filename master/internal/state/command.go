@@ -126,12 +126,12 @@ type SessionCommand struct {
 // way, and TooManyLinks if projects would lie too deep. Other refusals are Exist, NotEmpty and
 // Invalid.
 //
-// From Release5 on, the rows take effect without the changes of freed inodes, if nothing else is in
-// their way (meta.Commit.WithoutFreed). Result.Inodes then lists these inodes.
+// From WithOverdrafts on, the rows take effect without the changes of freed inodes, if nothing else
+// is in their way (meta.Commit.WithoutFreed). Result.Inodes then lists these inodes.
 type Commit struct {
 	Rows []byte
 	// After, if not 0, is the Seq of a command that must have taken effect. Otherwise the result is
-	// Conflict, and nothing changes. It needs Release5.
+	// Conflict, and nothing changes. It needs WithOverdrafts.
 	After uint64
 
 	parsed *meta.Commit // nil if Rows is malformed; set by parseEntry
@@ -150,7 +150,7 @@ type OpenChunk struct {
 	// counts only while the chunk has no bytes, and only if there is a project.
 	Replicas uint8
 	// ForMoves says that the chunk gets only bytes that the mount moves out of other chunks. It
-	// needs Release6.
+	// needs WithBackupHolds.
 	ForMoves bool
 }
 

@@ -6,7 +6,7 @@ import "lcfs/pkg/lcfs"
 // the Commit without them.
 func (t *tx) commitSkippingFreed(k *SessionCommand, b *Commit) *Result {
 	r := t.applyCommit(k, b)
-	if r.Kind != lcfs.Conflict || t.clusterVersion() < Release5 {
+	if r.Kind != lcfs.Conflict || t.clusterVersion() < WithOverdrafts {
 		return r
 	}
 	if rest, freed := b.parsed.WithoutFreed(volume{&t.history, k.SID}); freed != nil {

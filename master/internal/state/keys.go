@@ -29,7 +29,7 @@ const (
 	tResult     table = 'q' // session, seq → recorded
 	tRange      table = 'n' // inode number / RangeUnit → session that may create them
 	tToken      table = 't' // hash → Token
-	// → RaiseClusterVersion; no row: Release1
+	// → RaiseClusterVersion; no row: Baseline
 	tClusterVersion table = 'N'
 	// → number: term of the first leader of this incarnation; no row in the first incarnation
 	tBegan table = 'B'

@@ -45,7 +45,7 @@ func (v *View) TimeOption(name string, otherwise time.Duration) time.Duration {
 // hostOption is the name of the option that has the name of a server's machine.
 func hostOption(id lcfs.ServerID) string { return "host " + string(id) }
 
-// SetHost returns the command that stores the name of a server's machine. It needs Release2.
+// SetHost returns the command that stores the name of a server's machine. It needs WithSnapshots.
 func SetHost(id lcfs.ServerID, host string) Command {
 	return &SetOption{Name: hostOption(id), Value: host}
 }

@@ -202,7 +202,7 @@ func (l projectLedger) createProject(sid lcfs.SessionID, k *CreateProject) *Resu
 		return refuseCommand(lcfs.Exist, "another project has this number")
 	}
 	totals.format = max(totals.format, projectFormat)
-	if totals.Projects == 0 && l.clusterVersion() >= Release7 { // no row lies in a project
+	if totals.Projects == 0 && l.clusterVersion() >= WithMetadataCounts { // no row lies in a project
 		totals.setCountedUpTo(allRowsCounted)
 	}
 	totals.Projects++

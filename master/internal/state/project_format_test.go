@@ -10,7 +10,7 @@ import (
 // TestProjectFormat: the first project raises the version of the row S, and not before.
 func TestProjectFormat(t *testing.T) {
 	w := newTenants(t, 1, map[string]int{})
-	w.applyLeaderCommand(&RaiseClusterVersion{Release4})
+	w.applyLeaderCommand(&RaiseClusterVersion{WithProjects})
 	w.send("number", w.sessions[0], lcfs.Exist, &CreateProject{})
 	if got := w.m.totals.encode()[0]; got != indexedFormat {
 		t.Errorf("without a project, row S has version %d", got)

@@ -13,8 +13,8 @@ import (
 // belongs to its directory. Only a move is refused for its metadata. Mounts keep the allowance in
 // all other changes, because they may have confirmed a change before the masters see it.
 
-// CountMetadata adds the next rows that are older than Release7 to the metadata of their projects.
-// Repeat it while Result.More is set.
+// CountMetadata adds the next rows that are older than WithMetadataCounts to the metadata of their
+// projects. Repeat it while Result.More is set.
 type CountMetadata struct{}
 
 func (*CountMetadata) kind() kind    { return kindCountMetadata }

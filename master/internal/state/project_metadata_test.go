@@ -69,10 +69,10 @@ func (w *tenants) changeAttributes(s *tenant) {
 	w.send("annotate", s, anyKind, &Commit{Rows: c.Append(nil)})
 }
 
-// upgrade reaches Release7 at a step of a run, and then counts a few rows in each step.
+// upgrade reaches WithMetadataCounts at a step of a run, and then counts a few rows in each step.
 func (w *tenants) upgrade(step, at int) {
 	if step == at {
-		w.applyLeaderCommand(&RaiseClusterVersion{Release7})
+		w.applyLeaderCommand(&RaiseClusterVersion{WithMetadataCounts})
 	}
 	counting := false
 	if w.m.View(func(v *View) { counting = step >= at && v.NeedsMetadataCount() }); counting {
@@ -85,7 +85,7 @@ func (w *tenants) upgrade(step, at int) {
 func TestMetadataBeyondAllowance(t *testing.T) {
 	w := newTenants(t, 1, map[string]int{})
 	defer w.m.Close()
-	w.applyLeaderCommand(&RaiseClusterVersion{Release7})
+	w.applyLeaderCommand(&RaiseClusterVersion{WithMetadataCounts})
 	c, s := &meta.Commit{}, w.sessions[0]
 	w.send("number", s, 0, &CreateProject{ID: 1})
 	w.send("set", s, 0, &SetProject{ID: 1, Parts: PartBytes, Quota: lcfs.Amount{Bytes: 1}})

@@ -20,7 +20,7 @@ func (r *reader) findBorderCrossers(c *meta.Commit) map[lcfs.Ino]bool {
 	if r.m.totals.Projects == 0 {
 		return nil
 	}
-	if marked := c.Crossers(); marked != nil && r.clusterVersion() >= Release5 {
+	if marked := c.Crossers(); marked != nil && r.clusterVersion() >= WithOverdrafts {
 		return marked
 	}
 	return nil

@@ -142,7 +142,7 @@ func TestMoveChangesReplicas(t *testing.T) {
 	id := w.openChunk(2, 0)
 	file := w.createFile(0, id)
 	w.expectRename(file, 3, lcfs.CrossDomain) // an older master may run
-	w.mustApply(&RaiseClusterVersion{Release5})
+	w.mustApply(&RaiseClusterVersion{WithOverdrafts})
 	w.expectRename(file, 3, 0)
 	w.expectReplicas(id, 3, "the file has moved in")
 	w.mustApply(&TakeSnapshot{Name: "s"})
@@ -165,7 +165,7 @@ func TestMoveChangesReplicas(t *testing.T) {
 func TestMoveLimits(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.mustApply(&RaiseClusterVersion{Release5})
+	w.mustApply(&RaiseClusterVersion{WithOverdrafts})
 	for id := range lcfs.ProjectID(lcfs.MaxProjectDepth - 1) {
 		w.createProject(id+1, id, 0)
 	}
@@ -189,7 +189,7 @@ func TestMoveLimits(t *testing.T) {
 func TestStrayBytes(t *testing.T) {
 	t.Parallel()
 	w := newRuleWorld(t, 1)
-	w.mustApply(&RaiseClusterVersion{Release5})
+	w.mustApply(&RaiseClusterVersion{WithOverdrafts})
 	w.createProject(1, 0, 0)
 	id, file, room := w.openChunk(2, 0), w.createFile(1), lcfs.Amount{Bytes: 100}
 	w.mustApply(w.sessionCommand(&SetProject{ID: 1, Parts: PartBytes, Quota: room}))

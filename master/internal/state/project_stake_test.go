@@ -329,7 +329,7 @@ func TestRandomRules(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newRuleWorld(t, seed)
-			w.mustApply(&RaiseClusterVersion{Release5})
+			w.mustApply(&RaiseClusterVersion{WithOverdrafts})
 			for i, outer := range []lcfs.ProjectID{0, 0, 1, 3, 2} {
 				w.createProject(lcfs.ProjectID(i+1), outer, uint8(w.rnd.IntN(4)))
 			}

@@ -500,7 +500,7 @@ func TestProjects(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestProjects ./master/internal/state", seed)
 			w := newTenants(t, seed, seen)
 			defer w.m.Close()
-			w.applyLeaderCommand(&RaiseClusterVersion{Release5})
+			w.applyLeaderCommand(&RaiseClusterVersion{WithOverdrafts})
 			var crash string
 			for i := range 1000 {
 				w.step()

@@ -302,7 +302,7 @@ func TestLackingSnapshots(t *testing.T) {
 				born: map[lcfs.Ino]lcfs.ProjectID{lcfs.RootIno: 0}}
 			defer w.m.Close()
 			w.m.tx.step = 7
-			w.mustApply(&RaiseClusterVersion{Release5})
+			w.mustApply(&RaiseClusterVersion{WithOverdrafts})
 			for w.mustApply(&Sweep{}).More {
 			}
 			for i := range 500 {

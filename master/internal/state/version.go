@@ -12,26 +12,27 @@ import (
 // it includes.
 type ClusterVersion uint8
 
-// The cluster versions of the releases. A new command needs a new version here.
+// The cluster versions. Each includes those before it. A new command needs a new version here.
 const (
-	// Release1 is the version of a new cluster, and of one with a master of the first release.
-	Release1 = ClusterVersion(kindBeginIncarnation)
-	// Release2 adds notes of silent sessions, last mounts, replaced secrets, snapshots, options,
-	// events, Sweep and FreeOrphans.
-	Release2 = ClusterVersion(kindFreeOrphans)
-	// Release3 adds shards.
-	Release3 = ClusterVersion(kindAdoptReplica)
-	// Release4 adds projects.
-	Release4 = ClusterVersion(kindExpireReservation)
-	// Release5 adds overdrafts, and changes the effect of commands: see docs/internals/FORMATS.md.
-	Release5 = ClusterVersion(kindOverdrawRoom)
-	// Release6 adds the holds of backups.
-	Release6 = ClusterVersion(kindReleaseChunks)
-	// Release7 counts the metadata of projects.
-	Release7 = ClusterVersion(kindCountMetadata)
+	// Baseline is the version of a new cluster, and of one with a master of lcfs 0.1.
+	Baseline = ClusterVersion(kindBeginIncarnation)
+	// WithSnapshots adds notes of silent sessions, last mounts, replaced secrets, snapshots,
+	// options, events, Sweep and FreeOrphans (lcfs 0.2).
+	WithSnapshots = ClusterVersion(kindFreeOrphans)
+	// WithShards adds shards (lcfs 0.3).
+	WithShards = ClusterVersion(kindAdoptReplica)
+	// WithProjects adds projects (lcfs 0.3).
+	WithProjects = ClusterVersion(kindExpireReservation)
+	// WithOverdrafts adds overdrafts (lcfs 0.4), and changes the effect of commands: see
+	// docs/internals/FORMATS.md.
+	WithOverdrafts = ClusterVersion(kindOverdrawRoom)
+	// WithBackupHolds adds the holds of backups (lcfs 0.4).
+	WithBackupHolds = ClusterVersion(kindReleaseChunks)
+	// WithMetadataCounts counts the metadata of projects (lcfs 0.4).
+	WithMetadataCounts = ClusterVersion(kindCountMetadata)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release7
+	NewestVersion = WithMetadataCounts
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
@@ -42,11 +43,11 @@ func (r *reader) clusterVersion() ClusterVersion {
 	if k, ok := readRow(r, tableKey(tClusterVersion), parseRecord[RaiseClusterVersion]); ok {
 		return k.To
 	}
-	return Release1
+	return Baseline
 }
 
 func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
-	if k.To >= Release6 && t.clusterVersion() < Release6 { // no open chunk says whether it is ForMoves
+	if k.To >= WithBackupHolds && t.clusterVersion() < WithBackupHolds { // no open chunk says whether it is ForMoves
 		for _, row := range t.keysWithPrefix(tableKey(tOpen), math.MaxInt) {
 			t.markClosed(t.loadChunk(lcfs.ChunkID(idAtEndOfKey(row))))
 		}

@@ -47,7 +47,7 @@ func (t *Term) StoreHosts() {
 		h.mu.Lock()
 		unstored := maps.Clone(h.unstored)
 		h.mu.Unlock()
-		if len(unstored) == 0 || t.clusterVersion() < state.Release2 {
+		if len(unstored) == 0 || t.clusterVersion() < state.WithSnapshots {
 			continue
 		}
 		for id, host := range unstored {

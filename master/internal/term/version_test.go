@@ -43,13 +43,13 @@ func TestClusterVersion(t *testing.T) {
 			return nil, lcfs.Errorf("ask", lcfs.Unavailable, "no answer")
 		}})
 	const newest = state.NewestVersion
-	for _, supports = range []map[string]state.ClusterVersion{{"a": newest}, {"a": state.Release1, "b": newest}} {
-		if !term.ClusterAtLeast(state.Release1) || term.ClusterAtLeast(state.Release2) {
+	for _, supports = range []map[string]state.ClusterVersion{{"a": newest}, {"a": state.Baseline, "b": newest}} {
+		if !term.ClusterAtLeast(state.Baseline) || term.ClusterAtLeast(state.WithSnapshots) {
 			t.Errorf("with %v the cluster does not stay at the first version", supports)
 		}
 	}
 	supports = map[string]state.ClusterVersion{"a": newest + 1, "b": newest + 2}
-	if got := term.commonVersion(state.Release1); got != newest {
+	if got := term.commonVersion(state.Baseline); got != newest {
 		t.Errorf("beside newer masters the common version is %d, want %d", got, newest)
 	}
 	apply(&state.RaiseClusterVersion{To: newest})
