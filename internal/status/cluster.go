@@ -36,7 +36,8 @@ type Cluster struct {
 	Projects     []Project     `json:"projects"`
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
-	Reasons      []Reason      `json:"reasons"` // the worst first
+	Upgrade      *Upgrade      `json:"upgrade,omitempty"` // nil: no process needs a restart
+	Reasons      []Reason      `json:"reasons"`           // the worst first
 	// Leaderless is set if the answer comes from a master that cannot ask a leader.
 	Leaderless *Leaderless `json:"without_leader,omitempty"`
 

@@ -25,6 +25,7 @@ type Mount struct {
 	Forgeable bool `json:"forgeable"`
 	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
 	Takeover *Takeover `json:"takeover,omitempty"`
+	Build
 	Certificate
 
 	Began int64 `json:"-"` // start of the session, in Unix nanoseconds

@@ -22,6 +22,7 @@ type Master struct {
 	AwaitsThird bool `json:"awaits_third,omitempty"`
 	// Unreachable says that the master runs, but connections to Addr fail. Alive is false then.
 	Unreachable bool `json:"unreachable"`
+	Build
 	Disk
 	Parted
 	Certificate
@@ -82,6 +83,7 @@ type Chunkserver struct {
 	Sick        []SickDisk    `json:"sick_disks"`     // the failed disks; an older chunkserver lists none
 	Unreached   *Unreached    `json:"unreached,omitempty"`
 	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
+	Build
 	Certificate
 
 	NeverServed bool   `json:"-"` // the server has joined and never attached; its State is Dead

@@ -1456,6 +1456,7 @@ type Hello struct {
 	BindsKeys     bool                   `protobuf:"varint,19,opt,name=binds_keys,json=bindsKeys,proto3" json:"binds_keys,omitempty"` // the mount's extents name the key epoch of their bytes, and it accepts no other
 	Shards        bool                   `protobuf:"varint,21,opt,name=shards,proto3" json:"shards,omitempty"`                        // the mount decodes shards
 	Projects      bool                   `protobuf:"varint,22,opt,name=projects,proto3" json:"projects,omitempty"`                    // the mount reserves room in projects, and knows their borders
+	Build         string                 `protobuf:"bytes,23,opt,name=build,proto3" json:"build,omitempty"`                           // its version of lcfs, for people; 0.3 and older send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1642,6 +1643,13 @@ func (x *Hello) GetProjects() bool {
 		return x.Projects
 	}
 	return false
+}
+
+func (x *Hello) GetBuild() string {
+	if x != nil {
+		return x.Build
+	}
+	return ""
 }
 
 // LogPosition names an applied command in the masters' log. Mounts and chunkservers keep the newest
@@ -6139,6 +6147,7 @@ type Attach struct {
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`         // the name of its machine
 	Process       uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"` // random for each start: tells a server from a copy of it; older servers send 0
 	Shards        bool                   `protobuf:"varint,17,opt,name=shards,proto3" json:"shards,omitempty"`    // the server stores and decodes shards
+	Build         string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`       // as in Hello
 	Group         uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6270,6 +6279,13 @@ func (x *Attach) GetShards() bool {
 		return x.Shards
 	}
 	return false
+}
+
+func (x *Attach) GetBuild() string {
+	if x != nil {
+		return x.Build
+	}
+	return ""
 }
 
 func (x *Attach) GetGroup() uint32 {
@@ -8090,6 +8106,7 @@ type UnderstandsReply struct {
 	Leads         bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
 	MissesCaller  bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
 	SharedTokens  bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
+	Build         string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8192,6 +8209,13 @@ func (x *UnderstandsReply) GetSharedTokens() bool {
 		return x.SharedTokens
 	}
 	return false
+}
+
+func (x *UnderstandsReply) GetBuild() string {
+	if x != nil {
+		return x.Build
+	}
+	return ""
 }
 
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
@@ -9986,7 +10010,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\ttemporary\x18\" \x01(\tH\x00R\ttemporary\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\xc7\x04\n" +
+	"\x04body\"\xdd\x04\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -10011,7 +10035,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"binds_keys\x18\x13 \x01(\bR\tbindsKeys\x12\x16\n" +
 	"\x06shards\x18\x15 \x01(\bR\x06shards\x12\x1a\n" +
-	"\bprojects\x18\x16 \x01(\bR\bprojects\"o\n" +
+	"\bprojects\x18\x16 \x01(\bR\bprojects\x12\x14\n" +
+	"\x05build\x18\x17 \x01(\tR\x05build\"o\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -10355,7 +10380,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vheld_ranges\x18\n" +
 	" \x01(\v2\x13.lcfs.v1.HeldRangesH\x00R\n" +
 	"heldRangesB\x06\n" +
-	"\x04body\"\xa7\x03\n" +
+	"\x04body\"\xbd\x03\n" +
 	"\x06Attach\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
@@ -10371,6 +10396,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x18\n" +
 	"\aprocess\x18\x10 \x01(\x06R\aprocess\x12\x16\n" +
 	"\x06shards\x18\x11 \x01(\bR\x06shards\x12\x14\n" +
+	"\x05build\x18\x12 \x01(\tR\x05build\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\"J\n" +
 	"\tInventory\x12)\n" +
@@ -10504,7 +10530,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x18\n" +
 	"\x16ScheduleSnapshotsReply\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xa3\x02\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xb9\x02\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -10516,7 +10542,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
 	"\x05leads\x18\x10 \x01(\bR\x05leads\x12#\n" +
 	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\x12#\n" +
-	"\rshared_tokens\x18\a \x01(\bR\fsharedTokens\"\xa6\x01\n" +
+	"\rshared_tokens\x18\a \x01(\bR\fsharedTokens\x12\x14\n" +
+	"\x05build\x18\x12 \x01(\tR\x05build\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +

@@ -110,8 +110,9 @@ type Mounts struct {
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
 	takeovers map[lcfs.SessionID]*status.Takeover
-	decoders  map[lcfs.SessionID]bool // the mount decodes shards, as of its last hello or sleep note
-	gate      chan struct{}           // closed and replaced when waiting requests should try again
+	versions  map[lcfs.SessionID]string // of lcfs, as of the last hello to this leader
+	decoders  map[lcfs.SessionID]bool   // the mount decodes shards, as of its last hello or sleep note
+	gate      chan struct{}             // closed and replaced when waiting requests should try again
 	// when reservations were last recalled; the keys have no amount
 	roomRecalls map[state.Reservation]time.Time
 	// for each project with a runFreeRounds: the round that has not begun yet, or nil
@@ -125,6 +126,7 @@ func New(c Config) (*Mounts, error) {
 		events: status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
 			LostPages: map[string]int64{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
+		versions: map[lcfs.SessionID]string{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
 		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
 		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
@@ -244,6 +246,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	delete(all.byID, sid)
 	delete(all.tallies.of, sid)
 	delete(all.takeovers, sid)
+	delete(all.versions, sid)
 	delete(all.decoders, sid)
 	delete(all.keyless, sid)
 	all.mu.Unlock()

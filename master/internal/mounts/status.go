@@ -24,7 +24,7 @@ func (all *Mounts) ListSessions() []status.Mount {
 		m, sid := &out[i], rows[i].SID
 		m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
 		m.Leases, m.Recalled = all.table.Leases(sid)
-		m.Takeover = all.takeovers[sid]
+		m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
 		if done := all.tallies.of[sid]; done != nil {
 			m.Tally = *done
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/version"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
@@ -114,7 +115,7 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 		if before := all.byID[t.sid]; before != nil {
 			before.cancel()
 		}
-		all.byID[t.sid], all.decoders[t.sid] = t, h.Shards
+		all.byID[t.sid], all.decoders[t.sid], all.versions[t.sid] = t, h.Shards, version.OfPeer(h.Build)
 		w.Lease = table.Hello(time.Now(), t.sid, claim)
 		table.RecordBorders(t.sid, h.Projects)
 		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
