@@ -11,7 +11,7 @@ import (
 	"lcfs/test/harness/machine"
 )
 
-// smb is a machine that has followed SMB.md.
+// smb is a machine that has followed docs/gateways/smb.md.
 type smb struct {
 	*machine.Machine
 	password string
@@ -42,8 +42,8 @@ func startSamba(t *testing.T, m *machine.Machine, sections ...string) smb {
 	return smb{m, password}
 }
 
-// TestSMB follows SMB.md on two machines. The master and the first Samba are in different time
-// zones, and neither is in UTC.
+// TestSMB follows docs/gateways/smb.md on two machines. The master and the first Samba are in
+// different time zones, and neither is in UTC.
 func TestSMB(t *testing.T) {
 	ms := startMachines(t, "a", "b")
 	ms[0].Run(t, "ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime")

@@ -35,11 +35,11 @@ var layers = []struct {
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
 	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
-	{folders: []string{"pkg/keys", "internal/status"}},
+	{folders: []string{"pkg/keys", "internal/status", "internal/keydir"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units", "internal/version"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {

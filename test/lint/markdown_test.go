@@ -16,7 +16,7 @@ const maxText = 100 // columns of Markdown
 var fix = flag.Bool("fix", false, "wrap the paragraphs of all Markdown pages")
 
 // TestMarkdown holds that paragraphs and list items are filled up to maxText columns, so that a
-// change shows as one. Tables, headings and code are free.
+// change shows as one. Tables, headings, code and generated pages are free.
 func TestMarkdown(t *testing.T) {
 	for _, path := range listFiles(t) {
 		if filepath.Ext(path) != ".md" {
@@ -64,6 +64,7 @@ func TestWrapMarkdown(t *testing.T) {
 		"- a\nb\n- c\n  d\n":                     "- a b\n- c d\n",
 		"12. " + word + "\n" + word + " a\n":     "12. " + word + "\n    " + word + " a\n",
 		"| a |\n| b |\n":                         "| a |\n| b |\n",
+		"<!-- Generated -->\na\nb\n":             "<!-- Generated -->\na\nb\n",
 		"# a\nb\n":                               "# a\nb\n",
 		"a\n```sh\nb\nc\n```\n":                  "a\n```sh\nb\nc\n```\n",
 		"a\n\n    b\n    c\n":                    "a\n\n    b\n    c\n",
@@ -85,6 +86,9 @@ var (
 
 // wrapMarkdown fills the paragraphs of a page.
 func wrapMarkdown(page string) string {
+	if strings.HasPrefix(page, "<!-- Generated ") {
+		return page
+	}
 	var out strings.Builder
 	var words []string // of the paragraph so far
 	first, rest := "", ""

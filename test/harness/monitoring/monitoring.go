@@ -49,11 +49,14 @@ func Check(t *testing.T, root string, there prometheus.Collector, prefixes ...st
 		}
 	}
 	found := 0
-	pages, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("no pages in docs: %v", err)
+	for _, dir := range []string{"docs", "docs/*"} {
+		pages, err := filepath.Glob(filepath.Join(root, dir, "*.md"))
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("no pages in %s: %v", dir, err)
+		}
+		files = append(files, pages...)
 	}
-	for _, file := range append(files, pages...) {
+	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
