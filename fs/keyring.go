@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -193,9 +194,13 @@ func (c *currentKeyring) refusalReason() error {
 		// the cluster has a volume, but this machine was never given its id
 		return ErrNoSlot
 	}
-	_, _, err := c.verifyAndUnlock(c.shown)
+	k, _, err := c.verifyAndUnlock(c.shown)
 	if err == nil && c.old.Load() != nil { // the masters have forgotten this member
 		return ErrOldKeyring
+	}
+	isOwn := func(s keys.Slot) bool { return s.MemberKey() == c.id.MemberKey() }
+	if err == nil && !slices.ContainsFunc(k.Slots(), isOwn) { // the slot was added with a mistyped member key
+		return ErrNoSlot
 	}
 	return err
 }

@@ -20,6 +20,7 @@ type Slot struct {
 	Keyring   uint64     `json:"keyring"`
 	Since     *time.Time `json:"since,omitempty"` // nil for slots that the first release made
 	Recipient string     `json:"recipient"`       // as 'lcfs key show' prints it on the machine
+	Member    string     `json:"member"`          // the member key, likewise
 	Here      bool       `json:"here"`            // this mount uses the slot
 	Owner     bool       `json:"owner"`           // the slot created the volume and cannot be removed
 	ReadOnly  bool       `json:"read_only,omitempty"`
@@ -50,7 +51,7 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	}
 	var list []Slot
 	for i, s := range k.Slots() {
-		one := Slot{Label: s.Label, Kind: "machine", Keyring: s.ID, Recipient: s.Recipient,
+		one := Slot{Label: s.Label, Kind: "machine", Keyring: s.ID, Recipient: s.Recipient, Member: s.MemberKey(),
 			Here: s.Recipient == v.cfg.Keys.Recipient(), Owner: i == 0, ReadOnly: s.OnlyReads(), Mounts: []Place{}}
 		right := k.ProjectRight(s.Member())
 		one.Projects, one.OwnProjects = right == keys.RightProjects, right == keys.RightOwnProjects
@@ -128,6 +129,13 @@ func (v *Volume) SetManager(ctx context.Context, manages bool, label, recipient,
 func (v *Volume) SetOwnManager(ctx context.Context, label, recipient, member string) error {
 	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.SetProjectRight(v.cfg.Keys, keys.RightOwnProjects, label, recipient, member)
+	})
+}
+
+// RenameSlot changes the label of a slot. The error kinds are those of keys.Keyring.RenameSlot.
+func (v *Volume) RenameSlot(ctx context.Context, recipient, label string) error {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+		return k.RenameSlot(v.cfg.Keys, recipient, label)
 	})
 }
 

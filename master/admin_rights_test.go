@@ -12,7 +12,7 @@ import (
 )
 
 // TestAdminRights makes every call of the Admin service, also one that is added later, as a client
-// and as a chunkserver. The master refuses all calls but four.
+// and as a chunkserver. The master refuses all calls but the listed ones.
 func TestAdminRights(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
@@ -23,8 +23,11 @@ func TestAdminRights(t *testing.T) {
 	for _, d := range wire.Admin_ServiceDesc.Streams {
 		methods = append(methods, d.StreamName)
 	}
-	open := []string{"Status", "Events", "ListSnapshots", "TakeSnapshot"}
 	for _, role := range []lcfs.Role{lcfs.RoleClient, lcfs.RoleChunkserver} {
+		open := []string{"Status", "Events", "ListSnapshots", "TakeSnapshot"}
+		if role == lcfs.RoleClient {
+			open = append(open, "OpenInvitation", "AwaitGuest", "CloseInvitation", "AnswerInvitation")
+		}
 		conn, err := client.Network{}.DialMaster(m.Addr(), join(t, m, role, ""))
 		if err != nil {
 			t.Fatal(err)

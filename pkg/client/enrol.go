@@ -234,6 +234,9 @@ func askMaster[Q, R any](ctx context.Context, n Network, master string, ca [32]b
 // ControlSocket is the name of a master's control socket in its data directory.
 const ControlSocket = "control.sock"
 
+// AdminCall is a method of wire.AdminClient, such as wire.AdminClient.Status.
+type AdminCall[Q, R any] func(wire.AdminClient, context.Context, *Q, ...grpc.CallOption) (*R, error)
+
 // DialLocal returns a connection to the control socket of a master on this machine. The socket's
 // permissions are the only access check. The caller closes the connection.
 func DialLocal(socket string) (*grpc.ClientConn, error) {

@@ -321,6 +321,23 @@ func (k *Keyring) SetProjectRight(root *Identity, right uint8, label, recipient,
 	})
 }
 
+// RenameSlot returns the next keyring, in which the slot of recipient has another label. Kinds:
+// NotPermitted without the root key, NotFound, Invalid.
+func (k *Keyring) RenameSlot(root *Identity, recipient, label string) (*Keyring, error) {
+	const op = "rename slot"
+	if len(label) > lcfs.MaxName || strings.Contains(label, "\n") {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "a label is one line of at most %d bytes", lcfs.MaxName)
+	}
+	i := slices.IndexFunc(k.slots, func(s Slot) bool { return s.Recipient == recipient })
+	if i < 0 {
+		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s has no slot", recipient)
+	}
+	return k.deriveNext(op, root, func(next *Keyring, _ keySet) error {
+		next.slots[i].Label = label
+		return nil
+	})
+}
+
 // isRoot reports whether id holds the volume's root key.
 func (k *Keyring) isRoot(id *Identity) bool {
 	return id.root != nil && volumeID(id.root.Public().(ed25519.PublicKey)) == k.vid

@@ -21,6 +21,7 @@ const (
 	labelToClient   = "lcfs/v1/frames-to-client"
 	labelJoinHash   = "lcfs/v1/join-secret"
 	labelJoinSum    = "lcfs/v1/join-checksum"
+	labelInvite     = "lcfs/v1/invite"
 )
 
 const maxMessage = 512 // bytes under one HMAC; the longest is a capability with a name of 63 bytes

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"encoding/binary"
+	"encoding/hex"
 	"strings"
 	"time"
 	"unicode"
@@ -72,13 +73,18 @@ func TokenHash(secret [16]byte) [32]byte {
 	return sha256.Sum256(append([]byte(labelJoinHash), secret[:]...))
 }
 
+// TokenID returns the name under which people see the token with this hash. It is no secret.
+func TokenID(hash [32]byte) string { return hex.EncodeToString(hash[:6]) }
+
 // Hash is TokenHash of t's secret.
 func (t Token) Hash() [32]byte { return TokenHash(t.Secret) }
 
 // String returns one line of about 200 lower-case letters and digits that begins with "lcfs1-". It
 // holds the first 8 masters.
-func (t Token) String() string {
-	b := []byte{byte(t.Role)}
+func (t Token) String() string { return tokenPrefix + encodeWithChecksum(t.appendFields(nil)) }
+
+func (t Token) appendFields(b []byte) []byte {
+	b = append(b, byte(t.Role))
 	b = append(b, t.Secret[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.Expiry.Unix()))
 	b = append(b, t.CID[:]...)
@@ -93,8 +99,12 @@ func (t Token) String() string {
 			b = fields.AppendBytes(b, addr)
 		}
 	}
+	return b
+}
+
+func encodeWithChecksum(b []byte) string {
 	sum := tokenChecksum(b)
-	return tokenPrefix + strings.ToLower(tokenText.EncodeToString(append(b, sum[:]...)))
+	return strings.ToLower(tokenText.EncodeToString(append(b, sum[:]...)))
 }
 
 func tokenChecksum(b []byte) [tokenSum]byte {
@@ -107,34 +117,50 @@ func tokenChecksum(b []byte) [tokenSum]byte {
 // VersionMismatch if a newer lcfs made it.
 func ParseToken(s string) (Token, error) {
 	const op = "read token"
-	if len(s) > maxTokenText {
-		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "%d bytes are too long for a token", len(s))
+	if IsInvitation(s) {
+		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "this is an invitation, not a token").WithRemedy(
+			"paste it into 'lcfs mount --join - MOUNTPOINT', or make a token with 'lcfs token create' on a master")
 	}
-	text := strings.ToLower(strings.Map(func(r rune) rune {
+	b, err := decodeWithChecksum(op, s, tokenPrefix)
+	if err != nil {
+		return Token{}, err
+	}
+	return parseTokenFields(op, b)
+}
+
+// squeezeText returns s in lower case and without white space.
+func squeezeText(s string) string {
+	return strings.ToLower(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
 			return -1
 		}
 		return r
 	}, s))
-	text, ok := strings.CutPrefix(text, tokenPrefix)
+}
+
+func decodeWithChecksum(op, s, prefix string) ([]byte, error) {
+	if len(s) > maxTokenText {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%d bytes are too long for a token", len(s))
+	}
+	text, ok := strings.CutPrefix(squeezeText(s), prefix)
 	if !ok {
 		if version, _, found := strings.Cut(text, "-"); found && strings.HasPrefix(version, "lcfs") {
-			return Token{}, lcfs.Errorf(op, lcfs.VersionMismatch, "the token begins with %q, this lcfs knows %q", version+"-",
-				tokenPrefix)
+			return nil, lcfs.Errorf(op, lcfs.VersionMismatch, "the token begins with %q, this lcfs knows %q", version+"-",
+				prefix)
 		}
-		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "a token begins with %q", tokenPrefix)
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "a token begins with %q", prefix)
 	}
 	text = strings.ToUpper(text)
 	b, err := tokenText.DecodeString(text)
 	// DecodeString ignores the spare bits of the last letters, so encode again and compare
 	if err != nil || len(b) < tokenSum || tokenText.EncodeToString(b) != text {
-		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "mistyped or cut off")
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "mistyped or cut off")
 	}
 	b, sum := b[:len(b)-tokenSum], b[len(b)-tokenSum:]
 	if want := tokenChecksum(b); !bytes.Equal(sum, want[:]) {
-		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "mistyped or cut off")
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "mistyped or cut off")
 	}
-	return parseTokenFields(op, b)
+	return b, nil
 }
 
 func parseTokenFields(op string, b []byte) (Token, error) {

@@ -8568,6 +8568,7 @@ func (x *CreateTokenReply) GetUses() uint32 {
 
 type RevokeTokensRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8600,6 +8601,13 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *RevokeTokensRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
 }
 
 type RevokeTokensReply struct {
@@ -8646,6 +8654,450 @@ func (x *RevokeTokensReply) GetRevoked() uint32 {
 	return 0
 }
 
+type ListTokensRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTokensRequest) Reset() {
+	*x = ListTokensRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTokensRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTokensRequest) ProtoMessage() {}
+
+func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
+func (*ListTokensRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+}
+
+type ListTokensReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tokens        []*ListedToken         `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTokensReply) Reset() {
+	*x = ListTokensReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTokensReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTokensReply) ProtoMessage() {}
+
+func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
+func (*ListTokensReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *ListTokensReply) GetTokens() []*ListedToken {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+// expires is in Unix nanoseconds.
+type ListedToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Role          uint32                 `protobuf:"varint,2,opt,name=role,proto3" json:"role,omitempty"`
+	UsesLeft      uint32                 `protobuf:"varint,3,opt,name=uses_left,json=usesLeft,proto3" json:"uses_left,omitempty"`
+	Expires       int64                  `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
+	Invitation    bool                   `protobuf:"varint,5,opt,name=invitation,proto3" json:"invitation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedToken) Reset() {
+	*x = ListedToken{}
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedToken) ProtoMessage() {}
+
+func (x *ListedToken) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
+func (*ListedToken) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+}
+
+func (x *ListedToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ListedToken) GetRole() uint32 {
+	if x != nil {
+		return x.Role
+	}
+	return 0
+}
+
+func (x *ListedToken) GetUsesLeft() uint32 {
+	if x != nil {
+		return x.UsesLeft
+	}
+	return 0
+}
+
+func (x *ListedToken) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
+func (x *ListedToken) GetInvitation() bool {
+	if x != nil {
+		return x.Invitation
+	}
+	return false
+}
+
+type InviterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Proof         []byte                 `protobuf:"bytes,1,opt,name=proof,proto3" json:"proof,omitempty"`   // keys.Claim without a session, signed by the member of the keyring's first slot
+	Ttl           int64                  `protobuf:"varint,2,opt,name=ttl,proto3" json:"ttl,omitempty"`      // for OpenInvitation, in nanoseconds
+	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"` // of the invitation's token, for the other calls
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviterRequest) Reset() {
+	*x = InviterRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviterRequest) ProtoMessage() {}
+
+func (x *InviterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
+func (*InviterRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *InviterRequest) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
+func (x *InviterRequest) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
+func (x *InviterRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+// token answers OpenInvitation. guest answers AwaitGuest, and is missing if none has come yet.
+type InviterReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Guest         *Guest                 `protobuf:"bytes,2,opt,name=guest,proto3" json:"guest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviterReply) Reset() {
+	*x = InviterReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviterReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviterReply) ProtoMessage() {}
+
+func (x *InviterReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
+func (*InviterReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *InviterReply) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *InviterReply) GetGuest() *Guest {
+	if x != nil {
+		return x.Guest
+	}
+	return nil
+}
+
+// Guest is the answer to an invitation: see pki.Invitation.ProveGuest.
+type Guest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Recipient     string                 `protobuf:"bytes,1,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	Member        string                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	Proof         []byte                 `protobuf:"bytes,4,opt,name=proof,proto3" json:"proof,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Guest) Reset() {
+	*x = Guest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Guest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Guest) ProtoMessage() {}
+
+func (x *Guest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Guest.ProtoReflect.Descriptor instead.
+func (*Guest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *Guest) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Guest) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *Guest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Guest) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
+type GuestRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secret        []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	Guest         *Guest                 `protobuf:"bytes,2,opt,name=guest,proto3" json:"guest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GuestRequest) Reset() {
+	*x = GuestRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GuestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GuestRequest) ProtoMessage() {}
+
+func (x *GuestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
+func (*GuestRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *GuestRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *GuestRequest) GetGuest() *Guest {
+	if x != nil {
+		return x.Guest
+	}
+	return nil
+}
+
+// awaited: an inviter waits for this invitation; admitted: the keyring has the member key
+type GuestReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Awaited       bool                   `protobuf:"varint,1,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	Admitted      bool                   `protobuf:"varint,2,opt,name=admitted,proto3" json:"admitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GuestReply) Reset() {
+	*x = GuestReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GuestReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GuestReply) ProtoMessage() {}
+
+func (x *GuestReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
+func (*GuestReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *GuestReply) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
+	}
+	return false
+}
+
+func (x *GuestReply) GetAdmitted() bool {
+	if x != nil {
+		return x.Admitted
+	}
+	return false
+}
+
 type SetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Values        map[string]string      `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -8655,7 +9107,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8667,7 +9119,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8680,7 +9132,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -8699,7 +9151,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8711,7 +9163,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8724,7 +9176,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -8744,7 +9196,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8756,7 +9208,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8769,7 +9221,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -8792,7 +9244,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8804,7 +9256,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8817,7 +9269,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -8851,7 +9303,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8863,7 +9315,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8876,7 +9328,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -8902,7 +9354,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8914,7 +9366,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8927,7 +9379,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -8947,7 +9399,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9411,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9424,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -8997,7 +9449,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9009,7 +9461,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9022,7 +9474,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 type DrainRequest struct {
@@ -9034,7 +9486,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9046,7 +9498,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9059,7 +9511,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -9079,7 +9531,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9091,7 +9543,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9104,7 +9556,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -9131,7 +9583,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9143,7 +9595,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9156,7 +9608,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -9186,7 +9638,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9198,7 +9650,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9211,7 +9663,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -9254,7 +9706,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9266,7 +9718,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9279,7 +9731,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -9307,7 +9759,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9319,7 +9771,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9332,7 +9784,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -9357,7 +9809,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9369,7 +9821,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9382,7 +9834,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -9400,7 +9852,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9412,7 +9864,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9425,7 +9877,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -9484,7 +9936,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9496,7 +9948,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9509,7 +9961,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -9551,7 +10003,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9563,7 +10015,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9576,7 +10028,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -9613,7 +10065,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9625,7 +10077,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9638,7 +10090,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -9672,7 +10124,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9684,7 +10136,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9697,7 +10149,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -9728,7 +10180,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9740,7 +10192,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9753,7 +10205,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -9806,7 +10258,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9818,7 +10270,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9831,7 +10283,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -9849,7 +10301,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9861,7 +10313,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9874,7 +10326,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -10565,10 +11017,41 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04uses\x18\x03 \x01(\rR\x04uses\"<\n" +
 	"\x10CreateTokenReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
-	"\x04uses\x18\x02 \x01(\rR\x04uses\"\x15\n" +
-	"\x13RevokeTokensRequest\"-\n" +
+	"\x04uses\x18\x02 \x01(\rR\x04uses\"%\n" +
+	"\x13RevokeTokensRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"-\n" +
 	"\x11RevokeTokensReply\x12\x18\n" +
-	"\arevoked\x18\x01 \x01(\rR\arevoked\"\x80\x01\n" +
+	"\arevoked\x18\x01 \x01(\rR\arevoked\"\x13\n" +
+	"\x11ListTokensRequest\"?\n" +
+	"\x0fListTokensReply\x12,\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x14.lcfs.v1.ListedTokenR\x06tokens\"\x88\x01\n" +
+	"\vListedToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04role\x18\x02 \x01(\rR\x04role\x12\x1b\n" +
+	"\tuses_left\x18\x03 \x01(\rR\busesLeft\x12\x18\n" +
+	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x1e\n" +
+	"\n" +
+	"invitation\x18\x05 \x01(\bR\n" +
+	"invitation\"P\n" +
+	"\x0eInviterRequest\x12\x14\n" +
+	"\x05proof\x18\x01 \x01(\fR\x05proof\x12\x10\n" +
+	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\"J\n" +
+	"\fInviterReply\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12$\n" +
+	"\x05guest\x18\x02 \x01(\v2\x0e.lcfs.v1.GuestR\x05guest\"g\n" +
+	"\x05Guest\x12\x1c\n" +
+	"\trecipient\x18\x01 \x01(\tR\trecipient\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x14\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\"L\n" +
+	"\fGuestRequest\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12$\n" +
+	"\x05guest\x18\x02 \x01(\v2\x0e.lcfs.v1.GuestR\x05guest\"B\n" +
+	"\n" +
+	"GuestReply\x12\x18\n" +
+	"\aawaited\x18\x01 \x01(\bR\aawaited\x12\x1a\n" +
+	"\badmitted\x18\x02 \x01(\bR\badmitted\"\x80\x01\n" +
 	"\n" +
 	"SetRequest\x127\n" +
 	"\x06values\x18\x01 \x03(\v2\x1f.lcfs.v1.SetRequest.ValuesEntryR\x06values\x1a9\n" +
@@ -10662,12 +11145,19 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x91\n" +
-	"\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xa1\r\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
-	"\fRevokeTokens\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12-\n" +
+	"\fRevokeTokens\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12G\n" +
+	"\vRevokeToken\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12B\n" +
+	"\n" +
+	"ListTokens\x12\x1a.lcfs.v1.ListTokensRequest\x1a\x18.lcfs.v1.ListTokensReply\x12@\n" +
+	"\x0eOpenInvitation\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12<\n" +
+	"\n" +
+	"AwaitGuest\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12A\n" +
+	"\x0fCloseInvitation\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12>\n" +
+	"\x10AnswerInvitation\x12\x15.lcfs.v1.GuestRequest\x1a\x13.lcfs.v1.GuestReply\x12-\n" +
 	"\x03Set\x12\x13.lcfs.v1.SetRequest\x1a\x11.lcfs.v1.SetReply\x127\n" +
 	"\x06Backup\x12\x16.lcfs.v1.BackupRequest\x1a\x13.lcfs.v1.BackupPart0\x01\x12E\n" +
 	"\vBeginBackup\x12\x1b.lcfs.v1.BeginBackupRequest\x1a\x19.lcfs.v1.BeginBackupReply\x12?\n" +
@@ -10698,7 +11188,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 139)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -10813,33 +11303,41 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*CreateTokenReply)(nil),         // 110: lcfs.v1.CreateTokenReply
 	(*RevokeTokensRequest)(nil),      // 111: lcfs.v1.RevokeTokensRequest
 	(*RevokeTokensReply)(nil),        // 112: lcfs.v1.RevokeTokensReply
-	(*SetRequest)(nil),               // 113: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 114: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 115: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 116: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 117: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 118: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 119: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 120: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 121: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 122: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 123: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 124: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 125: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 126: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 127: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 128: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 129: lcfs.v1.Tally
-	(*Operations)(nil),               // 130: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 131: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 132: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 133: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 134: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 135: lcfs.v1.DashboardReply
-	nil,                              // 136: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 137: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 138: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 139: lcfs.v1.SetReply.ValuesEntry
+	(*ListTokensRequest)(nil),        // 113: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 114: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 115: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 116: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 117: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 118: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 119: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 120: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 121: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 122: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 123: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 124: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 125: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 126: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 127: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 128: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 129: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 130: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 131: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 132: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 133: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 134: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 135: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 136: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 137: lcfs.v1.Tally
+	(*Operations)(nil),               // 138: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 139: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 140: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 141: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 142: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 143: lcfs.v1.DashboardReply
+	nil,                              // 144: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 145: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 146: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 147: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -10890,7 +11388,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	71,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	65,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	129, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	137, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	17,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	18,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -10952,66 +11450,81 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	24,  // 107: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	23,  // 108: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	59,  // 109: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	136, // 110: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	144, // 110: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	61,  // 111: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	137, // 112: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	138, // 113: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	139, // 114: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	130, // 115: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	133, // 116: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 117: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 118: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 119: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 120: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	75,  // 121: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	107, // 122: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	109, // 123: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	111, // 124: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	113, // 125: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	115, // 126: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	117, // 127: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	119, // 128: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	121, // 129: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	123, // 130: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	127, // 131: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	125, // 132: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	95,  // 133: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	97,  // 134: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	99,  // 135: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	101, // 136: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	134, // 137: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	103, // 138: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	105, // 139: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	131, // 140: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 141: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 142: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 143: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 144: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	85,  // 145: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	108, // 146: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	110, // 147: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	112, // 148: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	114, // 149: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	116, // 150: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	118, // 151: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	120, // 152: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	122, // 153: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	124, // 154: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	128, // 155: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	126, // 156: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	96,  // 157: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	98,  // 158: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	100, // 159: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	102, // 160: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	135, // 161: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	104, // 162: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	106, // 163: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	132, // 164: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	141, // [141:165] is the sub-list for method output_type
-	117, // [117:141] is the sub-list for method input_type
-	117, // [117:117] is the sub-list for extension type_name
-	117, // [117:117] is the sub-list for extension extendee
-	0,   // [0:117] is the sub-list for field type_name
+	145, // 112: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	115, // 113: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	118, // 114: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	118, // 115: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	146, // 116: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	147, // 117: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	138, // 118: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	141, // 119: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 120: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 121: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 122: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 123: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	75,  // 124: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	107, // 125: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	109, // 126: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	111, // 127: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	111, // 128: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	113, // 129: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	116, // 130: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	116, // 131: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	116, // 132: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	119, // 133: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	121, // 134: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	123, // 135: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	125, // 136: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	127, // 137: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	129, // 138: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	131, // 139: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	135, // 140: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	133, // 141: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	95,  // 142: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	97,  // 143: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	99,  // 144: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	101, // 145: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	142, // 146: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	103, // 147: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	105, // 148: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	139, // 149: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 150: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 151: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 152: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 153: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	85,  // 154: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	108, // 155: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	110, // 156: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	112, // 157: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	112, // 158: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	114, // 159: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	117, // 160: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	117, // 161: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	117, // 162: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	120, // 163: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	122, // 164: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	124, // 165: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	126, // 166: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	128, // 167: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	130, // 168: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	132, // 169: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	136, // 170: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	134, // 171: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	96,  // 172: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	98,  // 173: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	100, // 174: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	102, // 175: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	143, // 176: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	104, // 177: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	106, // 178: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	140, // 179: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	150, // [150:180] is the sub-list for method output_type
+	120, // [120:150] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -11108,7 +11621,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   139,
+			NumMessages:   147,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

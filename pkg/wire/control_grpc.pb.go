@@ -408,6 +408,12 @@ const (
 	Admin_Status_FullMethodName            = "/lcfs.v1.Admin/Status"
 	Admin_CreateToken_FullMethodName       = "/lcfs.v1.Admin/CreateToken"
 	Admin_RevokeTokens_FullMethodName      = "/lcfs.v1.Admin/RevokeTokens"
+	Admin_RevokeToken_FullMethodName       = "/lcfs.v1.Admin/RevokeToken"
+	Admin_ListTokens_FullMethodName        = "/lcfs.v1.Admin/ListTokens"
+	Admin_OpenInvitation_FullMethodName    = "/lcfs.v1.Admin/OpenInvitation"
+	Admin_AwaitGuest_FullMethodName        = "/lcfs.v1.Admin/AwaitGuest"
+	Admin_CloseInvitation_FullMethodName   = "/lcfs.v1.Admin/CloseInvitation"
+	Admin_AnswerInvitation_FullMethodName  = "/lcfs.v1.Admin/AnswerInvitation"
 	Admin_Set_FullMethodName               = "/lcfs.v1.Admin/Set"
 	Admin_Backup_FullMethodName            = "/lcfs.v1.Admin/Backup"
 	Admin_BeginBackup_FullMethodName       = "/lcfs.v1.Admin/BeginBackup"
@@ -435,6 +441,14 @@ type AdminClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenReply, error)
 	RevokeTokens(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
+	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
+	RevokeToken(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
+	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensReply, error)
+	// (c) Only the leader answers the four calls of an invitation.
+	OpenInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
+	AwaitGuest(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
+	CloseInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
+	AnswerInvitation(ctx context.Context, in *GuestRequest, opts ...grpc.CallOption) (*GuestReply, error)
 	Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetReply, error)
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error)
 	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupReply, error)
@@ -487,6 +501,66 @@ func (c *adminClient) RevokeTokens(ctx context.Context, in *RevokeTokensRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RevokeTokensReply)
 	err := c.cc.Invoke(ctx, Admin_RevokeTokens_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) RevokeToken(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeTokensReply)
+	err := c.cc.Invoke(ctx, Admin_RevokeToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTokensReply)
+	err := c.cc.Invoke(ctx, Admin_ListTokens_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) OpenInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InviterReply)
+	err := c.cc.Invoke(ctx, Admin_OpenInvitation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) AwaitGuest(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InviterReply)
+	err := c.cc.Invoke(ctx, Admin_AwaitGuest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) CloseInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InviterReply)
+	err := c.cc.Invoke(ctx, Admin_CloseInvitation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) AnswerInvitation(ctx context.Context, in *GuestRequest, opts ...grpc.CallOption) (*GuestReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GuestReply)
+	err := c.cc.Invoke(ctx, Admin_AnswerInvitation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -698,6 +772,14 @@ type AdminServer interface {
 	Status(context.Context, *StatusRequest) (*StatusReply, error)
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenReply, error)
 	RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
+	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
+	RevokeToken(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
+	ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error)
+	// (c) Only the leader answers the four calls of an invitation.
+	OpenInvitation(context.Context, *InviterRequest) (*InviterReply, error)
+	AwaitGuest(context.Context, *InviterRequest) (*InviterReply, error)
+	CloseInvitation(context.Context, *InviterRequest) (*InviterReply, error)
+	AnswerInvitation(context.Context, *GuestRequest) (*GuestReply, error)
 	Set(context.Context, *SetRequest) (*SetReply, error)
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error
 	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupReply, error)
@@ -734,6 +816,24 @@ func (UnimplementedAdminServer) CreateToken(context.Context, *CreateTokenRequest
 }
 func (UnimplementedAdminServer) RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeTokens not implemented")
+}
+func (UnimplementedAdminServer) RevokeToken(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeToken not implemented")
+}
+func (UnimplementedAdminServer) ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTokens not implemented")
+}
+func (UnimplementedAdminServer) OpenInvitation(context.Context, *InviterRequest) (*InviterReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method OpenInvitation not implemented")
+}
+func (UnimplementedAdminServer) AwaitGuest(context.Context, *InviterRequest) (*InviterReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitGuest not implemented")
+}
+func (UnimplementedAdminServer) CloseInvitation(context.Context, *InviterRequest) (*InviterReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CloseInvitation not implemented")
+}
+func (UnimplementedAdminServer) AnswerInvitation(context.Context, *GuestRequest) (*GuestReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AnswerInvitation not implemented")
 }
 func (UnimplementedAdminServer) Set(context.Context, *SetRequest) (*SetReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
@@ -854,6 +954,114 @@ func _Admin_RevokeTokens_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).RevokeTokens(ctx, req.(*RevokeTokensRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_RevokeToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeTokensRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RevokeToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RevokeToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RevokeToken(ctx, req.(*RevokeTokensRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ListTokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTokensRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListTokens(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListTokens_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListTokens(ctx, req.(*ListTokensRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_OpenInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InviterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).OpenInvitation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_OpenInvitation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).OpenInvitation(ctx, req.(*InviterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_AwaitGuest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InviterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).AwaitGuest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_AwaitGuest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).AwaitGuest(ctx, req.(*InviterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_CloseInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InviterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).CloseInvitation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_CloseInvitation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).CloseInvitation(ctx, req.(*InviterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_AnswerInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GuestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).AnswerInvitation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_AnswerInvitation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).AnswerInvitation(ctx, req.(*GuestRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1136,6 +1344,30 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RevokeTokens",
 			Handler:    _Admin_RevokeTokens_Handler,
+		},
+		{
+			MethodName: "RevokeToken",
+			Handler:    _Admin_RevokeToken_Handler,
+		},
+		{
+			MethodName: "ListTokens",
+			Handler:    _Admin_ListTokens_Handler,
+		},
+		{
+			MethodName: "OpenInvitation",
+			Handler:    _Admin_OpenInvitation_Handler,
+		},
+		{
+			MethodName: "AwaitGuest",
+			Handler:    _Admin_AwaitGuest_Handler,
+		},
+		{
+			MethodName: "CloseInvitation",
+			Handler:    _Admin_CloseInvitation_Handler,
+		},
+		{
+			MethodName: "AnswerInvitation",
+			Handler:    _Admin_AnswerInvitation_Handler,
 		},
 		{
 			MethodName: "Set",

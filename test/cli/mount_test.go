@@ -197,7 +197,7 @@ func TestSecondMachine(t *testing.T) {
 
 	said := h.refused(t, 1, "mount", "--join", "@@/token", "--state-dir", "@/keys2", second)
 	found := regexp.MustCompile(
-		`^lcfs: open the volume: .* run 'lcfs (key add \S+ \S+)', .*; then mount here with (--master \S+ --state-dir \S+)$`).FindStringSubmatch(said)
+		`^lcfs: open the volume: .* run 'lcfs (key add \S+ \S+ --label \S+)', .*; then mount here with (--master \S+ --state-dir \S+)$`).FindStringSubmatch(said)
 	if found == nil {
 		t.Fatalf("no instructions in %q", said)
 	}

@@ -179,7 +179,6 @@ func TestJoinedElsewhere(t *testing.T) {
 	cluster := "mount --master " + strings.TrimSpace(string(b)) + " @/mnt"
 	const own = "mount --data-dir @/.local/share/lcfs @/mnt"
 	for _, c := range []struct{ args, why string }{
-		{"mount @/mnt", "this machine has joined a cluster, and without --master this would make a new volume"},
 		{"mount --join= @/mnt", "--join is empty"},
 		{"mount --master= @/mnt", "--master is empty"},
 	} {
@@ -189,9 +188,10 @@ func TestJoinedElsewhere(t *testing.T) {
 			t.Errorf("lcfs %s\n got %s\nwant %s", c.args, got, want)
 		}
 	}
-	for _, args := range []string{cluster, own, "mount @/mnt"} {
+	for i, args := range []string{"mount @/mnt", cluster, own, "mount @/mnt"} {
 		// the last finds the volume that the one before has made
 		h.run(t, strings.Fields(args)...)
+		h.shell(t, []string{`mkdir "$1/shared"`, `cd "$1/shared"`, `mkdir "$1/own"`, `cd "$1/own"`}[i], point)
 		h.run(t, "umount", point)
 	}
 	must(t, os.Rename(h.path("@/.local/share/lcfs"), h.path("@/private")))

@@ -32,6 +32,7 @@ var actions = []action{
 	{"restore files", 1, false, (*rig).restoreFiles},
 	{"rotate the key", 1, false, (*rig).rotateKey},
 	{"add and remove a key", 1, false, (*rig).lendKey},
+	{"invite a machine", 2, false, (*rig).inviteMachine},
 
 	{"check the health", 2, false, (*rig).sampleHealth},
 	{"scrub", 1, false, (*rig).scrub},

@@ -33,9 +33,22 @@
 // A token of lcfs.RoleMachine admits a master only while the cluster has fewer than three. Its
 // clients get names with pki.MachinePrefix, for which package mounts demands a key of the volume.
 //
+// # Invitations
+//
+// An invitation is a token for one client and a secret that the masters never see (pki.Invitation).
+// The volume's creator opens it, and then asks for answers again and again. The guest enrols, and
+// repeats its public keys with a proof of the secret until the keyring has them. The leader only
+// passes the answers on, in memory (invitations.go). The inviter adds the first guest with a right
+// proof, and ends.
+//
+//   - The leader changes, or an answer is lost. The inviter's next call opens the mailbox again.
+//   - An answer comes twice or late, or the inviter has died. Nobody adds a key.
+//   - A master makes up an answer, or changes one. The proof is wrong.
+//   - Another client floods the leader with answers. Without the token they reach no mailbox.
+//
 // # Goroutines and locks
 //
 // Precheck and CreateToken start goroutines, and wait for them; package master runs Gate.Watch and
 // Authority.KeepRenewed. The locks are taken in this order: Issuer.replacing, Issuer.issuing,
-// Issuer.enrolling, Authority.mu, Gate.mu.
+// Issuer.enrolling, Authority.mu, Gate.mu. No lock is taken under mailboxes.mu.
 package access

@@ -36,6 +36,8 @@ type Issuer struct {
 	enrolling sync.Mutex   // held while tokens and seats change
 	replacing sync.Mutex   // held by ReplaceAuthority
 	issuing   sync.RWMutex // locked while proposeNewAuthority lists the certificates that stay valid
+
+	invitations mailboxes
 }
 
 // Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;

@@ -1,9 +1,11 @@
 package access
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
 )
 
 const (
@@ -33,6 +36,10 @@ const (
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
 // secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
 func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (string, error) {
+	return i.createToken(pki.NewTokenSecret(), role, ttl, uses)
+}
+
+func (i *Issuer) createToken(secret [16]byte, role lcfs.Role, ttl time.Duration, uses int) (string, error) {
 	const op = "create token"
 	shared := uses > 1 || role == lcfs.RoleMachine
 	if role < lcfs.RoleMaster || role > lcfs.RoleMachine {
@@ -45,7 +52,7 @@ func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (strin
 		return "", lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
 	}
 	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
-		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
+		CID: i.Term.CID, Secret: secret, Expiry: time.Now().Add(ttl)}
 	var ring state.Keyring
 	var formatted bool
 	i.Term.View(func(v *state.View) { ring, formatted = v.Keyring() })
@@ -90,25 +97,48 @@ func (i *Issuer) hasOlderMaster() bool {
 	return older.Load()
 }
 
-// RevokeTokens makes all tokens invalid, and returns how many had not expired.
-func (i *Issuer) RevokeTokens() (int, error) { return i.revokeTokens(false) }
+// ListTokens returns the tokens that can still admit a machine, in the order in which they expire.
+func (i *Issuer) ListTokens() (list []*wire.ListedToken) {
+	i.Term.View(func(v *state.View) {
+		used := map[string]int{}
+		for _, s := range readSeats(v) {
+			used[s.Token]++
+		}
+		for hash, t := range liveTokens(v) {
+			uses, _ := strconv.Atoi(v.Option(usesPrefix + hash))
+			if left := max(uses, 1) - used[hash]; left > 0 {
+				list = append(list, &wire.ListedToken{Id: pki.TokenID(t.Hash), Role: uint32(t.Role),
+					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: i.invitations.has(t.Hash)})
+			}
+		}
+	})
+	slices.SortFunc(list, func(a, b *wire.ListedToken) int { return cmp.Compare(a.Expires, b.Expires) })
+	return list
+}
+
+// RevokeTokens makes all tokens and invitations invalid, and returns how many had not expired.
+func (i *Issuer) RevokeTokens() (int, error) { return i.RevokeToken("") }
+
+// RevokeToken is RevokeTokens for the tokens whose hash, in hex, begins with id.
+func (i *Issuer) RevokeToken(id string) (int, error) {
+	i.invitations.revoke(func(hash [32]byte) bool { return strings.HasPrefix(hexHash(hash), id) })
+	return i.expireTokens(func(_ *state.View, hash string) bool { return strings.HasPrefix(hash, id) })
+}
 
 // RevokeSharedTokens makes the shared tokens invalid. A machine that is removed may have one, and
 // must not come back with it.
 func (i *Issuer) RevokeSharedTokens() error {
-	_, err := i.revokeTokens(true)
+	_, err := i.expireTokens(func(v *state.View, hash string) bool { return v.Option(usesPrefix+hash) != "" })
 	return err
 }
 
-func (i *Issuer) revokeTokens(onlyShared bool) (int, error) {
+func (i *Issuer) expireTokens(matches func(v *state.View, hash string) bool) (int, error) {
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
 	var tokens map[string]state.Token
 	i.Term.View(func(v *state.View) {
 		tokens = liveTokens(v)
-		maps.DeleteFunc(tokens, func(hash string, _ state.Token) bool {
-			return onlyShared && v.Option(usesPrefix+hash) == ""
-		})
+		maps.DeleteFunc(tokens, func(hash string, _ state.Token) bool { return !matches(v, hash) })
 	})
 	for _, t := range tokens {
 		if err := i.expireToken(t); err != nil {

@@ -27,6 +27,12 @@ var openToMembers = map[string]bool{
 	wire.Admin_Events_FullMethodName:        true,
 	wire.Admin_ListSnapshots_FullMethodName: true,
 	wire.Admin_TakeSnapshot_FullMethodName:  true, // see checkMayTakeSnapshot
+
+	// see answerClient
+	wire.Admin_OpenInvitation_FullMethodName:   true,
+	wire.Admin_AwaitGuest_FullMethodName:       true,
+	wire.Admin_CloseInvitation_FullMethodName:  true,
+	wire.Admin_AnswerInvitation_FullMethodName: true,
 }
 
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin

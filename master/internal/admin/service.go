@@ -124,6 +124,21 @@ func (s *Service) RevokeTokens(ctx context.Context, r *wire.RevokeTokensRequest)
 	})
 }
 
+// RevokeToken makes one token invalid.
+func (s *Service) RevokeToken(ctx context.Context, r *wire.RevokeTokensRequest) (*wire.RevokeTokensReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.RevokeToken, r, func(l *Leader) (*wire.RevokeTokensReply, error) {
+		n, err := l.Issuer.RevokeToken(r.Id)
+		return &wire.RevokeTokensReply{Revoked: uint32(n)}, err
+	})
+}
+
+// ListTokens lists the tokens that can still admit a machine.
+func (s *Service) ListTokens(ctx context.Context, r *wire.ListTokensRequest) (*wire.ListTokensReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.ListTokens, r, func(l *Leader) (*wire.ListTokensReply, error) {
+		return &wire.ListTokensReply{Tokens: l.Issuer.ListTokens()}, nil
+	})
+}
+
 // Set changes settings of the cluster. It answers with all settings, even if it changes none.
 func (s *Service) Set(ctx context.Context, r *wire.SetRequest) (*wire.SetReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.Set, r, func(l *Leader) (*wire.SetReply, error) {

@@ -298,12 +298,14 @@ func TestDisks(t *testing.T) {
 func TestPeople(t *testing.T) {
 	_, leader := begin()
 	s := cluster(status.Alive)
-	s.Settings, s.Keyring, s.Keys, s.Authority = map[string]string{"replicas": "2"}, "1.1", 1, "a"
+	s.Settings, s.Keyring, s.Authority = map[string]string{"replicas": "2"}, "1.1", "a"
+	s.Keys = map[uint64]string{1: "creator", 2: "lost"}
 	expect(t, leader.see(s, time.Second))
-	s.Settings["replicas"], s.Keyring, s.Keys, s.Authority = "3", "1.2", 2, "b"
+	s.Settings["replicas"], s.Keyring, s.Keys, s.Authority = "3", "1.2", map[uint64]string{1: "a", 3: "new"}, "b"
 	s.Named = []Snapshot{{7, "before the upgrade"}}
 	expect(t, leader.see(s, time.Second), `the snapshot "before the upgrade" was taken`,
-		"the setting replicas is 3 now, and was 2", "the volume's keys have changed: 2 open it now",
+		"the setting replicas is 3 now, and was 2",
+		`the volume's keys have changed: 2 open it now; "creator" is "a" now; "new" was added; "lost" was removed`,
 		"the cluster has a new authority that makes its certificates")
 	s.Named = nil
 	expect(t, leader.see(s, time.Second), `the snapshot "before the upgrade" was deleted`)

@@ -2,6 +2,7 @@ package events
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,11 +31,11 @@ type ClusterView struct {
 	Named       []Snapshot // the snapshots that stay until an operator deletes them
 	Yielded     time.Time  // when this leader last deleted a snapshot early; zero: never
 	Settings    map[string]string
-	Keyring     string // identifies the version of the keyring; "": there is none
-	Keys        int    // number of keys in the keyring
-	Authority   string // identifies the certificate authority
-	Incarnation uint16 // rises when the masters go back to an earlier state
-	Lost        *Lost  // the changes that were lost then; nil: unknown
+	Keyring     string            // identifies the version of the keyring; "": there is none
+	Keys        map[uint64]string // the labels in the keyring, by slot
+	Authority   string            // identifies the certificate authority
+	Incarnation uint16            // rises when the masters go back to an earlier state
+	Lost        *Lost             // the changes that were lost then; nil: unknown
 }
 
 // Snapshot is a snapshot that a person has taken.
@@ -326,8 +327,33 @@ func (f *facts) addSettings() {
 		subject := "setting " + key
 		add(subject, value, "setting", key, "the setting %s is %s now, and was %s", key, value, f.known[subject])
 	}
-	add("keyring", f.Keyring, "keys", "", "the volume's keys have changed: %s it now", countOpeningKeys(f.Keys))
+	add("keyring", f.Keyring, "keys", "", "the volume's keys have changed: %s it now%s", countOpeningKeys(len(f.Keys)),
+		f.addKeyLabels())
 	add("authority", f.Authority, "authority", "", "the cluster has a new authority that makes its certificates")
+}
+
+// addKeyLabels adds the label of each key without an event, and describes the changes for the event
+// of the keyring.
+func (f *facts) addKeyLabels() (changes string) {
+	recorded := f.recordedSubjects("key")
+	there := map[string]bool{}
+	for _, slot := range slices.Sorted(maps.Keys(f.Keys)) {
+		subject, label := fmt.Sprint("key ", slot), fmt.Sprintf("%.40q", f.Keys[slot])
+		there[subject] = true
+		f.list = append(f.list, fact{subject: subject, value: label})
+		if was := f.known[subject]; was == "" && len(recorded) > 0 {
+			changes += "; " + label + " was added"
+		} else if was != "" && was != label {
+			changes += "; " + was + " is " + label + " now"
+		}
+	}
+	for _, subject := range recorded {
+		if !there[subject] {
+			f.list = append(f.list, fact{subject: subject})
+			changes += "; " + f.known[subject] + " was removed"
+		}
+	}
+	return changes
 }
 
 func countOpeningKeys(keys int) string {

@@ -68,7 +68,10 @@ func (o *Observer) View() *events.ClusterView {
 		}
 		if row, ok := v.Keyring(); ok {
 			if k, err := keys.ParseKeyring(row.Data); err == nil {
-				out.Keyring, out.Keys = fmt.Sprint(k.Generation(), ".", k.Serial()), len(k.Slots())
+				out.Keyring, out.Keys = fmt.Sprint(k.Generation(), ".", k.Serial()), map[uint64]string{}
+				for _, s := range k.Slots() {
+					out.Keys[s.ID] = s.Label
+				}
 			}
 		}
 	})

@@ -138,6 +138,12 @@ func (c *Client) RotateKey(ctx context.Context, q Request, remove []string) erro
 	return c.call(ctx, "key-rotate", q, nil)
 }
 
+// RenameKey is fs.Volume.RenameSlot.
+func (c *Client) RenameKey(ctx context.Context, q Request, recipient, label string) error {
+	q.From, q.To = recipient, label
+	return c.call(ctx, "key-rename", q, nil)
+}
+
 // KeyRight says what a member may do. Each right has a request of its own, so that an older process
 // refuses a right that it does not know.
 type KeyRight string

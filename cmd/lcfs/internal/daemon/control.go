@@ -192,6 +192,9 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},
+	"key-rename": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return nil, v.RenameSlot(ctx, q.From, q.To) // From is the recipient, and To the label
+	},
 	string(ReadsAndWrites):     keyAddHandler((*fs.Volume).AddSlot),
 	string(OnlyReads):          keyAddHandler((*fs.Volume).AddReader),
 	string(ManagesProjects):    managerRightHandler(true),
@@ -204,10 +207,11 @@ func keyAddHandler(add func(v *fs.Volume, ctx context.Context, label, recipient,
 	*fs.Volume, Request) (any, error) {
 	return func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		f := strings.Fields(q.Path)
-		if len(f) != 3 {
+		n := len(f) - 2 // words of the label
+		if n < 1 {
 			return nil, lcfs.Errorf("add key", lcfs.Invalid, "want label, recipient and member key")
 		}
-		return nil, add(v, ctx, f[0], f[1], f[2])
+		return nil, add(v, ctx, strings.Join(f[:n], " "), f[n], f[n+1])
 	}
 }
 

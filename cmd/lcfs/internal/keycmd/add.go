@@ -1,28 +1,32 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
+	"crypto/ed25519"
+	"encoding/hex"
 	"errors"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
 func keyAddCommand() *cobra.Command {
-	var label string
-	var mount target.Volume
-	var reads bool
-	var projects projectRight
+	n := &newMember{}
 	cmd := &cobra.Command{
-		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine open the volume",
+		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine in by its public key",
 		Long: `Lets a machine that has no key for the volume open it. That machine prints the whole command when it
-tries to mount. Run the command on the machine that made the volume, with the volume mounted.
+tries to mount. Run the command on the machine that made the volume, with the volume mounted. 'lcfs key
+invite' is shorter, if that machine can answer while you wait.
 
 With --projects, the machine may also create, change and delete projects. The same command gives that right to a machine
 that can open the volume already, and --projects=false takes it away; 'lcfs key show' on that machine prints the two
@@ -30,46 +34,128 @@ arguments. The machine that made the volume always has the right. With --project
 and change or delete only those that its key has created.`,
 		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…\n" +
 			"  lcfs key add --projects age1… 5b3f…\n  lcfs key add --projects=own --label csi age1… 5b3f…",
-		Args: cli.ExactArgs(2, "RECIPIENT and MEMBERKEY"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if reads && projects != "" && projects != "false" {
-				return &cli.Failure{What: "add the key", Why: "a machine that may only read cannot manage projects",
-					Remedy: "leave out --read-only or --projects", Status: cli.ExitUsage}
-			}
-			p, q, err := mount.FindProcess(cmd.Context())
-			if err != nil {
-				return err
-			}
-			right := daemon.ReadsAndWrites
-			switch {
-			case reads:
-				right = daemon.OnlyReads
-				if err := refuseFirstReleaseMounts(cmd.Context(), p, q, "add the key"); err != nil {
-					return err
-				}
-			case projects != "":
-				right = projectRights[projects]
-			}
-			err = changeKeyring(cmd.Context(), "add the key",
-				func(ctx context.Context) error { return p.AddKey(ctx, q, right, label, args[0], args[1]) })
-			if lcfs.KindOf(err) == lcfs.Invalid {
-				return cli.Fail("add the key", err, "copy the whole line that the other machine has printed")
-			}
-			if lcfs.KindOf(err) == lcfs.Exist {
-				return cli.Fail("add the key", err, "it is added already: mount on that machine")
-			}
-			if lcfs.KindOf(err) == lcfs.Unsupported && projects != "" {
-				return cli.Fail("add the key", err, "choose another machine: 'lcfs key list' shows the rights of all")
-			}
-			return cli.Fail("add the key", err, "run this on the machine that made the volume")
-		},
+		Args: cli.ExactArgs(2, "RECIPIENT and MEMBERKEY ('lcfs key invite' needs neither)"),
+		RunE: func(cmd *cobra.Command, args []string) error { return n.addTypedKey(cmd, args[0], args[1]) },
 	}
-	cmd.Flags().StringVar(&label, "label", "machine", "name of the machine in 'lcfs key list'; the masters can read it")
-	cmd.Flags().BoolVar(&reads, "read-only", false, "the machine may read everything, and change nothing")
-	cmd.Flags().VarPF(&projects, "projects", "",
-		"the machine may create, change and delete projects; own: only those that it creates").NoOptDefVal = "true"
-	mount.DeclareFlags(cmd)
+	n.declareFlags(cmd, defaultLabel, "name of the machine in 'lcfs key list'; the masters can read it")
 	return cmd
+}
+
+const adding = "add the key"
+
+// newMember holds the flags that 'key add' and 'key invite' share.
+type newMember struct {
+	mount    target.Volume
+	label    string
+	reads    bool
+	projects projectRight
+}
+
+func (n *newMember) declareFlags(cmd *cobra.Command, label, labelUsage string) {
+	cmd.Flags().StringVar(&n.label, "label", label, labelUsage)
+	cmd.Flags().BoolVar(&n.reads, "read-only", false, "the machine may read everything, and change nothing")
+	cmd.Flags().VarPF(&n.projects, "projects", "",
+		"the machine may create, change and delete projects; own: only those that it creates").NoOptDefVal = "true"
+	n.mount.DeclareFlags(cmd)
+}
+
+func (n *newMember) checkFlags(cmd *cobra.Command) (err error) {
+	if n.reads && n.projects != "" && n.projects != "false" {
+		return &cli.Failure{What: adding, Why: "a machine that may only read cannot manage projects",
+			Remedy: "leave out --read-only or --projects", Status: cli.ExitUsage}
+	}
+	if cmd.Flags().Changed("label") {
+		n.label, err = cleanLabel(cmd, n.label)
+	}
+	return err
+}
+
+func (n *newMember) addTypedKey(cmd *cobra.Command, recipient, member string) error {
+	ctx := cmd.Context()
+	if err := n.checkFlags(cmd); err != nil {
+		return err
+	}
+	if strings.HasPrefix(member, "age1") {
+		recipient, member = member, recipient
+	}
+	member = strings.TrimSpace(member)
+	if key, err := hex.DecodeString(member); err != nil || len(key) != ed25519.PublicKeySize {
+		return cli.Fail(adding, fmt.Errorf("member key %q: want 64 hex digits", member), copyWholeLine)
+	}
+	p, q, err := n.mount.FindProcess(ctx)
+	if err != nil {
+		return err
+	}
+	slots, err := p.ListKeys(ctx, q)
+	if err != nil && !errors.Is(err, daemon.ErrOlder) {
+		return cli.Fail(adding, err, "")
+	}
+	old, known := findRecipient(slots, recipient)
+	mistyped := known && hasOtherMemberKey(old, member)
+	if known && (!mistyped || !cmd.Flags().Changed("label")) {
+		n.label = old.Label
+	}
+	if mistyped {
+		n.reads = n.reads || old.ReadOnly && n.projects == "" && !cmd.Flags().Changed("read-only")
+		if err := removeMistypedKey(ctx, p, q, old); err != nil {
+			return err
+		}
+	}
+	if err := n.addKey(ctx, p, q, recipient, member); err != nil {
+		return err
+	}
+	if known && !mistyped {
+		cli.PrintSuccess(cmd, "The key %q has the right --projects=%s now", n.label, n.projects)
+	} else {
+		cli.PrintSuccess(cmd, "The key %q opens the volume now; mount on that machine", n.label)
+	}
+	return nil
+}
+
+const copyWholeLine = "copy the whole line that the other machine has printed"
+
+// hasOtherMemberKey reports whether a slot is known to have another member key. A mount of lcfs 0.3
+// does not tell the key.
+func hasOtherMemberKey(s fs.Slot, member string) bool {
+	return s.Member != "" && !strings.EqualFold(s.Member, member)
+}
+
+// removeMistypedKey removes a slot whose member key was mistyped; only the recipient has a
+// checksum. Mounts accept no keyring that drops a member key without a new key for the volume. If
+// the slot has ever mounted, its member key is the right one, and stays.
+func removeMistypedKey(ctx context.Context, p *daemon.Client, q daemon.Request, s fs.Slot) error {
+	if s.Owner || len(s.Mounts) > 0 || s.Last != nil {
+		return cli.Fail(adding, fmt.Errorf("%q works with another MEMBERKEY, so this one is mistyped", s.Label), copyWholeLine)
+	}
+	return new(rotation).changeKey(ctx, p, q, []string{s.Recipient}, adding)
+}
+
+// chooseRight returns the right that the flags give. It refuses one that would end other mounts.
+func (n *newMember) chooseRight(ctx context.Context, p *daemon.Client, q daemon.Request) (daemon.KeyRight, error) {
+	if n.reads {
+		return daemon.OnlyReads, refuseFirstReleaseMounts(ctx, p, q, adding)
+	}
+	return cmp.Or(projectRights[n.projects], daemon.ReadsAndWrites), nil
+}
+
+func (n *newMember) addKey(ctx context.Context, p *daemon.Client, q daemon.Request, recipient, member string) error {
+	right, err := n.chooseRight(ctx, p, q)
+	if err != nil {
+		return err
+	}
+	err = changeKeyring(ctx, adding,
+		func(ctx context.Context) error { return p.AddKey(ctx, q, right, n.label, recipient, member) })
+	switch kind := lcfs.KindOf(err); {
+	case kind == lcfs.Invalid:
+		return cli.Fail(adding, err, copyWholeLine)
+	case kind == lcfs.Exist:
+		return cli.Fail(adding, err, "it is added already: mount on that machine")
+	case kind == lcfs.Unsupported && n.projects != "":
+		return cli.Fail(adding, err, "choose another machine: 'lcfs key list' shows the rights of all")
+	case kind == lcfs.NotPermitted:
+		return cli.Fail(adding, err, "run this on the machine that made the volume")
+	}
+	return cli.Fail(adding, err, "")
 }
 
 // projectRight is the value of --projects: "true", "false", "own", or "" without the flag.

@@ -19,7 +19,8 @@ import (
 // secrets. 'lcfs key create' writes the directory; 'lcfs mount --keys-from' only reads it.
 
 func keyCreateCommand() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use: "create DIR", Short: "Make a certificate and a key for machines that cannot join by themselves",
 		Long: `Joins the cluster with a token from standard input, and writes a certificate and a new key to DIR. It prints
 the two arguments for 'lcfs key add', which lets the key open the volume. Any number of machines or containers can then
@@ -34,12 +35,18 @@ If DIR has a key already, the command keeps that key, and replaces the certifica
 				return err
 			}
 			m, err := createKeyDir(cmd.Context(), args[0], t)
-			if err == nil {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), m.Keys.Recipient(), m.Keys.MemberKey())
+			if err != nil {
+				return err
 			}
+			if asJSON {
+				return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"recipient": m.Keys.Recipient(), "member": m.Keys.MemberKey()})
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), m.Keys.Recipient(), m.Keys.MemberKey())
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
 }
 
 func createKeyDir(ctx context.Context, dir string, t pki.Token) (*membership.Membership, error) {

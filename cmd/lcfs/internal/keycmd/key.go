@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,8 @@ func keyCommand() *cobra.Command {
 	cmd := cli.NewGroup("key", "Show, copy and share the keys of the volume")
 	var stateDir string
 	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
-		keyAddCommand(), keyListCommand(), keyRemoveCommand(), keyRotateCommand(), keyCreateCommand())
+		keyInviteCommand(), keyAddCommand(), keyListCommand(), keyRenameCommand(), keyRemoveCommand(),
+		keyRotateCommand(), keyCreateCommand())
 	for _, c := range cmd.Commands() {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount
@@ -34,7 +36,8 @@ func keyCommand() *cobra.Command {
 }
 
 func keyShowCommand(stateDir *string) *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use: "show", Short: "Show this machine's keys, without their secrets",
 		Long: `Shows, for each cluster that this machine has joined, where this machine's key is, and the key's
 public half. The holder of the volume's root key needs the public half to let this machine in.`,
@@ -43,6 +46,15 @@ public half. The holder of the volume's root key needs the public half to let th
 			all, err := listMemberships(*stateDir, "")
 			if err != nil {
 				return err
+			}
+			if asJSON {
+				var list []map[string]any
+				for _, m := range all {
+					list = append(list, map[string]any{"cluster": m.Identity.CID.String(), "volume": m.Keys.Volume.String(),
+						"file": filepath.Join(m.Dir, membership.KeyFile), "recipient": m.Keys.Recipient(),
+						"member": m.Keys.MemberKey(), "root_key": m.Keys.HasRoot()})
+				}
+				return cli.PrintJSON(cmd.OutOrStdout(), list)
 			}
 			for i, m := range all {
 				root := "no"
@@ -62,6 +74,8 @@ public half. The holder of the volume's root key needs the public half to let th
 			return nil
 		},
 	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
 }
 
 // listMemberships lists this machine's memberships whose volume id begins with prefix. It returns
@@ -72,14 +86,24 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 			"run the command as the user that mounts")
 	}
 	var all []*membership.Membership
-	for _, dir := range settings.ListMembershipDirs(stateDir) {
+	dirs := settings.ListMembershipDirs(stateDir)
+	for _, dir := range dirs {
 		m, err := membership.Load(dir)
 		if err != nil {
 			return nil, err
 		}
-		if strings.HasPrefix(m.Keys.Volume.String(), prefix) {
+		if strings.HasPrefix(m.Keys.Volume.String(), strings.ToLower(prefix)) {
 			all = append(all, m)
 		}
+	}
+	if len(all) == 0 && len(dirs) > 0 {
+		remedy := "to write the copy to a file, type " + cli.QuoteCommand("lcfs key recovery >", prefix)
+		if info, err := os.Stat(prefix); err == nil && info.IsDir() {
+			remedy = "type 'lcfs key recovery > copy.txt'; 'lcfs key show' lists the ids"
+		} else if err == nil && info.Size() > 0 {
+			remedy += "; to read a copy, " + cli.QuoteCommand("lcfs key restore", prefix)
+		}
+		return nil, cli.Fail("find the key", fmt.Errorf("the id of no volume begins with %q", prefix), remedy)
 	}
 	if len(all) == 0 {
 		return nil, &cli.Failure{What: "find the key", Why: "there is no key in " + stateDir, Status: cli.ExitFailure,
@@ -87,6 +111,8 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 	}
 	return all, nil
 }
+
+const goodPassphrase = 12 // characters
 
 func keyRecoveryCommand(stateDir *string) *cobra.Command {
 	var bare bool
@@ -110,6 +136,10 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if err != nil {
 				return err
 			}
+			if utf8.RuneCountInString(pass) < goodPassphrase {
+				cmd.PrintErrf("lcfs: warning: the passphrase has fewer than %d characters, so a thief of the copy may guess it; "+
+					"five random words are safe\n", goodPassphrase)
+			}
 			text, err := keys.Recovery(all[0].Keys, pass)
 			if err != nil {
 				return cli.Fail("make a recovery copy", err, "")
@@ -117,7 +147,9 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if !bare {
 				text = all[0].RecoveryNote(time.Now()) + text
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSpace(text))
+			if _, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSpace(text)); err == nil {
+				cli.PrintSuccess(cmd, "The recovery copy is made; keep it away from this machine and this volume")
+			}
 			return err
 		},
 	}
@@ -152,10 +184,14 @@ has to join with a token first. If a key is there already, the command keeps it 
 					err = id.Save(path)
 				}
 			}
-			if err == nil && len(daemon.Mounting(cmd.Context())) > 0 {
+			if err != nil {
+				return cli.Fail("save the key", err, "")
+			}
+			cli.PrintSuccess(cmd, "The key is back in %s", path)
+			if len(daemon.Mounting(cmd.Context())) > 0 {
 				cmd.PrintErrln("A mount that runs keeps its old key: unmount, and mount again.")
 			}
-			return cli.Fail("save the key", err, "")
+			return nil
 		},
 	}
 }

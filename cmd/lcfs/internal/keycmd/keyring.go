@@ -51,7 +51,7 @@ func refuseFirstReleaseMounts(ctx context.Context, p *daemon.Client, q daemon.Re
 	if len(old) == 0 {
 		return nil
 	}
-	return cli.Fail(what, fmt.Errorf("this would end mounts of the first release of lcfs: %d, the first at %s",
+	return cli.Fail(what, fmt.Errorf("this would end mounts of lcfs 0.1: %d, the first at %s",
 		len(old), describePlace(old[0])),
-		"install this release there and mount again, or end them with 'lcfs key rotate --force'")
+		"upgrade lcfs there and mount again, or end them with 'lcfs key rotate --force'")
 }

@@ -3,6 +3,7 @@ package keycmd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ type rotation struct {
 
 func (r *rotation) declareFlags(cmd *cobra.Command) {
 	r.mount.DeclareFlags(cmd)
-	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of the first release of lcfs")
+	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of lcfs 0.1")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 }
 
@@ -55,9 +56,13 @@ earlier.` + rotationText,
 			var gone []fs.Slot
 			var recipients []string
 			for _, name := range args {
-				s, err := slotOf(slots, name)
+				s, err := findSlot("remove "+name, slots, name)
 				if err != nil {
 					return err
+				}
+				if s.Owner {
+					return cli.Fail("remove "+name, errors.New("this member made the volume, and could let itself in again"),
+						"if its key is lost, copy the files to a new volume")
 				}
 				if !slices.Contains(recipients, s.Recipient) {
 					// a slot may be named twice, by label and by recipient
@@ -130,27 +135,4 @@ func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Req
 	}
 	err := changeKeyring(ctx, what, func(ctx context.Context) error { return p.RotateKey(ctx, q, remove) })
 	return cli.Fail(what, err, "run this on the machine that made the volume, and see 'lcfs key list'")
-}
-
-// slotOf finds the slot that name identifies, as a label or as the beginning of a recipient.
-func slotOf(slots []fs.Slot, name string) (fs.Slot, error) {
-	var found []fs.Slot
-	for _, s := range slots {
-		if s.Label == name || cli.Escape(s.Label) == name ||
-			len(name) > len("age1") && strings.HasPrefix(s.Recipient, name) {
-			found = append(found, s)
-		}
-	}
-	remedy := "'lcfs key list' shows the members"
-	switch {
-	case len(found) == 0:
-		return fs.Slot{}, cli.Fail("remove "+name, fmt.Errorf("no member of the volume has this label"), remedy)
-	case len(found) > 1:
-		return fs.Slot{}, cli.Fail("remove "+name, fmt.Errorf("%d members have this label", len(found)),
-			"give the recipient instead: "+remedy)
-	case found[0].Owner:
-		return fs.Slot{}, cli.Fail("remove "+name, fmt.Errorf("this member made the volume, and could let itself in again"),
-			"if its key is lost, copy the files to a new volume")
-	}
-	return found[0], nil
 }

@@ -24,14 +24,19 @@ func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 		return nil, err
 	}
 	dir = filepath.Join(dir, t.CID.String())
-	old, is := IsEnrolled(dir)
-	// joining again is allowed if the authority has been replaced or the machine was removed
-	if is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
-		(&Membership{Identity: old}).IsAcceptedAt(ctx, t.Masters[0])) {
+	if hasJoined(ctx, dir, t) {
 		return nil, cli.Fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", dir),
 			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
 	}
 	return Enrol(ctx, dir, t)
+}
+
+// hasJoined reports whether dir has a certificate that the token's cluster still accepts. A machine
+// joins again if the authority has been replaced or the machine was removed.
+func hasJoined(ctx context.Context, dir string, t pki.Token) bool {
+	old, is := IsEnrolled(dir)
+	return is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
+		(&Membership{Identity: old}).IsAcceptedAt(ctx, ReachableMasters(ctx, t.Masters)[0]))
 }
 
 // CheckClientToken refuses a token for another role.

@@ -1,7 +1,9 @@
 package membership
 
 import (
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,31 +13,39 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
 	"lcfs/master"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
 
 // ClusterOfMachine returns the cluster whose volume 'lcfs mount' mounts without options: the
 // cluster of this machine's servers, or else the only one that the machine has joined with a token
-// for machines. It returns zero if there is none, or if the machine has or had a volume of its own
-// in the default place: private files must never land in a shared volume by mistake.
+// for machines, or else with any token. It returns zero if there is none, or if the machine has or
+// had a volume of its own in the default place: private files must never land in a shared volume by
+// mistake.
 func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) {
 	if embedded.Exists(settings.DefaultDataDir()) {
 		return cid
 	}
-	masterDir, disk := settings.ServerDirs(cmd)
+	masterDir, diskDir := settings.ServerDirs(cmd)
 	var found []lcfs.ClusterID
-	for _, dir := range []string{disk, masterDir} {
+	for _, dir := range []string{diskDir, masterDir} {
 		if identity, err := pki.Load(dir); err == nil && (master.Exists(dir) || chunkserver.Exists(dir)) {
 			found = []lcfs.ClusterID{identity.CID}
 		}
 	}
 	serves := len(found) > 0
+	var asClient []lcfs.ClusterID
 	for _, dir := range settings.ListMembershipDirs(stateDir) {
 		identity, err := pki.Load(dir)
 		if err == nil && !serves && strings.HasPrefix(identity.ID, pki.MachinePrefix) {
 			found = append(found, identity.CID)
+		} else if err == nil && joinedWithToken(dir) {
+			asClient = append(asClient, identity.CID)
 		}
+	}
+	if len(found) == 0 && len(MastersOfJoinedClusters(stateDir)) == 1 {
+		found = asClient
 	}
 	if len(found) != 1 {
 		return cid
@@ -43,7 +53,7 @@ func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 	// A server in the default place shows that its disk is there. So an earlier volume there is
 	// gone for good.
 	present := serves && (filepath.Dir(masterDir) == settings.DefaultDataDir() && master.Exists(masterDir) ||
-		filepath.Dir(disk) == settings.DefaultDataDir() && chunkserver.Exists(disk))
+		filepath.Dir(diskDir) == settings.DefaultDataDir() && chunkserver.Exists(diskDir))
 	m := &Membership{Dir: filepath.Join(stateDir, found[0].String())}
 	if !present && m.FindPredecessor(settings.DefaultDataDir()) != "" {
 		return cid
@@ -51,11 +61,42 @@ func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 	return found[0]
 }
 
+const mountPointFile = "mount-point"
+
+// KeepMountPoint records where this volume belongs, for ClusterOfMountPoint.
+func (m *Membership) KeepMountPoint(point string) error {
+	if hasMountPoint(m.Dir, point) {
+		return nil
+	}
+	return disk.Replace(filepath.Join(m.Dir, mountPointFile), []byte(point))
+}
+
+func hasMountPoint(dir, point string) bool {
+	kept, err := os.ReadFile(filepath.Join(dir, mountPointFile))
+	return err == nil && string(kept) == point
+}
+
+// ClusterOfMountPoint is ClusterOfMachine, unless an invitation was accepted at point. The
+// invitation does not count if another volume belongs there, too: a script may expect that one.
+func ClusterOfMountPoint(cmd *cobra.Command, stateDir, point string) lcfs.ClusterID {
+	dirs := slices.DeleteFunc(settings.ListMembershipDirs(stateDir),
+		func(dir string) bool { return !hasMountPoint(dir, point) })
+	if len(dirs) == 1 && joinedWithToken(dirs[0]) {
+		if identity, err := pki.Load(dirs[0]); err == nil {
+			return identity.CID
+		}
+	}
+	return ClusterOfMachine(cmd, stateDir)
+}
+
 // FormatMountFlags returns the flags with which this machine mounts a cluster that it has joined.
 func FormatMountFlags(stateDir string, masters []string) string {
-	flags := "--master " + strings.Join(masters, ",")
-	if stateDir != settings.DefaultStateDir() {
-		flags += " --state-dir " + cli.QuoteForShell(stateDir)
+	var flags []string
+	if len(masters) > 0 {
+		flags = []string{"--master", strings.Join(masters, ",")}
 	}
-	return flags
+	if stateDir != settings.DefaultStateDir() {
+		flags = append(flags, "--state-dir", cli.QuoteForShell(stateDir))
+	}
+	return strings.Join(flags, " ")
 }

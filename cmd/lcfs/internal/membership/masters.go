@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -62,6 +63,25 @@ func (m *Membership) CallMasters(ctx context.Context, masters []string,
 		}
 	}
 	return err
+}
+
+// CallLeader makes a call that only the leader answers, at each of m's masters in turn. The error
+// has kind VersionMismatch if none answers as the leader, and one does not know the call.
+func CallLeader[Q, R any](ctx context.Context, m *Membership, call client.AdminCall[Q, R],
+	q *Q) (r *R, err error) {
+	var older error
+	err = m.CallMasters(ctx, ReachableMasters(ctx, m.Masters), func(ctx context.Context, c wire.AdminClient) (e error) {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		if r, e = call(c, ctx, q); lcfs.KindOf(wire.FromStatus(e)) == lcfs.VersionMismatch {
+			older, e = wire.FromStatus(e), wire.ToStatus(lcfs.Unavailable)
+		}
+		return e
+	})
+	if r == nil && (err == nil || lcfs.KindOf(err) == lcfs.Unavailable) {
+		err = cmp.Or(older, err, error(lcfs.Unavailable))
+	}
+	return r, err
 }
 
 // FetchStatus asks one master for the status, with a timeout.

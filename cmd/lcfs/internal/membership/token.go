@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -21,14 +22,26 @@ const maxToken = 1 << 16 // bytes of input that are searched for a token
 
 // DeclareJoin declares --join, whose value is an argument for ReadToken.
 func DeclareJoin(cmd *cobra.Command, to *string, role lcfs.Role) {
-	cmd.Flags().StringVar(to, "join", "", fmt.Sprintf(
-		"token of role %s: '-' reads it from standard input, @FILE from a file; other users can read a token on the command line",
-		role))
+	what := "token of role " + role.String()
+	if role == lcfs.RoleClient {
+		what = "invitation, or " + what
+	}
+	cmd.Flags().StringVar(to, "join", "",
+		what+": '-' reads it from standard input, @FILE from a file; other users can read a token on the command line")
 }
 
 // ReadToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and
 // anything else is the token itself.
 func ReadToken(ctx context.Context, arg string) (string, error) {
+	text, err := ReadTokenOrInvitation(ctx, arg)
+	if err == nil {
+		_, err = pki.ParseToken(text)
+	}
+	return text, cli.Fail("read the token", err, "")
+}
+
+// ReadTokenOrInvitation is ReadToken for a mount, which also takes an invitation.
+func ReadTokenOrInvitation(ctx context.Context, arg string) (string, error) {
 	return readTokenText(ctx, arg, "use '--join -' and paste it, or '--join @FILE'")
 }
 
@@ -38,36 +51,71 @@ func AskToken(ctx context.Context, arg, remedy string) (pki.Token, error) {
 	if err != nil {
 		return pki.Token{}, err
 	}
+	t, err := pki.ParseToken(text)
+	return t, cli.Fail("read the token", err, "")
+}
+
+// TokenIn returns the token in text, which is a token or an invitation.
+func TokenIn(text string) (pki.Token, error) {
+	if pki.IsInvitation(text) {
+		i, err := pki.ParseInvitation(text)
+		return i.Token, err
+	}
 	return pki.ParseToken(text)
 }
 
 func readTokenText(ctx context.Context, arg, remedy string) (token string, err error) {
 	name, isFile := strings.CutPrefix(arg, "@")
+	ifWrong := "copy the whole token, in one line"
 	switch {
+	case arg == "-" && term.IsTerminal(int(os.Stdin.Fd())):
+		token, err = askHiddenToken(ctx)
 	case arg == "-":
-		if term.IsTerminal(int(os.Stdin.Fd())) {
-			fmt.Fprintln(os.Stderr, "paste the token, then press Enter:")
-		}
 		token, err = cli.UntilInterrupted(ctx, func() (string, error) { return scanToken(os.Stdin) })
 	case isFile:
 		token, err = readTokenFile(name)
 	default:
-		token = strings.TrimSpace(arg)
+		if token = strings.TrimSpace(arg); strings.ContainsAny(token, "./:") { // a file, or a master's address
+			ifWrong = remedy
+		}
 	}
 	if err != nil {
 		return "", cli.Fail("read the token", err, remedy)
 	}
-	_, err = pki.ParseToken(token)
-	return token, cli.Fail("read the token", err, "copy the whole token, in one line")
+	_, err = TokenIn(token)
+	return token, cli.Fail("read the token", err, ifWrong)
 }
 
-// scanToken stops reading at the end of the token, so that a person who pastes a token need not end
-// the input.
+// askHiddenToken reads a token from the terminal without showing it. A mail program may have broken
+// the token into lines.
+func askHiddenToken(ctx context.Context) (token string, err error) {
+	fmt.Fprintln(os.Stderr, "paste the token or invitation, then press Enter (it is not shown):")
+	for len(token) < maxToken {
+		hint := time.AfterFunc(time.Second, func() {
+			fmt.Fprintln(os.Stderr, "that is mistyped or not complete: paste the rest, or press Enter to give up")
+		})
+		if token == "" {
+			hint.Stop()
+		}
+		line, err := cli.ReadHidden(ctx)
+		hint.Stop()
+		if err != nil && !errors.Is(err, io.EOF) {
+			return "", err
+		}
+		token += strings.TrimSpace(line)
+		if _, bad := TokenIn(token); bad == nil || err != nil || line == "" && token != "" {
+			break
+		}
+	}
+	return token, nil
+}
+
+// scanToken stops reading at the end of the token, because 'lcfs key invite' keeps its pipe open.
 func scanToken(r io.Reader) (token string, err error) {
 	lines := bufio.NewScanner(io.LimitReader(r, maxToken))
 	for lines.Scan() {
 		token += strings.TrimSpace(lines.Text())
-		if _, err := pki.ParseToken(token); err == nil {
+		if _, err := TokenIn(token); err == nil {
 			return token, nil
 		}
 	}

@@ -29,6 +29,19 @@ const (
 	failedMark = "\x00failed " // followed by the reason, on the same line
 )
 
+// mountAndReport mounts in the background, and says which kind of volume that was.
+func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
+	err := o.mountInBackground(cmd)
+	switch {
+	case err != nil || o.Show.Source != "": // mount(8) is silent
+	case o.hasOwnCluster():
+		cli.PrintSuccess(cmd, "Mounted the local volume of %s at %s", o.dataDir, o.point)
+	default:
+		cli.PrintSuccess(cmd, "Mounted the cluster's volume at %s", o.point)
+	}
+	return err
+}
+
 // mountInBackground starts this program again as a holder, and returns when its worker has mounted.
 // If a process already runs on the same data directory, that process mounts instead.
 func (o *mountOptions) mountInBackground(cmd *cobra.Command) error {

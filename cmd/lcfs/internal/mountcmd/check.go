@@ -57,7 +57,12 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 	}
 	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
 	if o.Join != "" {
-		if o.Join, err = membership.ReadToken(cmd.Context(), o.Join); err != nil {
+		if o.Join, err = membership.ReadTokenOrInvitation(cmd.Context(), o.Join); err != nil {
+			return err
+		}
+	}
+	if pki.IsInvitation(o.Join) {
+		if err := o.acceptInvitation(cmd); err != nil {
 			return err
 		}
 	}
@@ -174,9 +179,9 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 		return nil
 	}
 	var dir string
-	text, err := membership.ReadToken(ctx, o.Join)
+	text, err := membership.ReadTokenOrInvitation(ctx, o.Join)
 	if err == nil {
-		t, _ := pki.ParseToken(text) // ReadToken has checked it
+		t, _ := membership.TokenIn(text) // it is checked
 		o.Join, dir = text, filepath.Join(o.stateDir, t.CID.String())
 	} else if all := settings.ListMembershipDirs(o.stateDir); len(all) == 1 &&
 		len(membership.MastersOfJoinedClusters(o.stateDir)) == 1 && ctx.Err() == nil {
@@ -200,13 +205,42 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 	return nil
 }
 
+// acceptInvitation gets this machine a key, and turns the mount into one without --join.
+func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
+	i, err := pki.ParseInvitation(o.Join)
+	if err == nil {
+		err = checkWritableDir(o.stateDir, "--state-dir") // before the invitation is used up
+	}
+	if err != nil {
+		return err
+	}
+	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, i,
+		func() { cmd.PrintErrln("waiting for 'lcfs key invite' to add this machine's key") })
+	if err != nil {
+		return err
+	}
+	if err := m.KeepMountPoint(o.point); err != nil {
+		return cli.Fail("keep identity", err, "")
+	}
+	if o.Join, o.identityDir = "", m.Dir; len(o.Masters) == 0 {
+		o.Masters = m.Masters
+	}
+	var needed []string
+	if cmd.Flags().Changed("data-dir") || membership.ClusterOfMountPoint(cmd, o.stateDir, o.point) != m.Identity.CID {
+		needed = m.Masters
+	}
+	again := strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(o.stateDir, needed))
+	cmd.PrintErrf("This machine has a key now. From now on, %s mounts this volume.\n", cli.QuoteCommand(again, o.point))
+	return nil
+}
+
 // useMachineCluster makes a mount without options mount the volume of this machine's cluster. If
 // the machine runs a master and has no identity for mounts yet, it gets one from that master.
 func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 	if !o.hasOwnCluster() || o.blank != "" || cmd.Flags().Changed("data-dir") {
 		return nil
 	}
-	cid := membership.ClusterOfMachine(cmd, o.stateDir)
+	cid := membership.ClusterOfMountPoint(cmd, o.stateDir, o.point)
 	services := cli.IsRoot() && settings.HasServices()
 	if cid == (lcfs.ClusterID{}) {
 		if !services || embedded.Exists(o.dataDir) {
@@ -225,7 +259,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 		return nil // the master may be that of a mount's own cluster, in its first start
 	} else if m, err = o.joinOwnMaster(cmd, masterDir); errors.Is(err, lcfs.NotFound) {
 		err = cli.Fail("mount at "+o.point, errors.New("this machine serves a cluster, but may not mount its volume yet"),
-			"run 'lcfs token create --role client' on a master, and "+cli.QuoteCommand("lcfs mount --join -", o.point)+" here")
+			"run 'lcfs key invite' on the machine that made the volume, and "+cli.QuoteCommand("lcfs mount --join -", o.point)+" here")
 	}
 	if err != nil {
 		return err
@@ -296,7 +330,7 @@ func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 func checkWritableDir(dir, flag string) error {
 	for at := dir; ; at = filepath.Dir(at) {
 		info, err := os.Stat(at)
-		if errors.Is(err, os.ErrNotExist) && at != "/" {
+		if errors.Is(err, os.ErrNotExist) && at != filepath.Dir(at) {
 			continue
 		}
 		if err == nil && !info.IsDir() {
@@ -326,11 +360,13 @@ func refuseNestedDirs(point, data string) error {
 	return nil
 }
 
-// makeMountPoint creates a missing directory in /mnt or /media, which hold only mount points. It
-// reports whether it created one.
+// makeMountPoint creates a missing directory in /mnt, /media or the home directory, and reports
+// whether it did. Any other missing path, and a bare word, is more likely a mistake.
 func makeMountPoint(path string) bool {
 	parent := filepath.Dir(filepath.Clean(path))
-	return (parent == "/mnt" || parent == "/media") && os.Mkdir(path, 0o755) == nil
+	home, _ := os.UserHomeDir()
+	return filepath.IsAbs(path) && slices.Contains([]string{"/mnt", "/media", filepath.Clean(home)}, parent) &&
+		os.Mkdir(path, 0o755) == nil
 }
 
 // resolveMountPoint checks that something can be mounted at path, and returns the path that the
@@ -347,6 +383,9 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 		real, err = filepath.Abs(real)
 	}
 	if errors.Is(err, os.ErrNotExist) {
+		if !cli.IsRoot() && checkWritableDir(path, "") != nil {
+			return bad(cli.WithoutPath(err), adviseOwnDir(path))
+		}
 		return bad(cli.WithoutPath(err), "make the directory first: mkdir -p "+cli.QuoteForShell(path))
 	}
 	if err != nil {
@@ -369,6 +408,12 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")
 	}
 	return real, nil
+}
+
+// adviseOwnDir says how a user other than root gets a mount point at path.
+func adviseOwnDir(path string) string {
+	return "choose a directory that is yours, such as ~/data, or make this one with " +
+		cli.QuoteCommand(fmt.Sprintf("sudo install -d -o %d", os.Geteuid()), path)
 }
 
 // mountErrorAt returns the error with which an lcfs mount at path refuses requests. It returns nil

@@ -46,12 +46,14 @@ func mountCommand() *cobra.Command {
 		Use:   "mount MOUNTPOINT",
 		Short: "Mount the filesystem",
 		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
-missing directory in /mnt or /media is created.
+missing directory in /mnt, /media or your home directory is created.
 
-On a machine of a cluster ('lcfs cluster'), this mounts the cluster's volume. Elsewhere, or with --data-dir, the mount
-starts a cluster of its own, and the next mount finds the same files. With --master, the command mounts an existing
-cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
-cluster of its own only if --data-dir is given.
+To get into a cluster's volume, run 'lcfs key invite' on the machine that made it, and paste the invitation into
+'lcfs mount --join - MOUNTPOINT'. Later mounts need no option.
+
+Without options, the command mounts the first of these: the volume whose invitation was pasted for this MOUNTPOINT, this
+machine's local volume, the volume of its cluster, or a new local volume. A local volume needs no servers, and keeps its
+data in --data-dir. Give --data-dir to choose a local volume, or --master to choose among several clusters.
 
 With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
 still takes snapshots, and other mounts show them.
@@ -63,7 +65,7 @@ A mount is two processes. The worker does the work. Its holder, lcfs-holder, sta
 programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
 way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
 cluster of its own is only named, as its data cannot go back to an older version.`,
-		Example: `  lcfs mount /mnt/data
+		Example: `  lcfs mount ~/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
   lcfs mount --master host-a:9400,host-b:9400 /mnt/team
@@ -98,7 +100,7 @@ cluster of its own is only named, as its data cannot go back to an older version
 			case o.foreground && !o.remount && !o.fake:
 				return o.runHolder(cmd)
 			}
-			return o.checkAndMount(cmd, args[0], func() error { return o.mountInBackground(cmd) })
+			return o.checkAndMount(cmd, args[0], func() error { return o.mountAndReport(cmd) })
 		},
 	}
 	o.declareFlags(cmd)

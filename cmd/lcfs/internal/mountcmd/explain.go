@@ -8,11 +8,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/fs"
+	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 )
 
@@ -71,13 +73,16 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 		return cli.Fail(what, f.Err, "check that the masters have all their data, and see 'The masters have an old keyring' in "+
 			"docs/12-repair.md; this machine's keyring is "+filepath.Join(m.Dir, membership.KeyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
-		again := "mount again"
+		again, label := "mount again", ""
+		if host := status.ThisHost(); host != "" {
+			label = " --label " + strings.ReplaceAll(host, "?", "_")
+		}
 		if !s.hasOwnCluster() && s.identityDir == "" {
 			again = "mount here with " + membership.FormatMountFlags(s.stateDir, f.Masters)
 		}
 		return cli.Fail(what, errors.New("this machine has no key for it"),
-			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s', or here 'lcfs key restore' "+
-				"with a recovery copy; then %s", m.Keys.Recipient(), m.Keys.MemberKey(), again))
+			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s%s', or here 'lcfs key restore' "+
+				"with a recovery copy; then %s", m.Keys.Recipient(), m.Keys.MemberKey(), label, again))
 	case strange && m.Keys.Volume == (lcfs.VolumeID{}):
 		return cli.Fail(what,
 			errors.New("this machine joined before the cluster had a volume, and cannot tell whether this is the right volume"),

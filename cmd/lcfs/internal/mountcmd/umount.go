@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -49,6 +51,9 @@ until they are gone.`,
 			}
 			reportCopies(cmd.ErrOrStderr(), args[0], copies)
 			p.WaitIfEnding(cmd.Context())
+			if len(copies) == 0 && helpers[filepath.Base(os.Args[0])] == nil { // umount(8) is silent
+				cli.PrintSuccess(cmd, "Unmounted %s; all data is saved", q.Mount)
+			}
 			return nil
 		},
 	}

@@ -355,6 +355,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 	}
 	if err == nil {
 		m.KeepDataDir(w.dataDir)
+		_ = m.KeepMountPoint(w.point) // a full disk must not prevent the mount
 	}
 	return m, err
 }

@@ -1,0 +1,234 @@
+package keycmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/fs"
+	"lcfs/internal/status"
+	"lcfs/internal/wait"
+	"lcfs/pkg/client"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+const inviting = "invite a machine"
+
+// inviter is one run of 'lcfs key invite'. Package master/internal/access describes the exchange.
+type inviter struct {
+	newMember
+	ttl    time.Duration
+	asJSON bool
+
+	process    *daemon.Client
+	request    daemon.Request
+	own        *membership.Membership
+	invitation pki.Invitation
+}
+
+func keyInviteCommand() *cobra.Command {
+	v := &inviter{}
+	cmd := &cobra.Command{
+		Use: "invite", Short: "Let another machine in: print an invitation, and wait for that machine",
+		Long: `Prints an invitation, and waits until one machine has used it. On that machine, run
+'lcfs mount --join - MOUNTPOINT' and paste the invitation. Run this command on the machine that made the volume, with
+the volume mounted.
+
+The invitation is a secret while this command waits: its holder gets all files. It holds no key, and is worthless
+afterwards. Ctrl-C withdraws it.`,
+		Example: "  lcfs key invite\n  lcfs key invite --label backup --read-only\n" +
+			"  lcfs key invite | ssh laptop lcfs mount --join - /mnt/team",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return cli.UsageError(cmd, "expected no arguments: to name the machine, give --label NAME")
+			}
+			return cli.ExactArgs(0, "no arguments")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return v.inviteGuest(cmd) },
+	}
+	v.declareFlags(cmd, "", "name in 'lcfs key list', instead of the machine's own; the masters can read it")
+	cmd.Flags().DurationVar(&v.ttl, "ttl", time.Hour, "how long to wait for the machine")
+	cmd.Flags().BoolVar(&v.asJSON, "json", false, "print JSON: a line for the invitation, and one for the machine")
+	return cmd
+}
+
+func (v *inviter) inviteGuest(cmd *cobra.Command) error {
+	ctx := cmd.Context()
+	if err := v.checkFlags(cmd); err != nil {
+		return err
+	}
+	if err := v.openInvitation(ctx); err != nil {
+		return err
+	}
+	defer v.closeInvitation(cmd)
+	if err := v.printInvitation(cmd); err != nil {
+		return err
+	}
+	guest, err := v.awaitGuest(cmd)
+	if err != nil {
+		return err
+	}
+	return v.admitGuest(cmd, guest)
+}
+
+// findMount finds the mount's process, its certificate and its masters. All three may change during
+// the wait.
+func (v *inviter) findMount(ctx context.Context) error {
+	p, q, err := v.mount.FindProcess(ctx)
+	switch {
+	case err != nil:
+		return err
+	case p.IdentityDir == "":
+		return cli.Fail(inviting, daemon.ErrOlder, "unmount, and mount again")
+	case v.process != nil && p.Volume != v.process.Volume:
+		return cli.Fail(inviting, fmt.Errorf("another volume is at %s now", q.Mount), "run the command again")
+	}
+	own, err := membership.Load(p.IdentityDir)
+	if err != nil {
+		return err
+	}
+	own.Masters = p.Masters
+	v.process, v.request, v.own, v.mount.Point = p, q, own, q.Mount
+	return nil
+}
+
+func (v *inviter) callLeader(ctx context.Context,
+	call client.AdminCall[wire.InviterRequest, wire.InviterReply]) (*wire.InviterReply, error) {
+	q := &wire.InviterRequest{Ttl: int64(v.ttl), Secret: v.invitation.Token.Secret[:]}
+	_, q.Proof = v.own.Keys.Sign(keys.Claim{CID: v.own.Identity.CID, Machine: v.own.Identity.ID})
+	return membership.CallLeader(ctx, v.own, call, q)
+}
+
+// openInvitation checks that this machine will be able to add a key, and makes the invitation.
+func (v *inviter) openInvitation(ctx context.Context) error {
+	if err := v.findMount(ctx); err != nil {
+		return err
+	}
+	if i := slices.Index(v.process.Mounts, v.request.Mount); i >= 0 && v.own.Keys.HasRoot() &&
+		slices.Contains(v.process.ReadOnly, v.process.Devices[i]) {
+		return cli.Fail(inviting, errors.New(v.request.Mount+" is read-only"), "choose a mount that writes with --mount")
+	}
+	if _, err := v.chooseRight(ctx, v.process, v.request); err != nil {
+		return err
+	}
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	r, err := v.callLeader(ctx, wire.AdminClient.OpenInvitation)
+	for lcfs.KindOf(err) == lcfs.Unavailable && wait.Sleep(ctx, time.Second) == nil { // an election
+		r, err = v.callLeader(ctx, wire.AdminClient.OpenInvitation)
+	}
+	if lcfs.KindOf(err) == lcfs.VersionMismatch {
+		return cli.Fail(inviting, errors.New("a master runs lcfs 0.3 or older"),
+			"upgrade and restart the masters, or see 'lcfs key add --help'")
+	} else if err != nil {
+		return cli.Fail(inviting, err, "")
+	}
+	t, err := pki.ParseToken(r.Token)
+	t.VID = v.own.Keys.Volume // otherwise hostile masters could lead the guest into a volume of theirs
+	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret()}
+	return cli.Fail(inviting, err, "")
+}
+
+func (v *inviter) closeInvitation(cmd *cobra.Command) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), keyGrace)
+	defer cancel()
+	if _, err := v.callLeader(ctx, wire.AdminClient.CloseInvitation); err != nil {
+		cmd.PrintErrf("lcfs: warning: the invitation opens no files any more, but its token may still be valid; "+
+			"run 'lcfs token revoke %s' on a master\n", pki.TokenID(v.invitation.Token.Hash()))
+	}
+}
+
+func (v *inviter) printInvitation(cmd *cobra.Command) (err error) {
+	until := time.Now().Add(v.ttl).Truncate(time.Second)
+	if !slices.ContainsFunc(v.invitation.Token.Masters, isBeyondLoopback) {
+		cmd.PrintErrln("lcfs: warning: only this machine can reach the volume's servers; for another machine, " +
+			"see 'From one machine to three' in docs/03-cluster.md")
+	}
+	if v.asJSON {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"invitation": v.invitation.String(), "expires": until})
+	}
+	cmd.PrintErrln("On the other machine, run 'lcfs mount --join - MOUNTPOINT', and paste this secret line:")
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), v.invitation)
+	cmd.PrintErrf("Waiting for that machine until %s. Ctrl-C withdraws the invitation.\n", until.Format("2006-01-02 15:04"))
+	return err
+}
+
+func isBeyondLoopback(addr string) bool {
+	a, err := netip.ParseAddrPort(addr)
+	return err != nil || !a.Addr().IsLoopback()
+}
+
+// awaitGuest returns the first answer with a right proof.
+func (v *inviter) awaitGuest(cmd *cobra.Command) (*wire.Guest, error) {
+	ctx := cmd.Context()
+	until := time.Now().Add(v.ttl).Round(0) // by the wall clock, which goes on while the machine sleeps
+	for {
+		r, err := v.callLeader(ctx, wire.AdminClient.AwaitGuest)
+		if kind := lcfs.KindOf(err); kind == lcfs.Unavailable || kind == lcfs.VersionMismatch {
+			err = wait.Sleep(ctx, 500*time.Millisecond)
+		}
+		if err == nil {
+			err = v.findMount(ctx)
+		}
+		switch g := r.GetGuest(); {
+		case ctx.Err() != nil:
+			return nil, &cli.Failure{What: inviting, Why: "interrupted, so the invitation is withdrawn", Cause: ctx.Err()}
+		case time.Now().After(until):
+			return nil, cli.Fail(inviting, errors.New("no machine has used the invitation in time"),
+				"run the command again, perhaps with a longer --ttl")
+		case err != nil:
+			return nil, cli.Fail(inviting, err, "")
+		case g != nil && v.invitation.VerifyGuest(g.Recipient, g.Member, g.Host, g.Proof):
+			return g, nil
+		}
+	}
+}
+
+// admitGuest adds the guest's key to the keyring, unless it is there.
+func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
+	slots, err := v.process.ListKeys(cmd.Context(), v.request)
+	if err != nil {
+		return cli.Fail(inviting, err, "")
+	}
+	host := cmp.Or(status.CleanHost(g.Host), defaultLabel)
+	switch old, is := findRecipient(slots, g.Recipient); {
+	case !is:
+		v.label = chooseFreeLabel(slots, cmp.Or(v.label, host))
+		if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
+			return err
+		}
+		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q", host, v.label)
+	case hasOtherMemberKey(old, g.Member) || old.ReadOnly != v.reads || v.projects != "":
+		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which stays as it is", host, old.Label),
+			"run "+cli.QuoteCommand("lcfs key remove", old.Label)+", and invite the machine again")
+	default:
+		v.label = old.Label
+		cli.PrintSuccess(cmd, "The machine %s has a key already, with the label %q", host, v.label)
+	}
+	if !v.asJSON {
+		return nil
+	}
+	return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"label": v.label, "host": host, "recipient": g.Recipient})
+}
+
+// chooseFreeLabel returns the first of LABEL, LABEL-2 … that no slot has.
+func chooseFreeLabel(slots []fs.Slot, wanted string) string {
+	label := wanted
+	for n := 2; hasLabel(slots, label); n++ {
+		label = fmt.Sprintf("%s-%d", wanted, n)
+	}
+	return label
+}
