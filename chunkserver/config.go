@@ -30,7 +30,7 @@ type Config struct {
 	Advertise   string
 	Gossip      string   // HOST:PORT, UDP and TCP; "" = no gossip
 	HTTP        string   // HOST:PORT of /metrics; "" = none
-	Version     string   // of lcfs, for /metrics
+	Version     string   // of lcfs, for /metrics and the status
 	Zone        string   // failure domain: rack, room, site
 	Masters     []string // HOST:PORT; if empty, the last known masters
 	MemoryLimit int64    // bytes of idle buffers to keep

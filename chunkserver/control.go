@@ -1,6 +1,7 @@
 package chunkserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"lcfs/chunkserver/internal/store"
 	"lcfs/internal/reach"
 	"lcfs/internal/status"
+	"lcfs/internal/version"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -30,7 +32,7 @@ const (
 	orderWorkers = 4
 	copyWorkers  = 2
 	maxOrders    = 256 // queued orders; with more, the leader must wait
-	version      = "lcfs 1"
+	protocol     = "lcfs 1"
 )
 
 // runControlLoop keeps a control stream to the leader open until ctx ends. It returns an error only
@@ -113,10 +115,10 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 	master.Reached()
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
+		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
-	hello.Shards, hello.Position = true, &wire.LogPosition{}
+	hello.Shards, hello.Position, hello.Build = true, &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
 	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
 		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
 		hello.Position = nil

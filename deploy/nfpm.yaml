@@ -2,6 +2,7 @@
 name: lcfs
 arch: ${ARCH}
 platform: linux
+epoch: "1" # the packages up to 0.3 had versions such as 0.20261226.…, which sort above 0.4
 version: ${VERSION}
 version_schema: none
 section: admin
@@ -35,6 +36,7 @@ contents:
   - {src: deploy/monitoring/grafana.json, dst: /usr/share/doc/lcfs/monitoring/grafana.json}
   - {src: deploy/monitoring/lcfs.rules.yml, dst: /usr/share/doc/lcfs/monitoring/lcfs.rules.yml}
   - {src: deploy/monitoring/prometheus.yml, dst: /usr/share/doc/lcfs/monitoring/prometheus.yml}
+  - {src: bin/package/kubernetes/, dst: /usr/share/doc/lcfs/kubernetes/}
   - {src: deploy/lcfs.toml, dst: /etc/lcfs/lcfs.toml, type: config|noreplace}
   - {src: deploy/needrestart.conf, dst: /etc/needrestart/conf.d/lcfs.conf, type: config|noreplace, packager: deb}
   - {dst: /var/lib/lcfs, type: dir}

@@ -23,7 +23,7 @@ type Config struct {
 	Gossip    string // HOST:PORT of gossip; "" = no gossip
 	HTTP      string // HOST:PORT of metrics, health, and the page for this machine; "" = none
 	HTTPS     string // HOST:PORT of the page for other machines; "" = none
-	Version   string // of lcfs, for /metrics
+	Version   string // of lcfs, for /metrics and the status
 	Pprof     bool   // also serve profiles over HTTP
 
 	// Replicas and MinReplicas are the first settings of a new cluster; `lcfs set` changes them.

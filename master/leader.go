@@ -98,7 +98,8 @@ func (l *leader) createParts() (err error) {
 	}
 	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Mounts: l.mounts, Room: l.replicas})
 	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
-		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
+		MasterStarts: make(chan struct{}, 1),
+		Replicas:     l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
 		Settings: func() map[string]string { return l.admin.Settings() }}
 	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
 		Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.announceServerLeft}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/version"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
@@ -85,7 +86,8 @@ func newMaster(c Config, dir *datadir.Dir) *Master {
 	m := &Master{cfg: c, log: c.logger(), serving: make(chan struct{})}
 	m.parting.m, m.duplication.m = m, m
 	m.self = &local.Master{ID: lcfs.ServerID(dir.Identity.ID), Dir: dir, Network: c.Network, Log: m.log,
-		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe}
+		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe,
+		Version: cmp.Or(c.Version, version.Current())}
 	m.gate = access.NewGate(m.self, func() bool { return m.leading.Load() != nil })
 	m.authority = access.NewAuthority(m.self, m.gate, c.CertificateLife)
 	m.metrics = report.NewMetrics(m.self, c.Version, func() *report.Reporter {

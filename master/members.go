@@ -32,6 +32,7 @@ func (l *leader) registerMaster(id lcfs.ServerID, r *wire.EnrolRequest) error {
 		}
 	}
 	l.wakeMemberReconciler()
+	wait.Wake(l.reporter.MasterStarts)
 	return nil
 }
 

@@ -95,15 +95,27 @@ missing() {
 # apt_install PACKAGE… waits if the system itself is installing something. Services that it starts must not keep the lock of need.
 apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -qq -y ${apt_options-} -o DPkg::Lock::Timeout=600 "$@" 9<&-; }
 
-# version prints the version of this tree from git. Without git it prints nothing, and lcfs reports the version from Go.
+# version prints the version of this tree in the form that internal/version describes. Without git, that is the release alone.
 version() {
-  git -C "$root" describe --tags --always --dirty 2>/dev/null || true
+  local name commit
+  name=$(sed -n 's/^const Release = "\(.*\)"$/\1/p' "$root/internal/version/version.go")
+  # Sources without a .git of their own may lie inside another repository.
+  if [ -e "$root/.git" ] && commit=$(git -C "$root" rev-parse --verify HEAD 2>/dev/null); then
+    name+=+git$(TZ=UTC git -C "$root" log -1 --no-show-signature --date=format-local:%Y%m%d.%H%M%S --format=%cd).${commit:0:8}
+    git -C "$root" diff --quiet HEAD -- || name+=.dirty
+  fi
+  echo "$name"
+}
+
+# image_tag prints the version as the tag of an image, which cannot have a plus.
+image_tag() {
+  version | tr + -
 }
 
 # need_lcfs builds bin/lcfs if it is missing or older than the sources.
 need_lcfs() {
   [ ! -x "$root/bin/lcfs" ] && echo "building lcfs (the first time takes a few minutes)" >&2
-  if [ ! -x "$root/bin/lcfs" ] || [ -n "$(find "$root" -name .git -prune -o \( -name '*.go' -o -name 'go.*' \) \
+  if [ ! -x "$root/bin/lcfs" ] || [ -n "$(find "$root" -name .git -prune -o \( -name '*.go' -o -name 'go.*' -o -path '*/internal/dashboard/*' \) \
     ! -name '*_test.go' -newer "$root/bin/lcfs" -print -quit)" ]; then
     "$root/scripts/build"
   fi

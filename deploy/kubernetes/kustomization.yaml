@@ -4,7 +4,7 @@ kind: Kustomization
 images:
   - name: lcfs
     newName: registry.example.com/lcfs # where you have put the image
-    newTag: VERSION
+    newTag: VERSION # the tag that scripts/image prints; the package's copy of this file has it
 resources:
   - driver.yaml
   - rbac.yaml

@@ -16,6 +16,7 @@
 //	Mount        master/internal/mounts/status.go
 //	Project      master/internal/projects/projects.go
 //	Reason       master/internal/report/health.go
+//	Upgrade      upgrade.go here, on the leader and again in the command
 //	all others   master/internal/report/reporter.go
 //
 // The package has plain data only: no goroutines and no locks.

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Release is the name of the release that these sources are, or will be. The scripts read this line.
+// Release names the release that these sources are, or will be. The scripts read this line.
 const Release = "0.4"
 
 // Unreported stands for the version of a process that answers, but reports none.

@@ -16,16 +16,21 @@ import (
 )
 
 // TestImageLikePackage: a lone scripts/image gives the program and the licences of the package, and
-// these name every module.
+// these name every module. Program, package, image and manifests have one version.
 func TestImageLikePackage(t *testing.T) {
 	if testing.Short() || machine.Unavailable() != "" {
 		t.Skip("needs the package, which is built for the tests with machines")
 	}
 	t.Parallel()
 	dir := t.TempDir()
-	unpack := exec.Command("bash", "-ec", `dpkg-deb --extract - "$0/deb"; ../../scripts/image "$0/image"
+	unpack := exec.Command("bash", "-ec", `cat >"$0/lcfs.deb"; dpkg-deb --extract "$0/lcfs.deb" "$0/deb"
+../../scripts/image "$0/image" >"$0/name"
 cd "$0"; tar -xf image; tar -xf "$(sed 's/.*"Layers":\["\(.*\)"\].*/\1/' manifest.json)"
 grep -aq '"org.opencontainers.image.licenses":"Apache-2.0 AND .*MPL-2.0"' image
+version=$(deb/usr/bin/lcfs version | cut -d ' ' -f 2); set -x
+[ "$(dpkg-deb --field lcfs.deb Version)" = "1:$version" ]; [ "$(cat name)" = "localhost/lcfs:${version/+/-}" ]
+grep -aqF "image.version\":\"$version\"" image
+grep -F "newTag: \"${version/+/-}\"" deb/usr/share/doc/lcfs/kubernetes/kustomization.yaml
 cmp {deb/,}usr/share/doc/lcfs/copyright`, dir)
 	unpack.Stdin = bytes.NewReader(debianPackage(t))
 	if said, err := unpack.CombinedOutput(); err != nil {

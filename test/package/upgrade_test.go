@@ -22,6 +22,9 @@ const (
 	ownVolume = "/mnt/own"  // with its own cluster
 )
 
+// earlierVersion is the stamp of the program that TestUpgrade starts with.
+const earlierVersion = "0.3.9"
+
 // TestUpgrade upgrades the package, reloads a service and kills the mounts' workers, while programs
 // work in the mounts. The programs check every result (test/handover/load).
 func TestUpgrade(t *testing.T) {
@@ -41,8 +44,8 @@ func TestUpgrade(t *testing.T) {
 	wantWorker(t, m, byFstab, "/usr/bin/lcfs")
 	wantWorker(t, m, byUser, "/usr/bin/lcfs")
 	wantWorker(t, m, ownVolume, "/root/earlier")
-	wantTakeover(t, m, byService, 1, "on request", "earlier")
-	wantTakeover(t, m, byFstab, 1, "on request", "earlier")
+	wantTakeover(t, m, byService, 1, "on request", earlierVersion)
+	wantTakeover(t, m, byFstab, 1, "on request", earlierVersion)
 	if strings.Contains(said, "restart lcfs@") {
 		t.Error("the upgrade advises a restart that would cut a mount")
 	}
@@ -51,10 +54,11 @@ func TestUpgrade(t *testing.T) {
 	if !strings.Contains(said, command) {
 		t.Error("the upgrade does not print the command for a mount with its own cluster")
 	}
+	wantRestarts(t, m, ownVolume, command)
 	m.Run(t, command+"; systemctl reload lcfs@mnt-service")
 	all.awaitRound(t)
 	wantWorker(t, m, ownVolume, "/usr/bin/lcfs")
-	wantTakeover(t, m, ownVolume, 1, "on request", "earlier")
+	wantTakeover(t, m, ownVolume, 1, "on request", earlierVersion)
 	wantTakeover(t, m, byService, 2, "on request", "")
 
 	for _, point := range []string{byService, byFstab, ownVolume} {
@@ -72,6 +76,11 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("systemd has restarted the service: its main process was %s, and is %s", before, after)
 	}
 	all.stop(t)
+	wantRestarts(t, m, ownVolume)
+	restarts := []string{"systemctl restart lcfs-chunkserver", "systemctl restart lcfs-master"}
+	wantRestarts(t, m, byService, restarts...)
+	m.Run(t, strings.Join(restarts, "; "))
+	wantRestarts(t, m, byService)
 	m.Run(t, `systemctl restart lcfs@mnt-service mnt-fstab.mount
 lcfs umount /mnt/own; lcfs mount --data-dir /srv/own /mnt/own`)
 	all.check(t)
@@ -103,8 +112,9 @@ func failUpgrade(t *testing.T, m *machine.Machine) {
 	m.Run(t, "if systemctl reload lcfs@mnt-service; then exit 1; fi; mv keys /etc/lcfs/keys")
 }
 
-// startEarlier starts a machine with a package of this tree that has a lower version. /root has the
-// present package as lcfs.deb, the earlier program as earlier, and the load.
+// startEarlier starts a machine with a package of this tree that has a version like the packages of
+// 0.3, which only the epoch makes lower. /root has the present package as lcfs.deb, the earlier
+// program as earlier, and the load.
 func startEarlier(t *testing.T) *machine.Machine {
 	if why := machine.Unavailable(); why != "" || testing.Short() {
 		t.Skip("whole machines are slow;", why)
@@ -112,7 +122,7 @@ func startEarlier(t *testing.T) *machine.Machine {
 	t.Parallel()
 	deb, dir := debianPackage(t), t.TempDir()
 	build := exec.Command("bash", "-ec", `. scripts/lib.sh
-go build -ldflags "-s -w -X main.version=earlier" -o "$0/earlier" ./cmd/lcfs
+go build -ldflags "-s -w -X main.version=`+earlierVersion+`" -o "$0/earlier" ./cmd/lcfs
 go build -o "$0/load" ./test/handover/load`, dir)
 	build.Dir = "../.."
 	if said, err := build.CombinedOutput(); err != nil {
@@ -129,7 +139,7 @@ go build -o "$0/load" ./test/handover/load`, dir)
 		m.WriteFile(t, "/root/"+name, program)
 	}
 	m.Run(t, `chmod +x earlier load; dpkg-deb --raw-extract lcfs.deb tree; cp earlier tree/usr/bin/lcfs
-sed -i 's/^Version:.*/Version: 0/' tree/DEBIAN/control; rm tree/DEBIAN/md5sums
+sed -i 's/^Version:.*/Version: 0.20261226.120000+bc2561e6/' tree/DEBIAN/control; rm tree/DEBIAN/md5sums
 dpkg-deb -Znone --build tree earlier.deb; dpkg -i earlier.deb; rm -r tree earlier.deb`)
 	return m
 }
@@ -164,6 +174,14 @@ func wantTakeover(t *testing.T, m *machine.Machine, point string, count uint32, 
 	if got := s.Mounts[i].Takeover; got == nil || got.Count != count || !strings.HasPrefix(got.Cause(), cause) {
 		t.Errorf("the status of %s has the takeover %+v, want number %d %s", point, got, count, cause)
 	}
+}
+
+// wantRestarts waits until the status of a mount's cluster is healthy, and advises just these
+// commands.
+func wantRestarts(t *testing.T, m *machine.Machine, point string, commands ...string) {
+	t.Helper()
+	m.Run(t, retryScript(fmt.Sprintf(`lcfs status %s >said && [ "$(sed -n 's/^  on a: //p' said | paste -sd ,)" = '%s' ]`,
+		point, strings.Join(commands, ","))))
 }
 
 // load is a service that runs test/handover/load. Like a container, the service has its own mount

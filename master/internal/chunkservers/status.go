@@ -19,7 +19,7 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 		c := status.Chunkserver{ID: row.ID, State: row.State.String(), Addr: row.Addr, Zone: row.Zone,
 			Capacity: row.Capacity, Sick: []status.SickDisk{}, Leaving: row.ID == draining, Silence: info.Silent}
 		c.PortsJudged, c.Unreached, c.ClosedGossip = info.Ports.Judged, info.Ports.Unreached, info.Ports.ClosedGossip
-		c.Duplicate = info.Duplicate
+		c.Duplicate, c.Version = info.Duplicate, info.Version
 		switch {
 		case row.State == state.ServerEnrolled:
 			c.State, c.NeverServed = status.Dead, true

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lcfs/internal/status"
+	"lcfs/internal/version"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -121,7 +122,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	isNews := want != row || s.Suspect
 	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, time.Now(), true, false, false
-	s.Shards, s.FirstNew = a.Shards, firstNew
+	s.Shards, s.FirstNew, s.Version = a.Shards, firstNew, version.OfPeer(a.Build)
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
 	}

@@ -7,6 +7,6 @@
 // A master that knows no leader calls the other masters every second (search.go). The calls find a
 // leader that cannot connect to this master, and show that leader that this master runs.
 //
-// ProbeMasters, FindLeader and AskForOriginal start a goroutine for each master and wait for them
-// (call.go). Locks are held for map operations only.
+// ProbeMasters, AskVersions, FindLeader and AskForOriginal start a goroutine for each master and
+// wait for them (call.go). Locks are held for map operations only.
 package local

@@ -21,6 +21,7 @@ import (
 type Master struct {
 	ID      lcfs.ServerID
 	Addr    string // under which other processes reach this master
+	Version string // of lcfs
 	Dir     *datadir.Dir
 	Process uint64 // random: tells this process from another with the same ID
 	State   *state.Machine

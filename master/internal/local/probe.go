@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/version"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -38,7 +39,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			return s
 		}
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
-		s.Alive, s.Disk, s.Parted = !s.Unreachable, m.diskSpace(), m.Parted()
+		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 		return s
 	})
@@ -80,12 +81,27 @@ func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, 
 	return callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
 }
 
+// AskVersions returns the result of ProbeMasters with the versions of the masters that answer.
+func (m *Master) AskVersions(ctx context.Context, probed []status.Master) []status.Master {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return callAll(probed, func(s status.Master) status.Master {
+		if s.ID == m.ID || s.Leaf == nil { // a master that has not finished a handshake would cost the whole timeout
+			return s
+		}
+		if r, err := m.Ask(ctx, s.Addr); err == nil {
+			s.Version = version.OfPeer(r.Build)
+		}
+		return s
+	})
+}
+
 // Answer returns this master's reply to Ask.
 func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
 	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), SharedTokens: true,
 		DiskFree: space.Free, DiskSize: space.Size,
-		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost()}
+		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
@@ -97,6 +113,9 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
 	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
 	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
+	if r != nil {
+		s.Version = version.OfPeer(r.Build)
+	}
 	if r.GetKeptUntil() != 0 {
 		until := time.Unix(0, r.KeptUntil)
 		s.Until = &until

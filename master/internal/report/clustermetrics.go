@@ -26,7 +26,7 @@ type clusterMetrics struct {
 	chunks, wanted, missing, damaged           emitter
 	capacity, used, replicas, failed           emitter
 	recopies, left, recopied, balance, yielded emitter
-	info, free                                 emitter
+	info, free, restarts                       emitter
 	unreached, duplicate, closed               emitter
 	masterFree, masterSize                     emitter
 	mounts                                     emitter
@@ -51,6 +51,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.info = c.newGauge("lcfs_cluster_server_info", "Always 1; the labels have a server's machine and address.",
 		"server", "role", "host", "addr")
 	c.free = c.newGauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
+	c.restarts = c.newGauge("lcfs_cluster_restarts_needed", "Servers and mounts with an older lcfs than the newest server.")
 	c.describeReachability()
 	c.describeCoding()
 	c.describeProjects()
@@ -125,6 +126,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	c.health(ch, float64(status.Severity(s.Health)))
+	c.restarts(ch, float64(s.Upgrade.CountProcesses()))
 	c.collectServers(ch, s)
 	c.collectReachability(ch, s)
 	c.collectChunks(ch, s)

@@ -32,6 +32,7 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 		}
 	})
 	s.Masters, s.Chunkservers = self.ProbeMasters(ctx, "", rows), chunkservers.Describe(rows, nil, "")
+	s.Masters = self.AskVersions(ctx, s.Masters)
 	self.NameServers(s, nil)
 	s.Chunks.Forget()
 	for i := range s.Chunkservers {
@@ -39,6 +40,7 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 			c.State = status.Unknown
 		}
 	}
+	s.PlanUpgrade(status.Installation{})
 	leader, _, _ := self.Node.Leader()
 	for i := range s.Masters {
 		if m := &s.Masters[i]; m.ID == leader && m.ID != self.ID && m.Unreachable {

@@ -42,6 +42,8 @@ type Reporter struct {
 	Certificate func(role lcfs.Role, id string) status.Certificate
 	// Settings returns the cluster's settings by name.
 	Settings func() map[string]string
+	// MasterStarts makes the Reporter ask the other masters at once: one may have a new version.
+	MasterStarts chan struct{}
 
 	answers  atomic.Pointer[map[lcfs.ServerID]*wire.UnderstandsReply] // the last of each other master
 	cache    statusCache
@@ -73,7 +75,10 @@ func (r *Reporter) askMasters() {
 		}
 		now := maps.Clone(known)
 		r.answers.Store(&now)
-		if !r.Term.Sleep(askEvery) {
+		select {
+		case <-time.After(askEvery):
+		case <-r.MasterStarts:
+		case <-r.Term.Done():
 			return
 		}
 	}
@@ -81,7 +86,11 @@ func (r *Reporter) askMasters() {
 
 // Status returns the present condition of the cluster. It waits up to half a second for masters
 // that do not answer.
-func (r *Reporter) Status() *status.Cluster { return r.statusWith(r.listMounts(), r.listProjects()) }
+func (r *Reporter) Status() *status.Cluster {
+	s := r.statusWith(r.listMounts(), r.listProjects())
+	s.PlanUpgrade(status.Installation{})
+	return s
+}
 
 // statusWith is Status with given lists of mounts and projects. Listing thousands of them is the
 // expensive part.

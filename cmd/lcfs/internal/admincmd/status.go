@@ -19,10 +19,11 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// statusReport is the masters' status with the facts that only this machine's mounts know.
+// statusReport is the masters' status with the facts that only this machine knows.
 type statusReport struct {
 	status.Cluster
 	LostFound []string `json:"lost_found"` // see findSalvagedDirs
+	oldAuthor string   // the master that wrote the status, if that master knows no versions
 }
 
 func statusCommand() *cobra.Command {
@@ -33,7 +34,10 @@ func statusCommand() *cobra.Command {
 		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each problem with its remedy. The command asks the
 cluster that MOUNTPOINT, --master or --data-dir names. Without these it asks the cluster of the mount with the working
 directory; else this machine's master, or the cluster that this machine has joined; else the cluster of this user's
-mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.`,
+mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.
+
+Each server and mount is shown with its version. During an upgrade, the command lists the restarts that remain; they
+change neither the health nor the exit status.`,
 		Example: "  lcfs status\n  lcfs status /mnt/data\n  lcfs status --master host-a:9400 --json",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && a.Mount != "" {
@@ -54,7 +58,7 @@ mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged
 			if err := json.Unmarshal(b, &s); err != nil {
 				return cli.Fail("read the status", err, cli.Remedies[lcfs.VersionMismatch])
 			}
-			s.LostFound = s.findSalvagedDirs(cmd.Context())
+			s.addLocalFacts(cmd.Context())
 			if asJSON {
 				err = s.printJSON(cmd.OutOrStdout(), b)
 			} else {
@@ -102,6 +106,7 @@ func (s *statusReport) print(w io.Writer) error {
 		}
 		fmt.Fprintln(w)
 	}
+	s.printUpgrade(w)
 	return s.printServersAndMounts(w)
 }
 
@@ -127,7 +132,7 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	for _, m := range s.Masters {
-		row("master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host)
+		row("master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host, describeBuild(m.Build))
 	}
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet
@@ -141,10 +146,10 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 			used += ", " + c.Trouble
 		}
 		used = strings.TrimPrefix(used, ", ")
-		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, used, c.Zone)
+		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, describeBuild(c.Build), used, c.Zone)
 	}
 	for _, m := range s.Mounts {
-		row("mount", m.MountPoint, m.State, m.Host, describeMount(&m))
+		row("mount", m.MountPoint, m.State, "", m.Host, describeBuild(m.Build), describeMount(&m))
 	}
 	for _, dir := range s.LostFound {
 		row("undone", dir, "see undone.txt there, take what you need, then remove it")
@@ -175,7 +180,7 @@ func describeMount(s *status.Mount) string {
 		}
 	}
 	if s.Forgeable {
-		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")
+		parts = append(parts, "lcfs 0.2 or older: update it, as removed members can forge what it reads and writes")
 	}
 	return strings.Join(parts, ", ")
 }

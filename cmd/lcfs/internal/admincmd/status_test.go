@@ -50,17 +50,17 @@ func TestStatusText(t *testing.T) {
 			"chunkservers": [{"id": "c-10", "state": "dead", "addr": "x:2", "host": "b"},
 				{"id": "c-2", "state": "alive", "addr": "x:3", "host": "c"}]}`,
 			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 copies of each\n" +
-				"master       m     alive  x:1  a\n" +
-				"chunkserver  c-2   alive  x:3  c    \nchunkserver  c-10  dead   x:2  b    \n"},
+				"master       m     alive  x:1  a  \n" +
+				"chunkserver  c-2   alive  x:3  c      \nchunkserver  c-10  dead   x:2  b      \n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live"},
 			{"mount": "/b", "host": "i", "state": "live", "forgeable": true}]}`,
-			"HEALTHY: no chunks yet\nmount  /a  live  h  \n" +
-				"mount  /b  live  i  an older lcfs: update it, as removed members can forge what it reads and writes\n"},
+			"HEALTHY: no chunks yet\nmount  /a  live    h    \n" +
+				"mount  /b  live    i    lcfs 0.2 or older: update it, as removed members can forge what it reads and writes\n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live",
 			"takeover": {"at": "` + time.Date(2026, 12, 21, 22, 11, 4, 0, time.Local).UTC().Format(time.RFC3339) + `",
 				"count": 3, "crash": true, "why": "killed"}}]}`,
 			"HEALTHY: no chunks yet\n" +
-				"mount  /a  live  h  process replaced at 2026-12-21 22:11:04 after a crash (killed), 3 takeovers in all\n"},
+				"mount  /a  live    h    process replaced at 2026-12-21 22:11:04 after a crash (killed), 3 takeovers in all\n"},
 	} {
 		var s statusReport
 		s.Health = "HEALTHY"

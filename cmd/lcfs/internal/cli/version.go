@@ -1,43 +1,44 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
-	"runtime/debug"
-	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/internal/version"
 )
 
-// Stamp is the version that scripts/build has given to package main. Use Version, which works
-// for every kind of build.
+// Stamp is replaced by SetVersion.
 var Stamp string
 
-// Version returns the version that scripts/build has stamped. Failing that, it returns the
-// module version or the commit that Go has recorded, or at least the version of Go.
-func Version() string {
-	info, _ := debug.ReadBuildInfo() // nil without modules
-	return versionOf(Stamp, info)
-}
+// SetVersion passes on the version that the linker has given to package main, or "". Call it first.
+func SetVersion(stamp string) { version.Stamp = stamp }
 
-func versionOf(stamped string, info *debug.BuildInfo) string {
-	if stamped != "" {
-		return stamped
+// Version returns the version of this program, as one word.
+func Version() string { return cmp.Or(Stamp, version.Current()) }
+
+// VersionCommand returns 'lcfs version'. Scripts take the second word of its output.
+func VersionCommand() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "version", Short: "Print the version", Args: ExactArgs(0, "no arguments"),
+		Long: `Prints the release of this program, with the time and name of its commit. 'lcfs status' shows the versions that
+servers and mounts run.`,
+		Example: "  lcfs version\n  lcfs version --json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			facts := struct {
+				Version string `json:"version"`
+				version.Parts
+			}{Version(), version.Parse(Version())}
+			if asJSON {
+				facts.Release = version.Release // also with a stamp of another form
+				return PrintJSON(cmd.OutOrStdout(), facts)
+			}
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), "lcfs", facts.Version)
+			return err
+		},
 	}
-	if info == nil {
-		return "unknown"
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	commit, changed := "", ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision":
-			commit = s.Value[:min(7, len(s.Value))]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			changed = "-dirty"
-		}
-	}
-	if commit != "" {
-		return commit + changed
-	}
-	return fmt.Sprintf("unknown (built with %s from sources without git)", strings.TrimSpace(info.GoVersion))
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
 }
