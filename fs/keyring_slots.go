@@ -149,7 +149,7 @@ func (v *Volume) OnlyReads() bool { return v.cfg.ReadOnly }
 // keys.Keyring.Rotate, and Unsupported if the masters run a release that cannot remove members.
 func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 	if !v.session.Welcome().Members {
-		return lcfs.Errorf("change the key", lcfs.Unsupported, "the master that leads is of an older release")
+		return lcfs.Errorf("change the key", lcfs.Unsupported, "the master that leads runs lcfs 0.1")
 	}
 	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		var ids []uint64

@@ -73,7 +73,7 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 	}
 	name, err := v.session.TakeTemporary(ctx, v.cfg.Keys.HashTag(tag))
 	if lcfs.KindOf(err) == lcfs.Unsupported {
-		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release").
+		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs lcfs 0.2 or older").
 			WithRemedy("upgrade all masters")
 	} else if err != nil {
 		return "", err

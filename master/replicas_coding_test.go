@@ -48,7 +48,7 @@ func TestCodingIsReported(t *testing.T) {
 		}
 	}
 	newMount(t, w.m).connect(&wire.Hello{})
-	waitFor(t, "the status to name the old mount", reports("an older lcfs runs here:/mnt/test"))
+	waitFor(t, "the status to name the old mount", reports("lcfs 0.2 or older runs here:/mnt/test"))
 }
 
 // newClusterOnDisks returns a cluster of four chunkservers, each with a disk that a test can

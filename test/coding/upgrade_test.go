@@ -58,7 +58,7 @@ func TestUpgrade(t *testing.T) {
 	server := r.holder("large", "data 1").server
 	r.restart("mount-2", old)
 	r.checkFiles(1)
-	r.wantWords(r.lcfs(0, "status"), "an older lcfs runs")
+	r.wantWords(r.lcfs(0, "status"), "lcfs 0.2 or older runs")
 	r.checkRefusal(server, old)
 	r.Sound()
 }

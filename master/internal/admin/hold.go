@@ -20,7 +20,7 @@ const (
 func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (*wire.BeginBackupReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.BeginBackup, r, func(l *Leader) (*wire.BeginBackupReply, error) {
 		if !l.Term.ClusterReaches(state.WithBackupHolds) {
-			return nil, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "%s is of an older release, or does not answer",
+			return nil, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "%s runs lcfs 0.3 or older, or does not answer",
 				l.Term.OlderMaster())
 		}
 		result, err := l.Term.Propose(&state.BeginBackup{Master: lcfs.ServerID(state.CleanText(r.Master)),
@@ -54,7 +54,7 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 	r, err := s.BeginBackup(ctx, q)
 	for ; err != nil; r, err = s.BeginBackup(ctx, q) {
 		if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch { // an older leader lacks the call
-			return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master is of an older release")
+			return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master runs lcfs 0.3 or older")
 		}
 		select { // the masters may be electing a leader
 		case <-time.After(retryEvery):

@@ -130,9 +130,9 @@ func (m *Manager) whyCodingIsHeldUp(now *survey, replicas int) (what, remedy str
 	}
 	switch mounts := m.mounts.WithoutShards(); {
 	case len(old) > 0:
-		return "chunkservers of an older release cannot store shards: " + joinFirstNames(old), "upgrade these chunkservers"
+		return "chunkservers of lcfs 0.2 or older cannot store shards: " + joinFirstNames(old), "upgrade these chunkservers"
 	case len(mounts) > 0:
-		return "mounts are of an older release, or have not answered the leader yet: " + joinFirstNames(mounts),
+		return "mounts run lcfs 0.2 or older, or have not answered the leader yet: " + joinFirstNames(mounts),
 			"upgrade or unmount these mounts"
 	case placement.CodeFor(zones, replicas) != code:
 		return fmt.Sprintf("too few chunkservers work for the code %s", code),

@@ -21,7 +21,7 @@ func (d *diagnosis) checkCoding() (out []status.Reason) {
 			who += fmt.Sprintf(" and %d more", n-namedServers)
 		}
 		out = append(out, newReason("", status.Healthy,
-			"an older lcfs runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
+			"lcfs 0.2 or older runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
 			"update lcfs there, and mount again"))
 	}
 	return out

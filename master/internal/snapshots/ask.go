@@ -172,7 +172,7 @@ func (m *Manager) checkVersion() error {
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,
-		"a master is of an older release, or has not answered since this leader was elected")
+		"a master runs lcfs 0.1, or has not answered since this leader was elected")
 }
 
 func (m *Manager) findSnapshot(name string) (state.Snapshot, error) {
