@@ -45,7 +45,8 @@ func (s *statusReport) addInstallation(here status.Installation) {
 func (s *statusReport) printUpgrade(w io.Writer) {
 	if s.oldAuthor != "" {
 		fmt.Fprintf(w, "versions: %s runs lcfs %s, and cannot tell which other servers and mounts need a restart; "+
-			"upgrade chunkservers and mounts before masters\n", cli.Escape(s.oldAuthor), version.Unreported)
+			"upgrade the chunkservers first ('systemctl restart lcfs-chunkserver'), and that master last\n",
+			cli.Escape(s.oldAuthor), version.Unreported)
 	}
 	u := s.Upgrade
 	if u == nil {
