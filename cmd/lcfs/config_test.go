@@ -60,3 +60,21 @@ func TestSectionOfNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestSettingsSpareActions has settings with the names of options that decide one action.
+func TestSettingsSpareActions(t *testing.T) {
+	dir, write := pathsHome(t)
+	write("home/lcfs.toml", "read-only = true\nreplicas = 1\nyes = true\nsince = '1h'\ndata-dir = '/d'\n")
+	t.Setenv("LCFS_FORCE", "1")
+	t.Setenv("LCFS_PROJECTS", "1")
+	for _, c := range []struct{ command, flag, want string }{
+		{"key add", "read-only", "false"}, {"key add", "projects", ""}, {"server remove", "force", "false"},
+		{"set", "yes", "false"}, {"snapshot delete", "yes", "false"}, {"project set", "yes", "false"},
+		{"mount", "read-only", "true"}, {"master", "replicas", "1"}, {"server remove", "data-dir", "/d"},
+		{"events", "since", "1h"}, {"restore-files", "yes", "true"},
+	} {
+		if got := configuredAs(t, dir, c.command, c.flag); got != c.want {
+			t.Errorf("lcfs %s --%s is %s, want %s", c.command, c.flag, got, c.want)
+		}
+	}
+}

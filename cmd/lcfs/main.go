@@ -13,7 +13,9 @@ import (
 
 	"lcfs/cmd/lcfs/internal/admincmd"
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/complete"
 	"lcfs/cmd/lcfs/internal/filecmd"
+	"lcfs/cmd/lcfs/internal/hint"
 	"lcfs/cmd/lcfs/internal/keycmd"
 	"lcfs/cmd/lcfs/internal/mountcmd"
 	"lcfs/cmd/lcfs/internal/process"
@@ -39,7 +41,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ends...)
 	defer stop()
-	cmd, err := newRootCommand().ExecuteContextC(ctx)
+	cmd, err := hint.Execute(ctx, newRootCommand(), os.Args[1:])
 	if err != nil && slices.Contains(services, cmd.Name()) {
 		process.Manager().ReportFailure(err)
 	}
@@ -57,8 +59,9 @@ Without a cluster, 'lcfs mount' starts one of its own:
 
   lcfs mount /mnt/data
 
-Every option can also stand in a configuration file (/etc/lcfs/lcfs.toml, or ~/.config/lcfs/lcfs.toml) as KEY = VALUE,
-or in the environment as LCFS_KEY, with _ for -. An option on the command line overrides both.`
+The options of mounts and servers can also stand in a configuration file (/etc/lcfs/lcfs.toml, or
+~/.config/lcfs/lcfs.toml) as KEY = VALUE, or in the environment as LCFS_KEY, with _ for -. Other commands take data-dir,
+state-dir and master from there. An option on the command line overrides both.`
 	c.Version = cli.Version() // for --version
 	c.SetVersionTemplate("lcfs {{.Version}}\n")
 	c.SilenceErrors, c.SilenceUsage, c.CompletionOptions.HiddenDefaultCmd = true, true, true
@@ -71,6 +74,8 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.AddCommand(manualCommand(), versionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)
+	hint.Install(c)
+	complete.Install(c)
 	return c
 }
 

@@ -23,7 +23,7 @@ func TestManual(t *testing.T) {
 	}
 	mount := buildManualPages(cmd, "2026-12-21")["lcfs-mount.1"]
 	for _, want := range []string{".TH \"LCFS\\-MOUNT\" 1 2026-12-21", "\n.B \\-f, \\-\\-foreground\n",
-		"\n.B \\-\\-memory\\-limit VALUE\n", "\nlcfs mount /mnt/data\n"} {
+		"\n.B \\-\\-memory\\-limit VALUE\n", "\nlcfs mount \\-\\-replace /mnt/team\n"} {
 		if !strings.Contains(mount, want) {
 			t.Errorf("lcfs-mount(1) lacks %q", want)
 		}

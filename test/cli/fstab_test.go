@@ -108,7 +108,7 @@ func TestTable(t *testing.T) {
 	must(t, err)
 	must(t, os.WriteFile(h.path("@/lcfs"), program, 0o755))
 	want(`install -d -m 1777 team/all; setpriv --reuid 65534 --regid 65534 --clear-groups sh -c '
-		echo hello >team/all/a && ./lcfs sync team/all && cat team/all/a'`, "hello\n")
+		echo hello >team/all/a && ./lcfs sync team/all 2>/dev/null && cat team/all/a'`, "hello\n")
 
 	want(`setpriv --reuid 65534 --regid 65534 --clear-groups env -u LCFS_DATA_DIR -u LCFS_STATE_DIR HOME=$PWD sh -c '
 		./lcfs snapshot diff latest team/all; ./lcfs snapshot list | cat' 2>&1 | sed "s|'ls .*/.snap|'ls MOUNT/.snap|"`,

@@ -22,7 +22,7 @@ func TestSet(t *testing.T) {
 	if got := h.run(t, "set", "--json"); got != want {
 		t.Errorf("then they are %s, not %s", got, want)
 	}
-	h.refused(t, 1, "set", "balance=off", "replicas=0")
+	h.refused(t, 2, "set", "balance=off", "replicas=0")
 	if got := h.run(t, "set", "--json"); got != want {
 		t.Errorf("a change that was refused in part has made them %s", got)
 	}
@@ -32,7 +32,7 @@ func TestSet(t *testing.T) {
 		"balance=yes": "want gentle, fast, off",
 		"copies=2":    `"copies" is not a setting`,
 	} {
-		if got := h.refused(t, 1, "set", setting); !strings.Contains(got, why) {
+		if got := h.refused(t, 2, "set", setting); !strings.Contains(got, why) {
 			t.Errorf("set %s: %s", setting, got)
 		}
 	}
@@ -58,7 +58,7 @@ func TestSetCoding(t *testing.T) {
 	}
 	for setting, why := range map[string]string{"coding=maybe": "want off, on", "coding-after=7": "such as 30m, 24h or 7d",
 		"coding-after=-1h": "from 0 to 365d", "coding-after=366d": "from 0 to 365d"} {
-		if got := h.refused(t, 1, "set", setting); !strings.Contains(got, why) {
+		if got := h.refused(t, 2, "set", setting); !strings.Contains(got, why) {
 			t.Errorf("set %s: %s", setting, got)
 		}
 	}

@@ -25,12 +25,12 @@ func TestSnapshots(t *testing.T) {
 	}
 	for _, c := range []struct{ command, name, want string }{
 		{"create", "before that", "take a snapshot: there is a snapshot of this name; choose another name, or none to get the time"},
-		{"create", "a/b", `take a snapshot: the name "a/b" has a "/" in it; choose another name`},
+		{"create", "a/b", `take a snapshot: the name "a/b" has a "/" in it; give a NAME, not a path: a snapshot has the whole volume`},
 		{"create", "latest", `take a snapshot: the name "latest" means something already; choose another name`},
 		{"create", "now", `take a snapshot: the name "now" means something already; choose another name`},
 		{"create", strings.Repeat("x", 256), "take a snapshot: the name \"" + strings.Repeat("x", 256) +
 			"\" is longer than 255 bytes; choose another name"},
-		{"delete", "none", `delete a snapshot: there is no snapshot "none"; 'lcfs snapshot list' shows the snapshots`},
+		{"delete", "before-that", `delete a snapshot: there is no snapshot "before-that"; did you mean 'before that'?`},
 	} {
 		if got := h.refused(t, 1, "snapshot", c.command, c.name); got != "lcfs: "+c.want {
 			t.Errorf("snapshot %s %.10s: got %s\nwant lcfs: %s", c.command, c.name, got, c.want)
@@ -118,7 +118,7 @@ func TestSnapshotSchedule(t *testing.T) {
 	if got, want := h.run(t, "snapshot", "schedule", "--json"), `{"daily":0,"dir":".past","hourly":0,"weekly":0}`; got != want {
 		t.Errorf("the schedule is %s, want %s", got, want)
 	}
-	if got, want := h.refused(t, 1, "snapshot", "schedule", "monthly=1"), `lcfs: change the schedule: there is no "monthly": `+
+	if got, want := h.refused(t, 2, "snapshot", "schedule", "monthly=1"), `lcfs: change the schedule: there is no "monthly": `+
 		`there are hourly, daily, weekly and dir; see 'lcfs snapshot schedule --help'`; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

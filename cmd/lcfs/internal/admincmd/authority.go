@@ -43,6 +43,12 @@ Run this on a master.`,
 				return err
 			}
 			defer done()
+			if force {
+				const risk = "Servers and mounts that do not answer are shut out, with their replicas, until they join again."
+				if err := cli.ConfirmRisk(cmd, risk); err != nil {
+					return err
+				}
+			}
 			stream, err := c.ReplaceAuthority(cmd.Context(), &wire.ReplaceAuthorityRequest{Force: force})
 			if err != nil {
 				return cli.Fail(what, wire.FromStatus(err), "")
@@ -79,6 +85,7 @@ Run this on a master.`,
 		},
 	}
 	a.DeclareFlags(cmd)
+	cli.DeclareYes(cmd)
 	cmd.Flags().BoolVar(&force, "force", false,
 		"go on without servers and mounts that do not answer or get no new certificate in time; they have to join again")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")

@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 func scrubCommand() *cobra.Command {
 	a := &target.Master{}
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "scrub", Short: "Read everything back from the disks now",
 		Long: `Makes every chunkserver read all its replicas from disk and compare them with the committed data.
@@ -41,6 +43,10 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 					cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(time.Since(began), p.Read, p.Total))
 				if p.Done {
 					line.Clear()
+					if asJSON {
+						return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"read": p.Read, "bytes": p.Bytes,
+							"damaged": p.Damaged, "unreachable": p.Unreachable}), scrubExitError(p))
+					}
 					fmt.Fprintf(cmd.OutOrStdout(), "%d copies of chunks read, %s: %d damaged, %d not reached\n", p.Read,
 						cli.Size(p.Bytes), p.Damaged, p.Unreachable)
 					return scrubExitError(p)
@@ -49,6 +55,7 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 		},
 	}
 	a.DeclareFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 

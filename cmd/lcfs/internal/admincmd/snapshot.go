@@ -1,10 +1,12 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -54,7 +56,9 @@ is deleted or overwritten keeps using space.`,
 				r, err = c.TakeSnapshot(ctx, q)
 				return err
 			})
-			if err != nil {
+			if lcfs.KindOf(err) == lcfs.Invalid && strings.Contains(q.Name, "/") {
+				return cli.Fail("take a snapshot", err, "give a NAME, not a path: a snapshot has the whole volume")
+			} else if err != nil {
 				return cli.Fail("take a snapshot", err, snapshotRemedies[lcfs.KindOf(err)])
 			}
 			if asJSON {
@@ -185,78 +189,49 @@ client cannot either.`,
 				return err
 			}
 			defer done()
+			if err := confirmDeletion(cmd, a, args); err != nil {
+				return err
+			}
 			for _, name := range args {
 				ctx, cancel := cli.WithPatience(cmd.Context())
 				_, err := c.DeleteSnapshot(ctx, &wire.DeleteSnapshotRequest{Name: name})
 				cancel()
 				if err = wire.FromStatus(err); err != nil {
-					return cli.Fail("delete a snapshot", err, snapshotRemedies[lcfs.KindOf(err)])
+					remedy := ""
+					if lcfs.KindOf(err) == lcfs.NotFound {
+						_, remedy = findUnknownSnapshot(cmd.Context(), a, name)
+					}
+					return cli.Fail("delete a snapshot", err, cmp.Or(remedy, snapshotRemedies[lcfs.KindOf(err)]))
 				}
 			}
+			cli.PrintSuccess(cmd, "Deleted %s: %s.", units.Count(len(args), "snapshot"), strings.Join(args, ", "))
 			return nil
 		},
 	}
 	a.DeclareFlags(cmd)
+	cli.DeclareYes(cmd)
 	return cmd
 }
 
-func snapshotScheduleCommand() *cobra.Command {
-	a := &target.Master{}
-	var asJSON bool
-	cmd := &cobra.Command{
-		Use: "schedule [KEY=VALUE… | off]", Short: "Show or change the schedule of automatic snapshots",
-		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=4 takes a snapshot
-every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
-take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
-a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. To change
-the schedule, run this on a master.`,
-		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off",
-		Args:    cli.ArgsBetween(0, 4, "KEY=VALUE, or 'off'"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			values := map[string]string{}
-			for _, arg := range args {
-				key, value, ok := strings.Cut(arg, "=")
-				if on, isSwitch := units.ParseSwitch(arg); isSwitch && !on && len(args) == 1 {
-					values = map[string]string{"hourly": "0", "daily": "0", "weekly": "0"}
-				} else if !ok {
-					return cli.UsageError(cmd, "%q is not KEY=VALUE", arg)
-				} else {
-					values[key] = value
-				}
-			}
-			ctx, cancel := cli.WithPatience(cmd.Context())
-			defer cancel()
-			if len(values) > 0 {
-				c, done, err := a.DialLocal()
-				if err != nil {
-					return err
-				}
-				defer done()
-				_, err = c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: values})
-				if err = wire.FromStatus(err); err != nil {
-					return cli.Fail("change the schedule", err, scheduleRemedies[lcfs.KindOf(err)])
-				}
-				return nil
-			}
-			r, err := fetchSnapshots(ctx, a)
-			if err != nil {
-				return cli.Fail("ask for the schedule", err, "")
-			}
-			s := r.Schedule
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"hourly": json.Number(s["hourly"]),
-					"daily": json.Number(s["daily"]), "weekly": json.Number(s["weekly"]), "dir": s["dir"]})
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "hourly=%s daily=%s weekly=%s dir=%s\n", s["hourly"], s["daily"],
-				s["weekly"], cli.Escape(s["dir"]))
-			return err
-		},
+// confirmDeletion asks before snapshots are deleted, once it knows that all of them exist.
+func confirmDeletion(cmd *cobra.Command, a *target.Master, names []string) error {
+	if !cli.WillAsk(cmd) {
+		return nil
 	}
-	declareClientFlags(cmd, a, &asJSON)
-	return cmd
+	if name, remedy := findUnknownSnapshot(cmd.Context(), a, names...); name != "" {
+		return cli.Fail("delete a snapshot", fmt.Errorf("there is no snapshot %q", name), remedy)
+	}
+	return cli.ConfirmRisk(cmd, "Data that is only in "+strings.Join(cli.QuoteAll(names), ", ")+" will be lost for good.")
 }
 
-var scheduleRemedies = map[lcfs.Kind]string{
-	lcfs.Invalid:     "see 'lcfs snapshot schedule --help'",
-	lcfs.Unsupported: snapshotRemedies[lcfs.Unsupported],
+// findUnknownSnapshot returns the first of the names that no snapshot has, and the names to use
+// instead. Both are empty if all exist, or if no master answers.
+func findUnknownSnapshot(ctx context.Context, a *target.Master, names ...string) (unknown, remedy string) {
+	all, err := a.ListSnapshotNames(ctx)
+	for _, name := range names {
+		if err == nil && !slices.Contains(all, name) {
+			return name, cli.SuggestName(name, all)
+		}
+	}
+	return "", ""
 }

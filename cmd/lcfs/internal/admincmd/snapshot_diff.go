@@ -2,11 +2,13 @@ package admincmd
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -50,7 +52,10 @@ file with several names may be shown under only one of them. A project whose sna
 					Remedy: "become that user, or compare what you may read: diff -rq " + cli.QuoteForShell(path+"/.snapshots/"+from+"/") +
 						" " + cli.QuoteForShell(path)}
 			}
-			if err != nil {
+			if errors.Is(err, daemon.ErrNotMounted) && path == "." {
+				return cli.Fail("compare "+from+" and "+to, errors.New("the working directory lies in no mount"),
+					"name a directory in a mount: 'lcfs snapshot diff FROM [TO] PATH'")
+			} else if err != nil {
 				return target.ExplainNoProcess(path, q, err)
 			}
 			last := to
@@ -59,7 +64,7 @@ file with several names may be shown under only one of them. A project whose sna
 			}
 			list, err := target.WarnIfSlow(p).Diff(cmd.Context(), q, from, last)
 			if err != nil {
-				return cli.Fail("compare "+from+" and "+to, err, diffRemedies[lcfs.KindOf(err)])
+				return cli.Fail("compare "+from+" and "+to, err, findDiffRemedy(cmd, q.Mount, err, from, to))
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(append([]fs.Difference{}, list...))
@@ -69,6 +74,18 @@ file with several names may be shown under only one of them. A project whose sna
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// findDiffRemedy returns the remedy for a failed comparison of the named snapshots.
+func findDiffRemedy(cmd *cobra.Command, mount string, err error, names ...string) string {
+	remedy := ""
+	if lcfs.KindOf(err) == lcfs.NotFound {
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "now" || name == "latest" })
+		if a, err := target.MasterOfFlags(cmd, mount); err == nil {
+			_, remedy = findUnknownSnapshot(cmd.Context(), a, names...)
+		}
+	}
+	return cmp.Or(remedy, diffRemedies[lcfs.KindOf(err)])
 }
 
 var diffRemedies = map[lcfs.Kind]string{

@@ -1,9 +1,17 @@
 package cli
 
 import (
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+)
+
+// Causes of usage errors, for which package hint finds a better remedy.
+var (
+	ErrArgumentCount  = errors.New("wrong number of arguments")
+	ErrUnknownCommand = errors.New("unknown command")
 )
 
 // ExactArgs returns a check that there are n arguments.
@@ -14,7 +22,7 @@ func ExactArgs(n int, what string) cobra.PositionalArgs { return ArgsBetween(n, 
 func ArgsBetween(least, most int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return UsageError(cmd, "expected %s", what)
+			return wrapUsageError(cmd, ErrArgumentCount, "expected %s", what)
 		}
 		if slices.Contains(args, "") {
 			// probably an unset shell variable, which must not mean the working directory
@@ -29,7 +37,9 @@ func NewGroup(name, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: name, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return unknownCommandError(cmd, args[0])
+				return &Failure{What: "unknown command", Status: ExitUsage, Cause: ErrUnknownCommand,
+					Why:    strings.TrimPrefix(cmd.CommandPath()+" "+args[0], "lcfs "),
+					Remedy: "there is no command of that name, see '" + cmd.CommandPath() + " --help'"}
 			}
 			return nil
 		},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -61,14 +62,20 @@ func Fail(what string, err error, remedy string) error {
 
 // UsageError returns the error for an invalid command line.
 func UsageError(cmd *cobra.Command, format string, args ...any) error {
-	path := cmd.CommandPath()
-	what := strings.TrimPrefix(path, "lcfs ")
+	return wrapUsageError(cmd, nil, format, args...)
+}
+
+func wrapUsageError(cmd *cobra.Command, cause error, format string, args ...any) error {
+	what := NameOf(cmd)
 	if !cmd.HasParent() { // the message begins with the program's name already
 		what = "command line"
 	}
-	return &Failure{What: what, Why: fmt.Sprintf(format, args...), Remedy: "see '" + path + " --help'",
-		Status: ExitUsage}
+	return &Failure{What: what, Why: fmt.Sprintf(format, args...), Remedy: "see '" + cmd.CommandPath() + " --help'",
+		Status: ExitUsage, Cause: cause}
 }
+
+// NameOf returns the words of a command behind the program's name, such as "key add".
+func NameOf(cmd *cobra.Command) string { return strings.TrimPrefix(cmd.CommandPath(), "lcfs ") }
 
 // InnermostError returns the end of the chain of errors that err wraps.
 func InnermostError(err error) error {
@@ -93,13 +100,16 @@ func WithoutPath(err error) error {
 // OneLine returns the text of err for a terminal. The text may have names that other users chose.
 func OneLine(err error) string { return EscapeMessage(strings.Join(strings.Fields(err.Error()), " ")) }
 
+// secret matches tokens, invitations and secret keys, which a user may type in the wrong place.
+var secret = regexp.MustCompile(`(?i)(lcfs(?:invite)?\d-|AGE-SECRET-KEY-)[a-z0-9]{24,}`)
+
 // Report prints err, if there is one, and returns the exit status.
 func Report(w io.Writer, err error) int {
 	if err == nil {
 		return 0
 	}
 	if line := OneLine(err); line != "" {
-		fmt.Fprintln(w, "lcfs: "+line)
+		fmt.Fprintln(w, "lcfs: "+secret.ReplaceAllString(line, "${1}…"))
 	}
 	var f *Failure
 	if errors.As(err, &f) && f.Status != 0 {

@@ -47,13 +47,17 @@ func DeclareYes(cmd *cobra.Command) {
 // unless that person agrees. risk is a whole sentence. Scripts are not asked: without a terminal,
 // or with --yes, the command goes on.
 func ConfirmRisk(cmd *cobra.Command, risk string) error {
-	yes, _ := cmd.Flags().GetBool("yes")
-	if yes || !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stderr.Fd())) ||
-		Confirm(cmd.Context(), cmd.ErrOrStderr(), EscapeMessage(risk)+" Go on?") {
+	if !WillAsk(cmd) || Confirm(cmd.Context(), cmd.ErrOrStderr(), EscapeMessage(risk)+" Go on?") {
 		return nil
 	}
-	return &Failure{What: strings.TrimPrefix(cmd.CommandPath(), "lcfs "), Why: "nothing has changed",
+	return &Failure{What: NameOf(cmd), Why: "nothing has changed",
 		Remedy: "answer y, or give --yes", Status: ExitFailure}
+}
+
+// WillAsk reports whether ConfirmRisk would ask, for commands that need a request to know the risk.
+func WillAsk(cmd *cobra.Command) bool {
+	yes, _ := cmd.Flags().GetBool("yes")
+	return !yes && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd()))
 }
 
 // UntilInterrupted returns the result of read, which waits for a person, or ctx's error after

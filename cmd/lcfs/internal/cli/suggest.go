@@ -2,7 +2,7 @@ package cli
 
 import (
 	"errors"
-	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,86 +10,89 @@ import (
 )
 
 // NearestWord returns the word that the user probably meant, or "". Apart from case, that word
-// differs by at most two changed, added or removed letters.
+// differs by at most two changed, added, removed or swapped letters.
 func NearestWord(word string, words []string) (best string) {
-	least := 3
+	word, least := strings.ToLower(strings.ReplaceAll(word, "_", "-")), 3
 	for _, w := range words {
-		if d := editDistance(strings.ToLower(strings.ReplaceAll(word, "_", "-")), w); d < least && d < len(w)/2+1 {
+		if d := EditDistance(word, strings.ToLower(w)); d < least && d < len(w)/2+1 {
 			best, least = w, d
 		}
 	}
 	return best
 }
 
-// editDistance counts the letters that must be changed, added or removed to turn a into b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1) // distance from the processed part of a to each prefix of b
+// EditDistance counts the steps that turn a into b. A step changes, adds or removes a letter, or
+// swaps two neighbours.
+func EditDistance(a, b string) int {
+	// Each row has the distances from a prefix of a to all prefixes of b.
+	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
 	for i := range len(a) {
-		corner := row[0]
+		older, old, row = old, row, older
 		row[0] = i + 1
 		for j := range len(b) {
-			changed := corner
+			changed := old[j]
 			if a[i] != b[j] {
 				changed++
 			}
-			corner = row[j+1]
-			row[j+1] = min(changed, row[j]+1, corner+1)
+			row[j+1] = min(changed, row[j]+1, old[j+1]+1)
+			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				row[j+1] = min(row[j+1], older[j-1]+1)
+			}
 		}
 	}
 	return row[len(b)]
 }
 
-// unknownCommandError returns the error for an unknown command, and suggests a similar one.
-func unknownCommandError(cmd *cobra.Command, name string) error {
-	var names []string
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
-			names = append(names, c.Name())
-		}
-	}
-	f := &Failure{What: "unknown command", Why: strings.TrimPrefix(cmd.CommandPath()+" "+name, "lcfs "),
-		Remedy: "there is no command of that name, see '" + cmd.CommandPath() + " --help'", Status: ExitUsage}
+// SuggestName returns the remedy for an unknown name: the nearest of the names, or the last ten.
+func SuggestName(name string, names []string) string {
 	if meant := NearestWord(name, names); meant != "" {
-		f.Remedy = "did you mean '" + cmd.CommandPath() + " " + meant + "'?"
+		return "did you mean " + QuoteForShell(meant) + "?"
 	}
-	return f
+	const most = 10
+	shown := slices.Clone(names[max(0, len(names)-most):])
+	for i := range shown {
+		shown[i] = QuoteForShell(shown[i])
+	}
+	switch {
+	case len(names) == 0:
+		return "there are none"
+	case len(names) == 1:
+		return "there is only " + shown[0]
+	case len(names) > most:
+		return "there are " + strings.Join(shown, ", ") + " and more"
+	}
+	return "there are " + strings.Join(shown, ", ")
 }
 
-// ExplainBadFlag explains an error in a flag.
+// ExplainBadFlag explains an error in a flag. The result wraps err.
 func ExplainBadFlag(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
+	var missing *pflag.ValueRequiredError
 	var name *pflag.NotExistError
-	if errors.As(err, &value) {
-		return UsageError(cmd, "--%s cannot be %q: %s", value.GetFlag().Name, value.GetValue(),
+	switch {
+	case errors.As(err, &value):
+		return wrapUsageError(cmd, err, "--%s cannot be %q: %s", value.GetFlag().Name, value.GetValue(),
 			DescribeWantedValue(value.GetFlag(), err))
-	} else if errors.As(err, &name) && len(name.GetSpecifiedName()) > 1 {
-		why := "there is no option --" + name.GetSpecifiedName()
-		if meant := NearestWord(name.GetSpecifiedName(), listFlagNames(cmd)); meant != "" {
-			why += fmt.Sprintf(" (--%s?)", meant)
-		}
-		return UsageError(cmd, "%s", why)
+	case errors.As(err, &missing):
+		_, usage := pflag.UnquoteUsage(missing.GetFlag())
+		return wrapUsageError(cmd, err, "--%s needs a value (%s)", missing.GetFlag().Name, usage)
+	case !errors.As(err, &name):
+		return wrapUsageError(cmd, err, "%v", err)
+	case name.GetSpecifiedShortnames() != "":
+		return wrapUsageError(cmd, err, "there is no option -%s", name.GetSpecifiedName())
 	}
-	return UsageError(cmd, "%v", err)
+	return wrapUsageError(cmd, err, "there is no option --%s", name.GetSpecifiedName())
 }
 
 // DescribeWantedValue describes the values that a flag accepts. err is the error from parsing a
 // value.
 func DescribeWantedValue(f *pflag.Flag, err error) string {
 	if want := map[string]string{"int": "want a number", "int64": "want a number", "bool": "want true or false",
-		"duration": "want a time such as 30s, 10m or 12h"}[f.Value.Type()]; want != "" {
+		"uint32": "want a number", "duration": "want a time such as 30s, 10m or 12h"}[f.Value.Type()]; want != "" {
 		return want
 	}
 	return InnermostError(err).Error()
-}
-
-func listFlagNames(cmd *cobra.Command) (names []string) {
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			names = append(names, f.Name)
-		}
-	})
-	return names
 }

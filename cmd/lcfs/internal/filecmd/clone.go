@@ -19,7 +19,8 @@ import (
 )
 
 func cloneCommand() *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	cmd := &cobra.Command{
 		Use: "clone DIR NEW", Short: "Copy a directory without copying its bytes",
 		Long: `Copies a directory tree to NEW in the same mount. Source and copy share their bytes until one of them
 is written to, so the copy takes no space of its own. The copy keeps names, hard links, times, modes, access control
@@ -31,17 +32,21 @@ the unfinished copy stays until the next 'lcfs clone' to NEW removes it.`,
 		Example: "  lcfs clone /mnt/data/project /mnt/data/try\n  lcfs clone /mnt/data/project/.snapshots/latest /mnt/data/project-before",
 		Args:    cli.ExactArgs(2, "a DIR and a NEW place"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cloneTree(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args[0], args[1])
+			return cloneTree(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args[0], args[1], asJSON)
 		},
 	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
 }
 
-func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error {
+func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string, asJSON bool) error {
 	what := "clone " + src
 	from, into, err := resolveClonePaths(src, dst)
 	if abs, _ := filepath.Abs(src); errors.Is(err, os.ErrNotExist) && strings.Contains(abs, "/.snapshots/") {
 		err = target.ExplainNoSnapshots(ctx, what, src,
 			cli.Fail(what, err, "'ls' of .snapshots shows the snapshots; a mount with --snapshots=off has none"))
+	} else if errors.Is(err, os.ErrNotExist) && !strings.Contains(src, "/") {
+		err = cli.Fail(what, err, "give the path of a directory; a snapshot is DIR/.snapshots/NAME")
 	}
 	if err != nil {
 		return cli.Fail(what, err, "")
@@ -84,6 +89,9 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string) error 
 	if failed > 0 {
 		return cli.Fail(what, fmt.Errorf("%d files were not copied, or not with all attributes", failed),
 			"see above; the other files are in "+dst)
+	}
+	if asJSON {
+		return cli.PrintJSON(out, map[string]any{"files": c.Files.Load(), "bytes": c.Bytes.Load()})
 	}
 	_, err = fmt.Fprintln(out, describeCopied(c))
 	return err

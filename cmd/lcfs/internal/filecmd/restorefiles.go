@@ -1,6 +1,7 @@
 package filecmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,6 +40,25 @@ type restoreFiles struct {
 	interactive bool
 	lacking     map[string]bool // errors for the projects that the snapshot lacks
 	compared    treecopy.Comparisons
+	asJSON      bool
+	report      restoreReport
+}
+
+// restoreReport is the JSON form of a plan, or of its outcome.
+type restoreReport struct {
+	Snapshot  string         `json:"snapshot"`
+	DryRun    bool           `json:"dry_run"`
+	Changes   []restoredFile `json:"changes"`
+	Unchanged int            `json:"unchanged"`
+}
+
+type restoredFile struct {
+	Path   string `json:"path"`
+	Action string `json:"action"`
+}
+
+var restoreActions = map[treecopy.Outcome]string{
+	treecopy.Back: "restore", treecopy.Replaced: "replace", treecopy.Permitted: "permissions",
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -59,20 +79,28 @@ files first, open .snapshots in the directory that they are or were in.`,
 		Args: cli.ArgsBetween(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.from == "" {
-				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time")
+				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time, as in --from latest or --from 2h")
 			}
 			if _, ok := units.ParseSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
 			}
 			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
 			r.interactive = term.IsTerminal(int(os.Stdin.Fd()))
-			return r.run(cmd.Context(), args)
+			if r.asJSON {
+				r.out, r.report = r.warn, restoreReport{DryRun: r.dry, Changes: []restoredFile{}}
+			}
+			err := r.run(cmd.Context(), args)
+			if r.asJSON && (err == nil || len(r.report.Changes) > 0) {
+				err = cmp.Or(err, cli.PrintJSON(cmd.OutOrStdout(), r.report))
+			}
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&r.from, "from", "", "snapshot, time, or how long ago")
 	cmd.Flags().BoolVarP(&r.dry, "dry-run", "n", false, "only show the plan")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().StringVar(&r.dir, "snapshots", ".snapshots", "name of the directory that has the snapshots")
+	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
 	return cmd
 }
 
@@ -95,6 +123,7 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 			return cli.Fail("bring back "+path, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
 		}
 		if len(all) == 0 {
+			r.report.Snapshot = name
 			fmt.Fprintf(r.out, "from snapshot %s:\n", cli.Escape(name))
 		}
 		all = append(all, f)
@@ -210,6 +239,9 @@ func (r *restoreFiles) planOrRestore(ctx context.Context, all []snapshotPath, pl
 	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Compared: r.compared, Kept: kept, Now: now}
 	restorer.Told = func(o treecopy.Outcome, path string) {
 		counts[o]++
+		if r.asJSON && dry == r.dry && o != treecopy.Stays {
+			r.report.Changes = append(r.report.Changes, restoredFile{path, restoreActions[o]})
+		}
 		if n := countChanges(counts); o == treecopy.Stays || !dry || n > filesShown && !r.dry {
 			return
 		}
@@ -228,6 +260,7 @@ func (r *restoreFiles) planOrRestore(ctx context.Context, all []snapshotPath, pl
 		}
 	}
 	failed := finish()
+	r.report.Unchanged = counts[treecopy.Stays]
 	if dry && ctx.Err() != nil {
 		return counts, cli.Fail("bring back files", errors.New("interrupted"), "nothing was changed")
 	}

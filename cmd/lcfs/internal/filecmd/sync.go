@@ -1,6 +1,7 @@
 package filecmd
 
 import (
+	"context"
 	"errors"
 
 	"github.com/spf13/cobra"
@@ -22,16 +23,25 @@ filesystems like this one; fsync(2) of a file works as usual.`,
 		Example: "  lcfs sync /mnt/data", Args: cli.ArgsBetween(0, 1, "at most one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := append(args, ".")[0]
-			p, q, err := daemon.Serving(cmd.Context(), path)
-			if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
-				return syncOtherUsersMount(path, q.Mount)
+			mount, err := syncMount(cmd.Context(), path)
+			if err == nil {
+				cli.PrintSuccess(cmd, "All data written to %s is durable.", mount)
 			}
-			if err != nil {
-				return target.ExplainNoProcess(path, q, err)
-			}
-			return cli.Fail("sync "+path, target.WarnIfSlow(p).Sync(cmd.Context(), q), "see the log of the mount")
+			return err
 		},
 	}
+}
+
+// syncMount syncs the mount that contains path, and returns its mount point.
+func syncMount(ctx context.Context, path string) (string, error) {
+	p, q, err := daemon.Serving(ctx, path)
+	if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
+		return q.Mount, syncOtherUsersMount(path, q.Mount)
+	}
+	if err != nil {
+		return "", target.ExplainNoProcess(path, q, err)
+	}
+	return q.Mount, cli.Fail("sync "+path, target.WarnIfSlow(p).Sync(ctx, q), "see the log of the mount")
 }
 
 // syncOtherUsersMount syncs another user's mount. It sends the request through the filesystem, as

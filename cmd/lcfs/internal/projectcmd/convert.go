@@ -119,6 +119,9 @@ func (c *conversion) askToProceed(ctx context.Context) error {
 			Why:    "the directory has files, and there is no terminal to ask for confirmation",
 			Remedy: "stop all programs that use it, on all machines, then run the command with --yes"}
 	}
+	if err := c.confirmRules(); err != nil {
+		return err
+	}
 	fmt.Fprintf(c.warn, `%s has files. They are cloned into a new project, which then takes this name.
 No bytes are copied. The old directory stays beside it until you remove it.
 Programs that use the directory must stop first, on all machines: they would go on writing to the old one.

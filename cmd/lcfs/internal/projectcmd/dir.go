@@ -58,13 +58,41 @@ func openProjectDir(ctx context.Context, what, path string) (d *projectDir, err 
 func openProject(ctx context.Context, what, path string) (*projectDir, fs.Project, error) {
 	d, err := openProjectDir(ctx, what, path)
 	if err != nil {
-		return nil, fs.Project{}, err
+		return nil, fs.Project{}, addKnownProjects(ctx, path, err)
 	}
 	p, ok := d.projectAtTop()
 	if !ok {
 		err = d.explainNoProject(ctx)
 	}
 	return d, p, err
+}
+
+// addKnownProjects names the projects in err, if path leads to nothing in a mount.
+func addKnownProjects(ctx context.Context, path string, err error) error {
+	var f *cli.Failure
+	if errors.As(err, &f) && (errors.Is(err, unix.ENOENT) || errors.Is(err, daemon.ErrNotMounted)) {
+		mount, _, _ := daemon.MountOf(path)
+		if all, _ := findProjects(ctx, target.Volume{Point: mount}, nil); len(all) > 0 {
+			f.Remedy = suggestProject(path, all)
+		}
+	}
+	return err
+}
+
+// suggestProject returns the remedy for a name that leads to no project. The name may be a label,
+// an id, or the last part of a path.
+func suggestProject(name string, all []listedProject) string {
+	var paths []string
+	for _, p := range all {
+		if p.Path == "" {
+			continue
+		}
+		if slices.Contains([]string{p.Label, p.ID.String(), filepath.Base(p.Path)}, name) {
+			name = p.Path
+		}
+		paths = append(paths, p.Path)
+	}
+	return "give the directory of a project: " + cli.SuggestName(name, paths)
 }
 
 func (d *projectDir) ino() lcfs.Ino { return d.request.Project.Dir }

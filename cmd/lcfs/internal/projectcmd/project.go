@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 )
@@ -28,14 +27,13 @@ across it, and copies other directories.
 
 Run these commands as the user who has mounted the volume. To change projects, the mount's key needs the right to
 manage them. The key that made the volume has it, and 'lcfs key add --projects' gives it.`
-	// The options are no settings: the masters' "replicas" in the configuration must not count.
-	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.ResolvePaths(cmd, nil) }
 	cmd.AddCommand(projectCreateCommand(), projectSetCommand(), projectListCommand(), projectDeleteCommand())
 	return cmd
 }
 
 // projectOptions holds the options and the outputs of a command that changes a project.
 type projectOptions struct {
+	cmd         *cobra.Command
 	change      fs.ProjectChange
 	yes, asJSON bool
 	out, warn   io.Writer
@@ -45,10 +43,11 @@ type projectOptions struct {
 func (o *projectOptions) completeCommand(cmd *cobra.Command, run func(context.Context, string) error) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = cli.ExactArgs(1, "one DIR"), cli.CompleteDir
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		o.out, o.warn = cmd.OutOrStdout(), cmd.ErrOrStderr()
+		o.cmd, o.out, o.warn = cmd, cmd.OutOrStdout(), cmd.ErrOrStderr()
 		return run(cmd.Context(), args[0])
 	}
 	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print the project as JSON")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
@@ -66,7 +65,6 @@ until you remove it. If the command is killed, no file is lost: run it again.`,
   lcfs project create /mnt/team/contracts --replicas 3 --yes`,
 	}, o.createProject)
 	declareRuleFlags(cmd, &o.change)
-	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
@@ -126,6 +124,9 @@ func (o *projectOptions) createProject(ctx context.Context, path string) error {
 func (o *projectOptions) changeProject(ctx context.Context, path string) error {
 	dir, p, err := openProject(ctx, "change the project "+cli.Escape(path), path)
 	if err == nil {
+		err = o.confirmChange(dir, p, o.change)
+	}
+	if err == nil {
 		p, err = dir.changeProject(ctx, p.ID, o.change)
 	}
 	if err != nil {
@@ -136,6 +137,9 @@ func (o *projectOptions) changeProject(ctx context.Context, path string) error {
 
 func (o *projectOptions) deleteProject(ctx context.Context, path string) error {
 	dir, p, err := openProject(ctx, "delete the project "+cli.Escape(path), path)
+	if err == nil {
+		err = o.confirmChange(dir, p, fs.ProjectChange{Replicas: new(int)})
+	}
 	if err == nil {
 		err = dir.deleteProject(ctx, p.ID)
 	}

@@ -28,10 +28,14 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 		Example: "  lcfs backup /mnt/elsewhere/lcfs.backup\n  lcfs backup | ssh host 'cat > lcfs.backup'",
 		Args:    cli.ArgsBetween(0, 1, "at most one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			what, place := "back up", "/proc/self/fd/1"
+			what, place, saved := "back up", "/proc/self/fd/1", "the standard output"
 			store := func(write func(io.Writer) error) error { return write(cmd.OutOrStdout()) }
 			if len(args) == 1 {
-				what, place = "back up to "+args[0], filepath.Dir(args[0])
+				what, place, saved = "back up to "+args[0], filepath.Dir(args[0]), "the file "+args[0]
+				if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
+					return cli.Fail(what, errors.New("it is a directory"),
+						"name a FILE for the masters' metadata; 'lcfs snapshot create' keeps the present state of your files")
+				}
 				store = func(write func(io.Writer) error) error { return cli.WithoutPath(disk.Rewrite(args[0], write)) }
 			}
 			c, done, err := a.DialLocal()
@@ -57,6 +61,8 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 			case unheld != "":
 				cmd.PrintErrf("lcfs: the backup is saved, but the cluster may erase chunks that it needs: %s; "+
 					"repeat it when that has changed\n", cli.Escape(unheld))
+			default:
+				cli.PrintSuccess(cmd, "The backup of the masters is in %s. It has no contents of files.", saved)
 			}
 			return nil
 		},

@@ -32,7 +32,7 @@ func masterCommand() *cobra.Command {
 of a cluster with --init, and further masters with --join and a token of role master. Later starts need neither.
 
 If a master has lost its data, never use --init: that makes another, empty cluster. If other masters run, remove the
-lost master there with 'lcfs drain', and let it join again under another name. If it was the only master, 'lcfs
+lost master there with 'lcfs server remove', and let it join again under another name. If it was the only master, 'lcfs
 restore' recreates it from a backup.`,
 		Example: `  lcfs master --init --data-dir /var/lib/lcfs/master
   lcfs master --join - --id master-2 --data-dir /var/lib/lcfs/master`,

@@ -45,15 +45,16 @@ not delete it. Make sure that none of the old masters still runs.`,
 				c.Dir = cmp.Or(settings.ServiceDir(cmd), c.Dir)
 			}
 			what := "restore " + args[0]
+			f, err := openBackup(args[0])
+			if err != nil {
+				return cli.Fail(what, cli.WithoutPath(err),
+					"give a file of 'lcfs backup'; your own files come back with 'lcfs restore-files PATH --from WHEN', a key with 'lcfs key restore'")
+			}
+			defer f.Close()
 			owners, seen, err := loadOwnerKeys(cmd.Context(), stateDir, key)
 			if err != nil {
 				return err
 			}
-			f, err := os.Open(args[0])
-			if err != nil {
-				return cli.Fail(what, cli.WithoutPath(err), "")
-			}
-			defer f.Close()
 			for i, owner := range owners {
 				c.Keyring = seen[i]
 				if _, err = f.Seek(0, io.SeekStart); err == nil {
@@ -88,6 +89,24 @@ not delete it. Make sure that none of the old masters still runs.`,
 	f.StringVar(&id, "id", "master-1", "name of the master")
 	f.StringVar(&c.Dir, "data-dir", settings.DefaultDataDir()+"/master", "empty directory for the master; the master's data-dir in the configuration file replaces the default")
 	return cmd
+}
+
+// openBackup opens a file, unless its first bytes show that it is no backup.
+func openBackup(path string) (*os.File, error) {
+	const magic = "age-encryption.org/"
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	head, err := io.ReadAll(io.LimitReader(f, int64(len(magic))))
+	if err == nil && string(head) != magic {
+		err = errors.New("this is no backup of masters, or its beginning is damaged")
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }
 
 // loadOwnerKey reads a volume.key, or opens a recovery copy.

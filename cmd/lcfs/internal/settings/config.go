@@ -26,11 +26,34 @@ var CommandLineOnly = map[string]bool{
 	"ready-fd": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true,
 }
 
-// Configure sets each flag that is not on the command line from the environment or the
+// services are the commands whose flags describe a process.
+var services = []string{"mount", "master", "chunkserver", "csi"}
+
+// sharedSettings mean the same for every command.
+var sharedSettings = []string{"data-dir", "state-dir", "master", "verbose"}
+
+// ownSettings lists the further settings of commands that are no services.
+var ownSettings = map[string][]string{
+	"events":        {"since", "follow"},
+	"restore":       {"id", "key"},
+	"restore-files": {"from", "dry-run", "yes", "snapshots"},
+}
+
+// IsSetting reports whether the environment and the configuration file may set a flag of cmd. A
+// flag that decides one action is no setting: a mount's read-only must not limit a new key.
+func IsSetting(cmd *cobra.Command, flag string) bool {
+	name := cli.NameOf(cmd)
+	if slices.Contains(services, name) {
+		return !CommandLineOnly[flag]
+	}
+	return slices.Contains(sharedSettings, flag) || slices.Contains(ownSettings[name], flag)
+}
+
+// Configure sets each setting that is not on the command line from the environment or the
 // configuration file, and resolves the paths among the flags.
 func Configure(cmd *cobra.Command) error {
 	settings := false
-	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { settings = settings || !CommandLineOnly[f.Name] })
+	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { settings = settings || IsSetting(cmd, f.Name) })
 	if !settings { // a broken file must not prevent unmounting
 		return ResolvePaths(cmd, nil)
 	}
@@ -40,7 +63,7 @@ func Configure(cmd *cobra.Command) error {
 	}
 	fileOf := map[string]string{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if err != nil || f.Changed || CommandLineOnly[f.Name] {
+		if err != nil || f.Changed || !IsSetting(cmd, f.Name) {
 			return
 		}
 		name := "LCFS_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
@@ -153,7 +176,7 @@ func checkSettings(path, where string, values map[string]any, commands []*cobra.
 	known := map[string]bool{}
 	for _, c := range commands {
 		for _, flags := range []*pflag.FlagSet{c.Flags(), c.InheritedFlags()} {
-			flags.VisitAll(func(f *pflag.Flag) { known[f.Name] = !CommandLineOnly[f.Name] })
+			flags.VisitAll(func(f *pflag.Flag) { known[f.Name] = known[f.Name] || IsSetting(c, f.Name) })
 		}
 	}
 	maps.DeleteFunc(known, func(_ string, setting bool) bool { return !setting })
@@ -163,7 +186,7 @@ func checkSettings(path, where string, values map[string]any, commands []*cobra.
 		}
 		f := &cli.Failure{What: path, Why: fmt.Sprintf("unknown setting %q%s", key, where),
 			Remedy: "remove it, or see the options in 'lcfs COMMAND --help'", Status: cli.ExitFailure}
-		if meant := cli.NearestWord(key, slices.Collect(maps.Keys(known))); meant != "" {
+		if meant := cli.NearestWord(key, slices.Sorted(maps.Keys(known))); meant != "" {
 			f.Remedy = fmt.Sprintf("did you mean %q?", meant)
 		}
 		return f

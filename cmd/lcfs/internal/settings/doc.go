@@ -2,6 +2,6 @@
 // LCFS_KEY, else in the configuration file. It also knows the default directories, the settings
 // that this machine's services run with, and /etc/fstab.
 //
-// Every flag is a setting, unless CommandLineOnly names it. Configure refuses an unknown key or a
-// relative path in the file, so that a typing error never selects other data.
+// IsSetting says which flags are settings. Configure refuses an unknown key or a relative path in
+// the file, so that a typing error never selects other data.
 package settings

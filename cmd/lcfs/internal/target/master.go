@@ -44,6 +44,21 @@ type Master struct {
 // it.
 func MasterIn(cmd *cobra.Command, dataDir string) *Master { return &Master{cmd: cmd, dataDir: dataDir} }
 
+// MasterOfFlags returns the master that cmd would ask with its present flags. mount, if not empty,
+// stands for --mount.
+func MasterOfFlags(cmd *cobra.Command, mount string) (*Master, error) {
+	flag := func(name string) string {
+		value, _ := cmd.Flags().GetString(name) // empty if cmd lacks the flag
+		return value
+	}
+	a := &Master{cmd: cmd, dataDir: cmp.Or(flag("data-dir"), settings.DefaultDataDir()), stateDir: flag("state-dir"),
+		Mount: cmp.Or(mount, flag("mount"))}
+	if cmd.Flags().Changed("master") {
+		a.masters, _ = cmd.Flags().GetStringSlice("master")
+	}
+	return a, a.chooseCluster(cmd)
+}
+
 // DeclareFlags adds --data-dir and --mount, and makes cmd choose its cluster before it runs.
 func (a *Master) DeclareFlags(cmd *cobra.Command) {
 	a.cmd = cmd
@@ -221,13 +236,36 @@ func (a *Master) Status(ctx context.Context) (b []byte, err error) {
 	return b, err
 }
 
-// HasLeader reports whether the master knows of a leader.
-func (a *Master) HasLeader(ctx context.Context) bool {
+// FetchCluster returns the decoded status.
+func (a *Master) FetchCluster(ctx context.Context) (s status.Cluster, err error) {
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
-	var s status.Cluster
 	b, err := a.Status(ctx)
-	return err == nil && json.Unmarshal(b, &s) == nil && s.Leader() != ""
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	}
+	return s, err
+}
+
+// ListSnapshotNames returns the names of the snapshots, the oldest first and temporary ones last.
+func (a *Master) ListSnapshotNames(ctx context.Context) (names []string, err error) {
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	var r *wire.ListSnapshotsReply
+	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
+		return err
+	})
+	for _, s := range slices.Concat(r.GetSnapshots().GetSnapshots(), r.GetSnapshots().GetTemporary()) {
+		names = append(names, s.Name)
+	}
+	return names, err
+}
+
+// HasLeader reports whether the master knows of a leader.
+func (a *Master) HasLeader(ctx context.Context) bool {
+	s, err := a.FetchCluster(ctx)
+	return err == nil && s.Leader() != ""
 }
 
 // CreateToken gets a token through the control socket of a master on this machine. The error has

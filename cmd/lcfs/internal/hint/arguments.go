@@ -1,0 +1,120 @@
+package hint
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/units"
+)
+
+// credential matches a token or an invitation, also one that has lost its beginning.
+var credential = regexp.MustCompile(`lcfs(invite)?\d-[^/]*$|[a-z2-7]{64}`)
+
+// explainArguments adds to f the arguments that cmd got, and their right form.
+func explainArguments(f *cli.Failure, cmd *cobra.Command, line []string) {
+	args, name := cmd.Flags().Args(), cli.NameOf(cmd)
+	f.Why += ", and got " + describeArguments(args)
+	advice := suggestForArguments(cmd, line)
+	surplus := false
+	for n := range min(len(args), 3) {
+		surplus = surplus || cmd.ValidateArgs(args[:n]) == nil
+	}
+	switch example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n"); {
+	case advice != "":
+		f.Remedy = advice
+	case surplus && surplusAdvice[name] != "":
+		f.Remedy = surplusAdvice[name]
+	case surplus && cmd.Flag("mount") != nil && slices.ContainsFunc(args, isDir):
+		f.Remedy = "write " + quoteUsage(cmd) + "; --mount PATH chooses among several volumes"
+	case !surplus && missingAdvice[name] != "":
+		f.Remedy = missingAdvice[name] + "; or, for example: " + example
+	case example != "":
+		f.Remedy = "for example: " + example
+	}
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// describeArguments quotes the first arguments. It stops at a token, whose rest may follow.
+func describeArguments(args []string) string {
+	var shown []string
+	for i, arg := range args {
+		if credential.MatchString(arg) {
+			shown = append(shown, "a token")
+			break
+		} else if i == 4 {
+			shown = append(shown, "more")
+			break
+		}
+		shown = append(shown, cli.QuoteAll([]string{arg})...)
+	}
+	return cmp.Or(strings.Join(shown, ", "), "none")
+}
+
+// explainMisreadArgument adds advice to the failure of a command that took a word for a path or a
+// name, as in "mount list" and "status json".
+func explainMisreadArgument(f *cli.Failure, cmd *cobra.Command, line []string) {
+	args := cmd.Flags().Args()
+	if len(args) != 1 || strings.ContainsAny(args[0], "/=") || !strings.Contains(f.What+f.Why, args[0]) {
+		return
+	}
+	if _, err := os.Lstat(args[0]); err == nil {
+		return
+	}
+	if advice := suggestForArguments(cmd, line); advice != "" {
+		f.Remedy = strings.TrimPrefix(f.Remedy+"; "+advice, "; ")
+	}
+}
+
+// suggestForArguments returns the remedy for an argument that should be an option, the value of a
+// switch or part of a command, or "".
+func suggestForArguments(cmd *cobra.Command, line []string) string {
+	args := cmd.Flags().Args()
+	switch {
+	case len(args) == 0:
+		return ""
+	case slices.ContainsFunc(args, credential.MatchString) && cmd.Flag("join") != nil:
+		return "write --join - and paste the token, or --join @FILE"
+	}
+	return cmp.Or(suggestJoinedValue(cmd, line), suggestForWord(cmd, args[0]), suggestDashes(cmd, args))
+}
+
+// suggestJoinedValue returns the remedy for a switch with a separate value, or "".
+func suggestJoinedValue(cmd *cobra.Command, line []string) string {
+	for i := 1; i < len(line); i++ {
+		name, long := strings.CutPrefix(line[i-1], "--")
+		_, isSwitch := units.ParseSwitch(line[i])
+		if f := cmd.Flag(name); long && f != nil && f.NoOptDefVal != "" && (isSwitch || line[i] == "own") {
+			return "write --" + name + "=" + line[i]
+		}
+	}
+	return ""
+}
+
+// suggestDashes returns the remedy for an option without its dashes, or "".
+func suggestDashes(cmd *cobra.Command, args []string) string {
+	for _, arg := range args {
+		name := parseOptionName(arg)
+		if name != arg || name == "ro" || name == "readonly" {
+			name = findOption(cmd, name)
+		}
+		f := cmd.Flag(name)
+		if f == nil || f.Hidden {
+			continue
+		}
+		if _, value, ok := strings.Cut(arg, "="); ok && !credential.MatchString(value) {
+			name += "=" + cli.QuoteForShell(value)
+		}
+		return "write --" + name + ", with two dashes"
+	}
+	return ""
+}

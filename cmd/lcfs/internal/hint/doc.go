@@ -1,0 +1,7 @@
+// Package hint helps a person who guesses a command line. It gives the commands their aliases, and
+// adds to a refusal the command, the option or the argument that was probably meant.
+//
+// Only aliases run. All guesses happen after a command has ended, and change only its message.
+// They follow from the tree of commands, and from the tables of other systems' words in words.go
+// and options_words.go.
+package hint

@@ -1,0 +1,113 @@
+package hint
+
+const removeWords = "remove delete rm del destroy drop erase forget purge prune revoke kick evict unset clear"
+
+// synonyms has, for a word of a command or of foreignCommands, the words that may stand for it.
+var synonyms = map[string]string{
+	"create":   "add new make mk take init generate gen issue bootstrap setup save",
+	"add":      "new grant allow authorize",
+	"remove":   removeWords,
+	"delete":   removeWords,
+	"revoke":   removeWords + " cancel expire invalidate",
+	"list":     "ls show get view print display describe inspect info status usage report tree",
+	"show":     "get info print public pubkey id fingerprint",
+	"set":      "change update edit modify resize",
+	"rename":   "mv move label relabel",
+	"diff":     "compare changes",
+	"schedule": "policy retention auto cron enable disable on off set config",
+	"rotate":   "renew rekey change replace regenerate",
+	"replace":  "rotate renew regenerate reset",
+	"recovery": "backup export save dump paper",
+	"restore":  "recover import load",
+	"invite":   "share invitation enroll enrol",
+	"join":     "connect attach register",
+	"leave":    "reset quit exit uninstall",
+	"start":    "stop restart reload run up down enable disable shutdown kill serve",
+
+	"snapshot":    "snap checkpoint",
+	"project":     "quota dataset subvolume subvol limit setquota",
+	"key":         "user member client auth access laptop device identity keyring",
+	"server":      "node host machine peer osd mon mds brick master chunkserver agent worker",
+	"cluster":     "swarm",
+	"volume":      "vol fs filesystem pool repo",
+	"authority":   "ca cert certificate tls pki",
+	"config":      "conf configure configuration setting option property",
+	"chunkserver": "agent worker chunk storage datanode",
+	"status":      "health healthcheck state stat ps top ping doctor summary overview iostat",
+	"events":      "event log history journal audit tail watch",
+	"dashboard":   "ui web webui gui console page monitor",
+	"drain":       "decommission evacuate cordon retire out offline",
+	"umount":      "unmount detach eject disconnect lock close",
+	"mount":       "attach open unlock",
+	"verify":      "fsck validate checksum",
+	"clone":       "cp copy duplicate reflink",
+	"sync":        "flush fsync commit",
+	"info":        "inspect describe fileinfo locate where stat",
+	"backup":      "dump export",
+}
+
+// Advice that several tables give.
+const (
+	aboutRestoring = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
+	aboutJoining   = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
+	aboutPasswords = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
+	aboutRetention = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
+	aboutLeaving   = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
+	aboutStatus    = "'lcfs status' shows servers, mounts, space and health"
+	aboutQuotas    = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
+)
+
+// foreignCommands has what users of restic, zfs, ceph, k3s, docker, JuiceFS, gocryptfs and
+// systemctl type. Commas separate phrases. The two words of a phrase may come in either order.
+var foreignCommands = []struct{ phrases, advice string }{
+	{"server|cluster|volume|mount|disk|session list|status, df|du|space|usage|capacity|sessions|" +
+		"servers|nodes|masters|chunkservers|machines|hosts|peers|mounts|volumes|disks|leader, " +
+		"cluster server|members, drain|authority status|list", aboutStatus},
+	{"list|ls|show", aboutStatus + "; see also 'lcfs snapshot list', 'lcfs key list', 'lcfs project list' and 'lcfs token list'"},
+	{"snapshots", "did you mean 'lcfs snapshot list'?"},
+	{"keys|users|members|clients", "did you mean 'lcfs key list'?"},
+	{"projects|quotas", "did you mean 'lcfs project list'?"},
+	{"tokens", "did you mean 'lcfs token list'?"},
+	{"whoami", "did you mean 'lcfs key show'?"},
+	{"keygen", "did you mean 'lcfs key create'?"},
+	{"join|get|cluster token", "did you mean 'lcfs token create'?"},
+	{"help|man|manual|?|commands|docs", "see 'lcfs --help', or 'lcfs help COMMAND'"},
+	{"completion|autocomplete", "'lcfs completion bash' prints the script for that shell"},
+	{"init|setup|install|bootstrap|mkfs|volume, volume create",
+		"'lcfs mount DIR' makes a volume on this machine, and 'lcfs cluster create' a cluster of several"},
+	{"master init", "'lcfs cluster create' sets up the services, and 'lcfs master --init' runs a first master by hand"},
+	{"join|login, server add|create|join, cluster add|invite|expand|grow", aboutJoining},
+	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe, volume remove, " +
+		"node|machine|host remove, server leave", aboutLeaving},
+	{"server replace", "'lcfs cluster remove NAME' takes the old machine out, and 'lcfs cluster join' adds the new one"},
+	{"disk, disk add|remove|replace", "the disks of a server are the option --disk of 'lcfs chunkserver' and 'lcfs cluster join'"},
+	{"start|service|daemon, server|cluster start",
+		"systemctl starts and stops lcfs-master and lcfs-chunkserver, which run 'lcfs master' and 'lcfs chunkserver'; a mount has 'lcfs mount' and 'lcfs umount'"},
+	{"upgrade|update|remount, cluster|server upgrade, self update",
+		"install the new package and restart the servers one by one; 'lcfs mount --replace DIR' renews a running mount"},
+	{"rollback|revert|undo|undelete|recover|trash, snapshot restore|rollback|revert", aboutRestoring},
+	{"snapshot mount|browse|clone|send|export|cat",
+		"each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"},
+	{"forget|prune|expire, snapshot prune|expire|keep|cleanup", aboutRetention},
+	{"snapshot rename|tag|hold", "a snapshot keeps its name; 'lcfs snapshot create NAME' takes one that stays"},
+	{"quota, project quota", aboutQuotas},
+	{"project rename", "mv renames a project, and 'lcfs project set DIR --label TEXT' changes its label"},
+	{"config|get|unset, config list|set, cluster|volume config|set",
+		"'lcfs set' shows the cluster's settings, and 'lcfs set KEY=VALUE' changes one"},
+	{"replicas|replication|copies|setgoal|scale", "'lcfs set replicas=3' chooses the number of copies"},
+	{"balance|rebalance|balancer", "the cluster balances by itself; 'lcfs set balance=fast' hurries it"},
+	{"coding|erasure|ec, coding|erasure|ec enable", "'lcfs set coding=on' turns erasure coding on"},
+	{"check", "'lcfs verify PATH' checks files, 'lcfs scrub' all disks, and 'lcfs status' shows the health"},
+	{"repair|heal|fix|resilver|rebuild", "the cluster repairs by itself: 'lcfs status' shows the progress, and 'lcfs scrub' finds damage"},
+	{"scrub start|status|cancel", "'lcfs scrub' alone starts a scrub, and shows its progress"},
+	{"gc|compact|trim|cleanup|clean|vacuum", "the cluster frees space by itself; 'lcfs snapshot list' shows what snapshots keep"},
+	{"passwd|password|passphrase, key|change passwd|password|passphrase", aboutPasswords},
+	{"key recover", "'lcfs key recovery' makes a copy of the key, and 'lcfs key restore FILE' puts it back"},
+	{"backup create|now|start", "write 'lcfs backup FILE'"},
+	{"backup restore", "'lcfs restore FILE' brings back the masters; " + aboutRestoring},
+	{"backups, backup list", "'lcfs status' shows the newest backups, and 'lcfs backup FILE' makes one"},
+	{"cat|put|upload|download|mkdir|find|touch|rmr|encrypt|decrypt|send|receive",
+		"'lcfs mount DIR' gives an ordinary directory, which encrypts its files; use cp, cat and the like there"},
+	{"metrics|prometheus", "servers have /metrics at their --http address, mounts with 'lcfs mount --metrics ADDRESS'"},
+	{"gateway|s3|nfs|smb|webdav", "other programs serve these protocols from a directory of 'lcfs mount'; see docs/gateways"},
+}
