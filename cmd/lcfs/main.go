@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -28,7 +27,7 @@ import (
 var version string
 
 func main() {
-	cli.Stamp = version
+	cli.SetVersion(version)
 	process.DisableCoreDumps()
 	process.LimitMemory()
 	if filepath.Base(os.Args[0]) == mountcmd.GeneratorName {
@@ -71,19 +70,10 @@ state-dir and master from there. An option on the command line overrides both.`
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.Configure(cmd) }
 	c.AddCommand(slices.Concat(mountcmd.Commands(), servercmd.Commands(newRootCommand), admincmd.Commands(),
 		projectcmd.Commands(), filecmd.Commands(), keycmd.Commands())...)
-	c.AddCommand(manualCommand(), versionCommand())
+	c.AddCommand(manualCommand(), cli.VersionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)
 	hint.Install(c)
 	complete.Install(c)
 	return c
-}
-
-func versionCommand() *cobra.Command {
-	return &cobra.Command{Use: "version", Short: "Print the version", Args: cli.ExactArgs(0, "no arguments"),
-		Example: "  lcfs version",
-		RunE: func(c *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(c.OutOrStdout(), "lcfs "+cli.Version())
-			return err
-		}}
 }

@@ -90,7 +90,8 @@ func (h *home) answerQuestions(t *testing.T) {
 		"project create @/mnt/docs --replicas 2", "project set @/mnt/docs --replicas 1",
 		"set replicas=1", "set backup-every=0", "snapshot schedule off", "snapshot delete monday"} {
 		for _, answer := range []string{"n\n", "y\ny\n"} {
-			if said, ok := h.runAndType(t, line, answer); ok != (answer[0] == 'y') || !strings.Contains(said, question) {
+			said, ok := h.runAndType(t, line, answer)
+			if ok != (answer[0] == 'y') || !strings.Contains(said, question) {
 				t.Errorf("lcfs %s, answered with %q: success is %v after %q", line, answer, ok, said)
 			}
 		}

@@ -32,20 +32,28 @@ var times = map[string]time.Duration{
 }
 
 // Settings returns all settings of the cluster by name.
-func (l *Leader) Settings() map[string]string {
-	s := l.Term.Cluster().Settings
+func (l *Leader) Settings() (values map[string]string) {
+	l.Term.View(func(v *state.View) { values = ReadSettings(v) })
+	return values
+}
+
+// ReadSettings is Settings for any master. A master that has no state yet has no settings.
+func ReadSettings(v *state.View) map[string]string {
+	c, ok := v.Cluster()
+	if !ok {
+		return map[string]string{}
+	}
+	s := c.Settings
 	values := map[string]string{"replicas": fmt.Sprint(s.Replicas), "min-replicas": fmt.Sprint(s.MinReplicas),
 		"erase-after": time.Duration(s.EraseAfter).String()}
-	l.Term.View(func(v *state.View) {
-		for name, allowed := range options {
-			if values[name] = v.Option(name); values[name] == "" {
-				values[name] = allowed[0]
-			}
+	for name, allowed := range options {
+		if values[name] = v.Option(name); values[name] == "" {
+			values[name] = allowed[0]
 		}
-		for name, otherwise := range times {
-			values[name] = v.TimeOption(name, otherwise).String()
-		}
-	})
+	}
+	for name, otherwise := range times {
+		values[name] = v.TimeOption(name, otherwise).String()
+	}
 	return values
 }
 
@@ -130,13 +138,13 @@ func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 
 // checkChange refuses a change that the masters or the disks do not allow.
 func (l *Leader) checkChange(next *settingsChange) error {
-	coding, version := next.options[replicas.OptionCoding], state.WithSnapshots
+	coding, version, release := next.options[replicas.OptionCoding], state.WithSnapshots, "0.2"
 	if coding == "on" {
-		version = state.WithShards
+		version, release = state.WithShards, "0.3"
 	}
 	if len(next.options) > 0 && !l.Term.ClusterReaches(version) {
-		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s is of an older release, or does not answer",
-			l.Term.OlderMaster())
+		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s runs an lcfs older than %s, or does not answer",
+			l.Term.OlderMaster(), release)
 	}
 	// A code stands for one value of replicas: with another value, shards become replicas first.
 	uncodes := coding == "off" || next.settings.Replicas != l.Term.Cluster().Settings.Replicas

@@ -37,7 +37,7 @@ Run this on a master.`,
 		Example: "  lcfs authority replace\n  lcfs authority replace --force --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what, again = "replace the authority",
-				"run the command again to resume; --force leaves out the servers and mounts that it waits for, such as mounts of an older lcfs"
+				"run the command again to resume; --force leaves out the servers and mounts that it waits for, such as mounts of lcfs 0.1"
 			c, done, err := a.DialLocal()
 			if err != nil {
 				return err

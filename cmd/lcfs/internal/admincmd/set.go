@@ -56,7 +56,7 @@ func setCommand() *cobra.Command {
 				announceCoding(ctx, cmd.OutOrStdout(), c, values, r.Values)
 				return nil
 			case len(r.Values) == 0:
-				return cli.Fail("show the settings", errors.New("the master is of an older release"), "run this version of lcfs on it")
+				return cli.Fail("show the settings", errors.New("the master runs lcfs 0.1"), "run this version of lcfs on it")
 			}
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, s := range settings.OfCluster {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -9,14 +8,11 @@ import (
 	"lcfs/internal/version"
 )
 
-// Stamp is replaced by SetVersion.
-var Stamp string
-
 // SetVersion passes on the version that the linker has given to package main, or "". Call it first.
 func SetVersion(stamp string) { version.Stamp = stamp }
 
 // Version returns the version of this program, as one word.
-func Version() string { return cmp.Or(Stamp, version.Current()) }
+func Version() string { return version.Current() }
 
 // VersionCommand returns 'lcfs version'. Scripts take the second word of its output.
 func VersionCommand() *cobra.Command {

@@ -52,7 +52,7 @@ func syncOtherUsersMount(path, mount string) error {
 	case errors.Is(err, unix.ENOTCONN):
 		return target.ExplainNoProcess(path, daemon.Request{Mount: mount}, daemon.ErrNoAnswer)
 	case lcfs.KindOf(err) == lcfs.Unsupported:
-		return cli.Fail("sync "+path, errors.New("the process behind the mount is of an older release"),
+		return cli.Fail("sync "+path, errors.New("the process behind the mount runs lcfs 0.1"),
 			"become the user who has mounted it, or have it mounted again")
 	}
 	return cli.Fail("sync "+path, cli.WithoutPath(err), "for details, run this as the user who mounted it")

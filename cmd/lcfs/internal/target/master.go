@@ -283,7 +283,7 @@ func (a *Master) CreateToken(ctx context.Context, role lcfs.Role, ttl time.Durat
 	err = wire.FromStatus(err)
 	if role == lcfs.RoleMachine && lcfs.KindOf(err) == lcfs.Invalid && pki.CheckTokenLimits(ttl, int(uses)) == nil ||
 		err == nil && uses > max(reply.Uses, 1) {
-		return "", cli.Fail(what, errors.New("a master is of an older release, whose tokens are for one role and one use"),
+		return "", cli.Fail(what, errors.New("a master runs lcfs 0.2 or older, whose tokens are for one role and one use"),
 			"upgrade the masters, or give --role and no --uses")
 	}
 	return reply.GetToken(), cli.Fail(what, err, "")
