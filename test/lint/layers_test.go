@@ -24,7 +24,7 @@ var layers = []struct {
 }{
 	{folders: []string{"test"}},
 	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
-	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd"), sealed: true},
+	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "hint", "complete"), sealed: true},
 	{folders: commandFolders("target")},
 	{folders: commandFolders("membership")},
 	{folders: commandFolders("settings", "process"), sealed: true},
@@ -35,11 +35,12 @@ var layers = []struct {
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
 	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
-	{folders: []string{"pkg/keys", "internal/status", "internal/keydir"}},
+	{folders: []string{"pkg/keys", "internal/status", "internal/keydir", "internal/rundir"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units", "internal/version"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units",
+		"internal/version"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {
