@@ -87,11 +87,14 @@ func Execute(ctx context.Context, root *cobra.Command, line []string) (*cobra.Co
 	case errors.As(err, &unknown):
 		explainUnknownOption(f, cmd, line, unknown)
 	case errors.As(err, &invalid):
-		f.Remedy = cmp.Or(suggestTwoDashes(cmd, line), f.Remedy)
+		f.Remedy = cmp.Or(suggestTwoDashes(cmd, line), suggestForList(cmd, invalid), f.Remedy)
 	case errors.Is(err, cli.ErrArgumentCount):
 		explainArguments(f, cmd, line)
 	case f.Status == cli.ExitFailure:
 		explainMisreadArgument(f, cmd, line)
+		if cmd.HasAlias(cmd.CalledAs()) { // the help has the command under its own name
+			f.What += " (" + cmd.CommandPath() + ")"
+		}
 	}
 	return cmd, err
 }

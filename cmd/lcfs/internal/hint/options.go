@@ -61,6 +61,22 @@ func suggestTwoDashes(cmd *cobra.Command, line []string) string {
 	return ""
 }
 
+// suggestForList returns the remedy for a misspelt name in the list of mount's -o, or "".
+func suggestForList(cmd *cobra.Command, err *pflag.InvalidValueError) string {
+	if err.GetFlag().Name != "options" {
+		return ""
+	}
+	for option := range strings.SplitSeq(err.GetValue(), ",") {
+		name := parseOptionName(option)
+		// the command has failed already, so trying an option does no harm
+		if meant := findOption(cmd, name); meant != "" && meant != name && settings.IsSetting(cmd, meant) &&
+			err.GetFlag().Value.Set(option) != nil {
+			return "did you mean " + meant + "?"
+		}
+	}
+	return ""
+}
+
 func findOptionAdvice(command, name string) string {
 	for _, row := range optionAdvice {
 		if slices.Contains(strings.Split(row.commands, ","), command) && hasWord(row.names, name) {
@@ -84,8 +100,8 @@ func findOption(cmd *cobra.Command, name string) string {
 			return row.option
 		}
 	}
-	if rest, negated := strings.CutPrefix(name, "no-"); negated && rest == "snapshots" && slices.Contains(all, rest) {
-		return rest + "=off"
+	if rest, negated := strings.CutPrefix(name, "no-"); negated && offValues[rest] != "" && slices.Contains(all, rest) {
+		return rest + "=" + offValues[rest]
 	}
 	best, most := "", 0
 	for _, option := range all {

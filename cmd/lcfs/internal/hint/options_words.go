@@ -6,7 +6,7 @@ var optionSynonyms = []struct{ option, names string }{
 	{"json", "j format output o yaml"},
 	{"read-only", "r ro"},
 	{"foreground", "fg no-daemon nodaemon"},
-	{"follow", "w watch tail"},
+	{"follow", "F w watch tail"},
 	{"force", "f yes y"},
 	{"yes", "f force assume-yes confirm no-confirm noconfirm non-interactive batch"},
 	{"dry-run", "preview simulate noop check"},
@@ -23,23 +23,27 @@ var optionSynonyms = []struct{ option, names string }{
 	{"id", "name node-name hostname"},
 	{"from", "s snapshot at time date when since before"},
 	{"since", "n from after last lines limit"},
-	{"join", "t token token-file invite invitation"},
+	{"join", "t token token-file invite invitation peer peers"},
 	{"init", "cluster-init bootstrap new create"},
 	{"listen", "p port bind address addr"},
 	{"address", "ip listen bind advertise advertise-addr node-ip host"},
 	{"master", "H server servers host url address addr endpoint remote cluster"},
 	{"disk", "d data-dir data dir path device storage"},
+	{"mount", "volume cluster path mountpoint mount-point"},
 	{"data-dir", "repo dir path directory storage disk"},
-	{"mount", "volume cluster mountpoint mount-point"},
 	{"zone", "rack region site failure-domain"},
 	{"memory-limit", "cache cache-size buffer-size max-memory"},
 	{"map-user", "uid user owner"},
 	{"map-group", "gid group"},
 	{"keys-from", "key key-file keyfile identity"},
 	{"key", "key-file keyfile identity recovery"},
+	{"allow-other", "allow-root"},
 	{"wait", "timeout"},
 	{"endpoint", "socket"},
 }
+
+// offValues has the value that stands for --no-OPTION.
+var offValues = map[string]string{"snapshots": "off", "quota": "none", "files": "none"}
 
 // argumentNames are the options that other programs have where lcfs takes an argument.
 const argumentNames = "name n m message tag label id path dir directory file f output out o to from target dest source src " +
@@ -69,6 +73,11 @@ var optionAdvice = []struct{ commands, names, advice string }{
 	{"umount", "all a", "run 'lcfs umount MOUNTPOINT' for each mount"},
 	{"status,events,snapshot list,key list,project list,token list", "all a long l detail wide",
 		"leave it out: the command shows all, and --json has more details"},
+	{"mount", "snapshot at", aboutBrowsing},
+	{"mount", "log log-file logfile", "with -f, a mount stays in the foreground and logs to stderr"},
+	{"drain", "cancel stop abort undo", aboutUndraining},
+	{"project delete", "r rf recursive purge", "the files stay; 'rm -r DIR' removes a project with its files"},
+	{"restore-files", "overwrite delete", "leave it out: the old file comes back, and the present one stays beside it"},
 	{"mount", "quota size", aboutQuotas},
 	{"master,chunkserver", "daemon background detach foreground f", "a server stays in the foreground; 'lcfs cluster' sets up services"},
 	{"umount", "f force l lazy z", "leave it out: 'lcfs umount' removes a dead mount, too; 'umount -l' detaches a busy one"},

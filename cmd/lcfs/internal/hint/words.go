@@ -48,13 +48,15 @@ var synonyms = map[string]string{
 
 // Advice that several tables give.
 const (
-	aboutRestoring = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
-	aboutJoining   = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
-	aboutPasswords = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
-	aboutRetention = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
-	aboutLeaving   = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
-	aboutStatus    = "'lcfs status' shows servers, mounts, space and health"
-	aboutQuotas    = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
+	aboutRestoring  = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
+	aboutJoining    = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
+	aboutPasswords  = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
+	aboutRetention  = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
+	aboutLeaving    = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
+	aboutBrowsing   = "each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"
+	aboutUndraining = "interrupt 'lcfs drain', and the server stays; after its end, the machine has to join again"
+	aboutStatus     = "'lcfs status' shows servers, mounts, space and health"
+	aboutQuotas     = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
 )
 
 // foreignCommands has what users of restic, zfs, ceph, k3s, docker, JuiceFS, gocryptfs and
@@ -86,8 +88,11 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"upgrade|update|remount, cluster|server upgrade, self update",
 		"install the new package and restart the servers one by one; 'lcfs mount --replace DIR' renews a running mount"},
 	{"rollback|revert|undo|undelete|recover|trash, snapshot restore|rollback|revert", aboutRestoring},
-	{"snapshot mount|browse|clone|send|export|cat",
-		"each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"},
+	{"snapshot mount|browse|clone|send|export|cat", aboutBrowsing},
+	{"snapshot hourly|daily|weekly", aboutRetention},
+	{"undrain|uncordon, drain cancel|stop, server undrain|uncordon", aboutUndraining},
+	{"accept, key|invite accept|join", "run 'lcfs mount --join - DIR', and paste the invitation"},
+	{"token rotate", "'lcfs token revoke' takes back all tokens, and 'lcfs token create' makes a new one"},
 	{"forget|prune|expire, snapshot prune|expire|keep|cleanup", aboutRetention},
 	{"snapshot rename|tag|hold", "a snapshot keeps its name; 'lcfs snapshot create NAME' takes one that stays"},
 	{"quota, project quota", aboutQuotas},
