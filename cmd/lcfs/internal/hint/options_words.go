@@ -116,8 +116,7 @@ var surplusAdvice = map[string]string{
 
 // missingAdvice answers too few arguments, where another command may be meant.
 var missingAdvice = map[string]string{
-	"key create":     "'lcfs key invite' lets another machine in",
-	"cluster remove": "'lcfs cluster leave' lets this machine start over",
-	"info":           aboutStatus,
-	"restore":        aboutRestoring,
+	"key create": "'lcfs key invite' lets another machine in",
+	"info":       aboutStatus,
+	"restore":    aboutRestoring,
 }

@@ -24,7 +24,7 @@ func TestSnapshotsSetting(t *testing.T) {
 	} {
 		var o mountOptions
 		var said strings.Builder
-		cmd := &cobra.Command{}
+		cmd := &cobra.Command{Use: "mount"}
 		cmd.SetErr(&said)
 		cmd.Flags().StringVar(&o.snapshots, "snapshots", "on", "")
 		var args []string
