@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -91,4 +92,37 @@ func TestPage(t *testing.T) {
 		now := onThePage(t, follower)
 		return now.Status.Health == status.Unavailable && now.Status.Reasons[0].What == "no master leads"
 	})
+}
+
+// TestPageOfLocalVolume: the page is on loopback, needs the owner's link, and ends with the master.
+func TestPageOfLocalVolume(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t)
+	c.HTTP, c.Private = "", true
+	m, stop := startNew(t, c)
+	r, err := m.web.DashboardLinks()
+	if err != nil || r.Here != "" || !strings.HasPrefix(r.Link, "https://127.0.0.1:") {
+		t.Fatalf("the page is at %v, %v", r, err)
+	}
+	page, _, _ := strings.Cut(r.Link, "login?")
+	if again, err := m.web.DashboardLinks(); err != nil || !strings.HasPrefix(again.Link, page) {
+		t.Errorf("the page has moved from %s to %v, %v", page, again, err)
+	}
+	jar, _ := cookiejar.New(nil)
+	browser := http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // a person compares it
+	get := func(url string) int {
+		got, err := browser.Get(url)
+		if err != nil {
+			return 0
+		}
+		got.Body.Close()
+		return got.StatusCode
+	}
+	if got := [3]int{get(page + "now.json"), get(r.Link), get(page + "now.json")}; got != [3]int{403, 200, 200} {
+		t.Errorf("before, at and after the login: %v", got)
+	}
+	if stop(); get(page+"now.json") == 200 {
+		t.Error("the page outlives the master")
+	}
 }

@@ -35,7 +35,7 @@ const (
 // serve runs the services and follows the lead until ctx ends.
 func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Listener, ready func(*Master)) error {
 	m.web = &report.Web{Self: m.self, HTTP: m.cfg.HTTP, HTTPS: m.cfg.HTTPS, Pprof: m.cfg.Pprof, Metrics: m.metrics,
-		Secrets: m.authority.Secrets, Status: m.askStatus}
+		Secrets: m.authority.Secrets, Status: m.askStatus, Settings: admin.ReadSettings}
 	if err := m.web.Listen(); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type Mount struct {
 	Forgeable bool `json:"forgeable"`
 	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
 	Takeover *Takeover `json:"takeover,omitempty"`
+	Traffic  *Traffic  `json:"traffic,omitempty"` // nil: the leader is of 0.3 or older
 	Build
 	Certificate
 
@@ -56,6 +57,16 @@ func (t *Takeover) Cause() string {
 		cause += " (" + t.Why + ")"
 	}
 	return cause
+}
+
+// Traffic is the work of programs in one mount, as the mount reports it. The totals count bytes
+// since the leader's term began; the rates cover about ten seconds.
+type Traffic struct {
+	Read          uint64  `json:"read_bytes"`
+	Written       uint64  `json:"written_bytes"`
+	ReadRate      float64 `json:"read_bytes_per_second"`
+	WriteRate     float64 `json:"written_bytes_per_second"`
+	OperationRate float64 `json:"operations_per_second"`
 }
 
 // Tally counts the work of programs in one mount since the leader's term began.

@@ -3,7 +3,6 @@ package page
 import (
 	"bufio"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -124,21 +123,12 @@ func (b *browser) call(method string, params, result any) error {
 
 // text returns the visible text of the element that a CSS selector finds.
 func (b *browser) text(element string) (string, error) {
-	var r struct{ Result struct{ Value string } }
-	err := b.call("Runtime.evaluate", map[string]any{
-		"expression": "String(document.querySelector('" + element + "')?.innerText)"}, &r)
-	return r.Result.Value, err
+	return b.evaluate("document.querySelector('" + element + "')?.innerText")
 }
 
-// screenshot returns a PNG of the top of the page, in light colours. The size is in pixels.
-func (b *browser) screenshot(width, height int) ([]byte, error) {
-	var shot struct{ Data []byte }
-	err := errors.Join(
-		b.call("Emulation.setEmulatedMedia",
-			map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": "light"}}}, nil),
-		b.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil),
-		b.call("Emulation.setDeviceMetricsOverride",
-			map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil),
-		b.call("Page.captureScreenshot", nil, &shot))
-	return shot.Data, err
+// evaluate returns the value of an expression of JavaScript as text.
+func (b *browser) evaluate(expression string) (string, error) {
+	var r struct{ Result struct{ Value string } }
+	err := b.call("Runtime.evaluate", map[string]any{"expression": "String(" + expression + ")"}, &r)
+	return r.Result.Value, err
 }

@@ -1,8 +1,9 @@
-// Package page tests the masters' web page in a real browser.
+// Package page tests the masters' web page in a real browser. picture.sh makes the README's picture
+// of it.
 package page
 
 import (
-	"flag"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,11 +11,10 @@ import (
 	"testing"
 
 	"lcfs/internal/status"
+	"lcfs/internal/version"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
-
-var picture = flag.Bool("picture", false, "write a screenshot of the page to docs/dashboard.png")
 
 // runLcfs runs lcfs for the cluster and returns its output.
 func runLcfs(t *testing.T, c *cluster.Cluster, args ...string) string {
@@ -46,13 +46,15 @@ func TestPage(t *testing.T) {
 	b := openInBrowser(t, program, runLcfs(t, c, "dashboard"))
 	b.shows("h1", "All is well.")
 	b.shows("#mounts", "/<i>two")
-	b.shows("#chunkservers", "chunkserver-3")
+	b.shows("#machines", "chunkserver-3")
+	b.shows("#health.good", "HEALTHY")
 	runLcfs(t, c, "mount", "--replace", c.Mounts[0])
 	b.shows("#mounts", "on request (version")
 	showsProjects(t, c, b)
 
 	c.Kill(t, "chunkserver-2")
 	b.shows("h1", "chunkserver-2 is dead.")
+	b.shows("#machines .card.bad", "chunkserver-2\ndead")
 	b.shows("#health code", "lcfs drain chunkserver-2")
 	c.Up(t)
 	b.shows("h1", "All is well.")
@@ -75,6 +77,7 @@ func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	b.shows("#projects td", "<b>films")
 	b.shows("#projects td:nth-child(2)", "512 KiB of 1 MiB\n50 %")
 	b.shows("#projects td:nth-child(3)", "2 of 2\nfull")
+	b.shows("#projects tr:nth-child(2)", "Unnamed project")
 	b.shows("#events", `"<b>films" is full`)
 	b.shows("h1", "All is well.")
 	runLcfs(t, c, "project", "delete", plain)
@@ -82,34 +85,38 @@ func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	b.shows("#quotas[hidden]", "Projects")
 }
 
-// TestThreeMasters checks the page of the cluster that docs/03-cluster.md sets up. It also makes
-// the picture in the README: go test ./test/page -run TestThreeMasters -picture
+// TestThreeMasters checks the page of the cluster that docs/03-cluster.md sets up, and then the
+// facts that remain without a leader.
 func TestThreeMasters(t *testing.T) {
 	program := findChromium(t)
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})
-	size := 1 << 20
-	if *picture {
-		size = 300 << 20 // several chunks
-	}
-	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, size), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, 1<<20), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	runLcfs(t, c, "snapshot", "create", "before-the-upgrade")
-	b := openInBrowser(t, program, runLcfs(t, c, "dashboard"))
-	b.shows("#masters", "leads")
-	b.shows("#masters", "follows")
-	b.shows("#masters", status.ThisHost()+" · 127.")
-	b.shows("#chunkservers", status.ThisHost()+" · 127.")
+	runLcfs(t, c, "key", "rename", "creator", "<u>desk", "--mount", c.Mounts[0])
+	var page struct{ URL string }
+	out := runLcfs(t, c, "dashboard", "--json", "--data-dir", filepath.Join(c.Dir, "data", "master-2"))
+	if err := json.Unmarshal([]byte(out), &page); err != nil {
+		t.Fatal(err)
+	}
+	b := openInBrowser(t, program, page.URL)
+	for _, words := range []string{status.ThisHost() + "\n127.", "leads", "follows", "chunkserver-3",
+		"lcfs " + version.Release} {
+		b.shows("#machines li:only-child", words)
+	}
 	b.shows("#facts", "Free for files")
 	b.shows("#snapshots", "before-the-upgrade")
 	b.shows("#events", "before-the-upgrade")
+	b.shows("#mounts td:nth-child(3)", "1 MiB in all")
+	runLcfs(t, c, "set", "coding-after=48h")
+	b.shows("#settings", "coding-after\n2d")
 	b.shows("h1", "All is well.")
 
-	png, err := b.screenshot(960, 545) // down to the servers
-	if err == nil && *picture {
-		err = os.WriteFile("../../docs/dashboard.png", png, 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	c.Kill(t, "master-1")
+	c.Kill(t, "master-3")
+	b.shows("#health.bad", "No master leads.")
+	b.shows("#settings", "coding-after\n2d")
+	b.shows("#keys", "<u>desk")
+	c.Up(t)
 }

@@ -13,10 +13,10 @@ import (
 	"lcfs/internal/plainhttp"
 )
 
-//go:embed index.html page.css page.js
+//go:embed web
 var files embed.FS
 
-// policy lets the browser load the three files and the JSON, and nothing else from anywhere.
+// policy lets the browser load these files and the JSON, and nothing else from anywhere.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
@@ -38,7 +38,12 @@ type pages struct{ Config }
 func Handler(c Config) http.Handler {
 	p := &pages{c}
 	mux := http.NewServeMux()
-	for path, name := range map[string]string{"/{$}": "index.html", "/page.css": "page.css", "/page.js": "page.js"} {
+	entries, _ := files.ReadDir("web") // the compiler has found the directory
+	for _, entry := range entries {
+		path, name := "/"+entry.Name(), "web/"+entry.Name()
+		if path == "/index.html" {
+			path = "/{$}"
+		}
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Cache-Control", "no-cache") // the next version has others
 			http.ServeFileFS(w, r, files, name)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -72,7 +73,12 @@ func TestOnlyThisMachine(t *testing.T) {
 // TestOnlyShows: no request changes anything, and no browser takes anything from elsewhere.
 func TestOnlyShows(t *testing.T) {
 	h := Handler(testConfig())
-	for _, path := range []string{"/", "/page.js", "/page.css", "/now.json", "/day.json", "/login"} {
+	scripts, err := fs.Glob(files, "web/*.js")
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("the scripts are %v, %v", scripts, err)
+	}
+	for _, path := range append(scripts, "/", "/page.css", "/now.json", "/day.json", "/login") {
+		path = strings.TrimPrefix(path, "web")
 		for _, method := range []string{"POST", "PUT", "DELETE", "OPTIONS"} {
 			r := request(method, "http://localhost"+path, "127.0.0.1:5", "127.0.0.1:9402")
 			if got := answered(h, r); got.StatusCode != 405 {

@@ -122,7 +122,7 @@ type Mounts struct {
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
+		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*mountTally{}},
 		events: status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
 			LostPages: map[string]int64{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},

@@ -25,8 +25,9 @@ func (all *Mounts) ListSessions() []status.Mount {
 		m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
 		m.Leases, m.Recalled = all.table.Leases(sid)
 		m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
+		m.Traffic = &status.Traffic{}
 		if done := all.tallies.of[sid]; done != nil {
-			m.Tally = *done
+			m.Tally, *m.Traffic = done.Tally, done.describeTraffic(now)
 		}
 		if t := all.byID[sid]; t != nil {
 			told := t.told.Load()

@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"time"
+
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
@@ -10,7 +12,27 @@ import (
 // every ten seconds. Mounts.mu guards it.
 type tallies struct {
 	all tally.Sum // includes mounts that have gone
-	of  map[lcfs.SessionID]*status.Tally
+	of  map[lcfs.SessionID]*mountTally
+}
+
+const (
+	tallyEvery = 10 * time.Second // at least between two reports; an idle mount sends none
+	idleAfter  = 2 * tallyEvery
+)
+
+// mountTally is the activity in one mount.
+type mountTally struct {
+	status.Tally
+	traffic  status.Traffic // as of the last report
+	reported time.Time
+}
+
+// describeTraffic returns the mount's totals and its present rates.
+func (m *mountTally) describeTraffic(now time.Time) status.Traffic {
+	if now.Sub(m.reported) >= idleAfter {
+		return status.Traffic{Read: m.Read, Written: m.Written}
+	}
+	return m.traffic
 }
 
 // addTally adds the activity that the mount reports.
@@ -18,16 +40,16 @@ func (t *mountStream) addTally(s *tally.Sum) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if t.all.byID[t.sid] == t { // otherwise the session may have ended
-		t.all.tallies.add(t.sid, s)
+		t.all.tallies.add(t.sid, s, time.Now())
 	}
 }
 
 // add adds a mount's report to its own tally and to the total.
-func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum) {
+func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 	t.all.Add(s)
 	m := t.of[sid]
 	if m == nil {
-		m = &status.Tally{}
+		m = &mountTally{}
 		t.of[sid] = m
 	}
 	more := status.Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, Time: s.Time}
@@ -35,6 +57,13 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum) {
 		more.Count[k] = s.Count(k)
 	}
 	m.Add(&more)
+	seconds := tallyEvery.Seconds()
+	if gap := now.Sub(m.reported); gap < idleAfter {
+		seconds = max(seconds, gap.Seconds())
+	}
+	m.reported = now
+	m.traffic = status.Traffic{Read: m.Read, Written: m.Written, ReadRate: float64(s.Read) / seconds,
+		WriteRate: float64(s.Written) / seconds, OperationRate: float64(s.Count()) / seconds}
 }
 
 // Tally returns the activity of programs in all mounts since the term began. Mounts report it every

@@ -17,12 +17,14 @@ import (
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/secrets"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 // Web serves HTTP. On this machine it serves the metrics, a health check and the dashboard. For
-// other machines it serves the dashboard alone, with TLS.
+// other machines it serves the dashboard alone, with TLS. The master of a local volume opens no
+// port until its owner asks for the dashboard.
 type Web struct {
 	Self        *local.Master
 	HTTP, HTTPS string // HOST:PORT to listen on, or ""; Listen replaces each by the address that it got
@@ -31,13 +33,21 @@ type Web struct {
 	Secrets     func() *secrets.Secrets // returns nil until the state has them
 	// Status returns the JSON of a status.Cluster, from the leader if there is one.
 	Status func(context.Context) ([]byte, error)
+	// Settings returns the cluster's settings by name.
+	Settings func(*state.View) map[string]string
 
 	host          string       // under which other machines reach the dashboard
 	plain, secure net.Listener // nil if there is none
+
+	mu       sync.Mutex
+	onDemand chan net.Listener // takes the one listener of listenOnDemand to Run
+	demanded string            // its address; guarded by mu
+	ended    bool              // Run takes no listener any more; guarded by mu
 }
 
 // Listen opens the listeners. The caller must call Run or Close afterwards.
 func (w *Web) Listen() (err error) {
+	w.onDemand = make(chan net.Listener, 1)
 	w.host, _, _ = net.SplitHostPort(w.HTTPS)
 	if ip := net.ParseIP(w.host); w.host == "" || ip != nil && ip.IsUnspecified() {
 		w.host, _, _ = net.SplitHostPort(w.Self.Addr)
@@ -96,7 +106,33 @@ func (w *Web) Run(ctx context.Context) {
 	if w.secure != nil {
 		running.Go(func() { _ = secure.ServeTLS(w.secure, "", "") })
 	}
+	running.Go(func() {
+		for l := range w.onDemand {
+			_ = secure.ServeTLS(l, "", "")
+		}
+	})
+	<-ctx.Done()
+	w.mu.Lock()
+	w.ended = true
+	close(w.onDemand)
+	w.mu.Unlock()
 	running.Wait()
+}
+
+// listenOnDemand returns the address of a local volume's dashboard; the first call opens the port.
+// The port is on loopback and still demands a login, as the volume belongs to one user.
+func (w *Web) listenOnDemand() (string, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.demanded == "" && !w.ended {
+		l, addr, err := listenOn("127.0.0.1:0")
+		if err != nil {
+			return "", err
+		}
+		w.demanded = addr
+		w.onDemand <- l
+	}
+	return w.demanded, nil
 }
 
 func (w *Web) serveHealth(out http.ResponseWriter, _ *http.Request) {
@@ -129,17 +165,24 @@ func (w *Web) DashboardLinks() (*wire.DashboardReply, error) {
 		}
 		r.Here = "http://" + net.JoinHostPort(host, port) + "/"
 	}
-	key := w.pageKey()
-	if w.HTTPS == "" || key == nil {
+	key, host, addr := w.pageKey(), w.host, w.HTTPS
+	if w.Self.Private && w.HTTP == "" && addr == "" {
+		var err error
+		if addr, err = w.listenOnDemand(); err != nil {
+			return nil, err
+		}
+		host, _, _ = net.SplitHostPort(addr)
+	}
+	if addr == "" || key == nil {
 		return r, nil
 	}
 	sum, err := w.certificate().Fingerprint()
 	if err != nil {
 		return nil, err
 	}
-	_, port, _ := net.SplitHostPort(w.HTTPS)
+	_, port, _ := net.SplitHostPort(addr)
 	now := time.Now()
-	r.Link = "https://" + net.JoinHostPort(w.host, port) + key.Link(now)
+	r.Link = "https://" + net.JoinHostPort(host, port) + key.Link(now)
 	r.Until, r.Certificate = now.Add(dashboard.LinkLife).Unix(), sum[:]
 	return r, nil
 }
