@@ -45,6 +45,7 @@ func TestInvitations(t *testing.T) {
 			}
 		}
 	}
+	token = open() // again, because a mailbox does not wait long for its inviter
 	if answer(pki.Token{}, "stranger") || answer(token, strings.Repeat("x", 2000)) || !answer(token, "laptop") {
 		t.Error("the leader passes the wrong answers on")
 	}
@@ -59,7 +60,10 @@ func TestInvitations(t *testing.T) {
 	if _, _, err := (client.Network{}).Enrol(ctx, closed, lcfs.RoleClient, "", "", ""); err == nil || answer(closed, "late") {
 		t.Error("a closed invitation works")
 	}
-	if n, err := m.leading.Load().issuer.RevokeTokens(); n != 1 || err != nil {
+	if _, _, err := (client.Network{}).Enrol(ctx, token, lcfs.RoleClient, "", "", ""); err != nil {
+		t.Fatal(err) // the invitation stays open, and can be revoked
+	}
+	if n, err := m.leading.Load().issuer.RevokeTokens(); n != 2 || err != nil {
 		t.Fatal(n, err)
 	}
 	open() // deletes the rows of revoked tokens
@@ -69,7 +73,7 @@ func TestInvitations(t *testing.T) {
 	for range 20 {
 		_, _ = inviter.OpenInvitation(ctx, sign(owner, token))
 	}
-	if n := len(m.leading.Load().issuer.ListTokens()); n < 15 || n > 16 {
+	if n := len(m.leading.Load().issuer.ListTokens()); n != 16 {
 		t.Errorf("%d invitations are open", n)
 	}
 }

@@ -55,7 +55,12 @@ func TestInvite(t *testing.T) {
 	laptop.run(t, "mount", private)
 	laptop.shell(t, `test ! -e "$1/file"`, private)
 	laptop.run(t, "umount", private)
+	must(t, os.Rename(laptop.path("@/.local/share/lcfs"), laptop.path("@/moved")))
+	laptop.run(t, "mount", "--data-dir", "@/moved", private)
+	laptop.run(t, "umount", private)
+	wantText(t, laptop.refused(t, 1, "mount", private), "--data-dir")
 
+	removed := keySlots(t, h, owner)[status.ThisHost()].Recipient
 	h.run(t, "key", "rename", "--mount", owner, status.ThisHost(), "the old laptop")
 	wantText(t, h.refused(t, 1, "key", "remove", "--mount", owner, "the old labtop"), `"the old laptop"?`)
 	h.run(t, "key", "remove", "--mount", owner, "the old laptop")
@@ -69,7 +74,24 @@ func TestInvite(t *testing.T) {
 	laptop.run(t, "mount", "--join", invitation, team)
 	said, _ = wait()
 	wantText(t, said, `"creator-2"`)
+	if keySlots(t, h, owner)["creator-2"].Recipient == removed {
+		t.Error("the removed key is back")
+	}
 	laptop.run(t, "umount", team)
+}
+
+// TestInviteJoinedMachine invites a machine that has a certificate and no key, as a server has.
+func TestInviteJoinedMachine(t *testing.T) {
+	h := newHome(t)
+	owner, point := h.mount(t, "owner"), h.path("@/server")
+	must(t, os.Mkdir(point, 0o755))
+	h.refused(t, 1, "mount", "--join", h.run(t, "token", "create"), "--state-dir", "@/k", point)
+	invitation, wait := harness.StartInviter(t, h.command("key", "invite", "--mount", owner))
+	h.run(t, "mount", "--if-new", "--join", invitation, "--state-dir", "@/k", point)
+	if said, err := wait(); err != nil || h.run(t, "token", "list") != "" {
+		t.Errorf("the unused token is still valid, or the inviter has failed: %s", said)
+	}
+	h.run(t, "umount", point)
 }
 
 // answerWithoutSecret answers as a master could, which knows the token and not the secret.

@@ -39,7 +39,8 @@
 // The volume's creator opens it, and then asks for answers again and again. The guest enrols, and
 // repeats its public keys with a proof of the secret until the keyring has them. The leader only
 // passes the answers on, in memory (invitations.go). The inviter adds the first guest with a right
-// proof, and ends.
+// proof, and ends. The token is a shared one with one use, so its row outlasts the enrolment. The
+// invitation is open as long as that row has not expired.
 //
 //   - The leader changes, or an answer is lost. The inviter's next call opens the mailbox again.
 //   - An answer comes twice or late, or the inviter has died. Nobody adds a key.
@@ -50,5 +51,5 @@
 //
 // Precheck and CreateToken start goroutines, and wait for them; package master runs Gate.Watch and
 // Authority.KeepRenewed. The locks are taken in this order: Issuer.replacing, Issuer.issuing,
-// Issuer.enrolling, Authority.mu, Gate.mu. No lock is taken under mailboxes.mu.
+// Issuer.inviting, Issuer.enrolling, Authority.mu, Gate.mu. No lock is taken under mailboxes.mu.
 package access

@@ -37,6 +37,7 @@ type Issuer struct {
 	replacing sync.Mutex   // held by ReplaceAuthority
 	issuing   sync.RWMutex // locked while proposeNewAuthority lists the certificates that stay valid
 
+	inviting    sync.Mutex // held while invitations are counted, and one is added
 	invitations mailboxes
 }
 

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -26,7 +27,6 @@ const (
 type mailbox struct {
 	answers chan *wire.Guest
 	asked   time.Time // by the inviter
-	revoked bool
 }
 
 // mailboxes has a mailbox for each open invitation, by the hash of its token.
@@ -35,30 +35,19 @@ type mailboxes struct {
 	of map[[32]byte]*mailbox
 }
 
-var errRevoked = lcfs.Errorf("invite", lcfs.Unauthenticated, "the invitation has expired, or was revoked").
-	WithRemedy("run 'lcfs key invite' again")
-
-// open returns the answers to an invitation, and notes that its inviter waits. Kinds: Limit,
-// Unauthenticated.
-func (m *mailboxes) open(hash [32]byte) (<-chan *wire.Guest, error) {
+// open returns the answers to an invitation, and notes that its inviter waits.
+func (m *mailboxes) open(hash [32]byte) <-chan *wire.Guest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.of == nil {
 		m.of = map[[32]byte]*mailbox{}
 	}
+	maps.DeleteFunc(m.of, func(_ [32]byte, box *mailbox) bool { return time.Since(box.asked) > abandonAfter })
 	if m.of[hash] == nil {
-		if len(m.of) >= maxInvitations {
-			return nil, lcfs.Errorf("invite", lcfs.Limit, "%d invitations are open", len(m.of)).
-				WithRemedy("end one with Ctrl-C")
-		}
 		m.of[hash] = &mailbox{answers: make(chan *wire.Guest, maxAnswers)}
 	}
-	box := m.of[hash]
-	if box.revoked {
-		return nil, errRevoked
-	}
-	box.asked = time.Now()
-	return box.answers, nil
+	m.of[hash].asked = time.Now()
+	return m.of[hash].answers
 }
 
 // deliver passes an answer on, and reports whether an inviter waits for it.
@@ -66,7 +55,7 @@ func (m *mailboxes) deliver(hash [32]byte, g *wire.Guest) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	box := m.of[hash]
-	if box == nil || box.revoked || time.Since(box.asked) > abandonAfter {
+	if box == nil || time.Since(box.asked) > abandonAfter {
 		return false
 	}
 	select {
@@ -76,40 +65,27 @@ func (m *mailboxes) deliver(hash [32]byte, g *wire.Guest) bool {
 	return true
 }
 
-// revoke ends the invitations that match. The token alone does not do that, because a machine that
-// has a certificate needs no token.
-func (m *mailboxes) revoke(matches func(hash [32]byte) bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for hash, box := range m.of {
-		box.revoked = box.revoked || matches(hash)
+// isInvitation reports whether t belongs to an invitation. No other token for one client is shared.
+func isInvitation(v *state.View, t state.Token) bool {
+	return t.Role == lcfs.RoleClient && v.Option(usesPrefix+hexHash(t.Hash)) == "1"
+}
+
+// listInvitations returns the tokens of the open invitations, by hexHash.
+func (i *Issuer) listInvitations() (open map[string]state.Token) {
+	i.Term.View(func(v *state.View) {
+		open = liveTokens(v)
+		maps.DeleteFunc(open, func(_ string, t state.Token) bool { return !isInvitation(v, t) })
+	})
+	return open
+}
+
+// checkOpen refuses an invitation that is over. Kind Unauthenticated.
+func (i *Issuer) checkOpen(hash [32]byte) error {
+	if _, open := i.listInvitations()[hexHash(hash)]; open {
+		return nil
 	}
-}
-
-func (m *mailboxes) has(hash [32]byte) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.of[hash] != nil
-}
-
-func (m *mailboxes) remove(hash [32]byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.of, hash)
-}
-
-// takeAbandoned makes room if all mailboxes are in use. It removes those of silent inviters, and
-// returns their hashes.
-func (m *mailboxes) takeAbandoned() (hashes [][32]byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for hash, box := range m.of {
-		if len(m.of) >= maxInvitations && time.Since(box.asked) > abandonAfter {
-			hashes = append(hashes, hash)
-			delete(m.of, hash)
-		}
-	}
-	return hashes
+	return lcfs.Errorf("invite", lcfs.Unauthenticated, "the invitation is used, withdrawn or expired").
+		WithRemedy("get a new one with 'lcfs key invite'")
 }
 
 // OpenInvitation makes the token of an invitation. Kinds: NotPermitted, Invalid, Limit.
@@ -117,45 +93,32 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 	if err := i.checkCreator(client, r); err != nil {
 		return "", err
 	}
-	for _, hash := range i.invitations.takeAbandoned() {
-		if _, err := i.RevokeToken(hexHash(hash)); err != nil {
-			return "", err
-		}
+	i.inviting.Lock()
+	defer i.inviting.Unlock()
+	if len(i.listInvitations()) >= maxInvitations {
+		return "", lcfs.Errorf("invite", lcfs.Limit, "%d invitations are open", maxInvitations).
+			WithRemedy("end one with Ctrl-C, or with 'lcfs token revoke ID' on a master")
 	}
-	secret := pki.NewTokenSecret()
-	if _, err := i.invitations.open(pki.TokenHash(secret)); err != nil {
+	t, err := i.createToken(lcfs.RoleClient, time.Duration(r.Ttl), 1, true)
+	if err != nil {
 		return "", err
 	}
-	token, err := i.createToken(secret, lcfs.RoleClient, time.Duration(r.Ttl), 1)
-	if err != nil {
-		i.invitations.remove(pki.TokenHash(secret))
-	}
-	return token, err
+	i.invitations.open(t.Hash())
+	return t.String(), nil
 }
 
 // AwaitGuest returns the next answer to an invitation, or nil after a short wait. Kinds:
-// NotPermitted, Invalid, Limit; Unauthenticated if the invitation is over.
+// NotPermitted, Invalid; Unauthenticated if the invitation is over.
 func (i *Issuer) AwaitGuest(ctx context.Context, client string, r *wire.InviterRequest) (*wire.Guest, error) {
 	hash, err := i.findInvitation(client, r)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = i.checkOpen(hash)
 	}
-	i.Term.View(func(v *state.View) { // an earlier leader may have revoked the token
-		for _, t := range v.Tokens() {
-			if t.Hash == hash && t.Expiry <= time.Now().UnixNano() {
-				err = errRevoked
-			}
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	answers, err := i.invitations.open(hash)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case g := <-answers:
+	case g := <-i.invitations.open(hash):
 		return g, nil
 	case <-time.After(awaitFor):
 	case <-ctx.Done():
@@ -164,25 +127,28 @@ func (i *Issuer) AwaitGuest(ctx context.Context, client string, r *wire.InviterR
 	return nil, nil
 }
 
-// CloseInvitation ends an invitation, and revokes its token if the guest has not used it.
+// CloseInvitation ends an invitation.
 func (i *Issuer) CloseInvitation(client string, r *wire.InviterRequest) error {
 	hash, err := i.findInvitation(client, r)
 	if err == nil {
 		_, err = i.RevokeToken(hexHash(hash))
 	}
-	if err == nil {
-		i.invitations.remove(hash)
-	}
 	return err
 }
 
-// AnswerInvitation passes a guest's keys to the inviter. Kind Invalid.
+// AnswerInvitation passes a guest's keys to the inviter. Kinds: Invalid; Unauthenticated if the
+// invitation is over, and has not admitted this guest.
 func (i *Issuer) AnswerInvitation(r *wire.GuestRequest) (*wire.GuestReply, error) {
 	if len(r.Secret) != 16 || r.Guest == nil || proto.Size(r.Guest) > maxAnswerSize {
 		return nil, lcfs.Errorf("answer an invitation", lcfs.Invalid, "the answer is malformed")
 	}
-	awaited := i.invitations.deliver(pki.TokenHash([16]byte(r.Secret)), r.Guest)
-	return &wire.GuestReply{Awaited: awaited, Admitted: isMember(i.readKeyring(), r.Guest.Member)}, nil
+	hash := pki.TokenHash([16]byte(r.Secret))
+	over := i.checkOpen(hash) // first, because the inviter closes after it has admitted
+	admitted := isMember(i.readKeyring(), r.Guest.Member)
+	if over != nil && !admitted {
+		return nil, over
+	}
+	return &wire.GuestReply{Awaited: over == nil && i.invitations.deliver(hash, r.Guest), Admitted: admitted}, nil
 }
 
 // findInvitation returns the hash of the token that an inviter names.

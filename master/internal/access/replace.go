@@ -83,7 +83,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 func (i *Issuer) proposeNewAuthority(force bool) error {
 	const op = "replace authority"
 	if !i.Term.ClusterReaches(state.WithSnapshots) {
-		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master has an older lcfs, or does not answer")
+		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master runs lcfs 0.1, or does not answer")
 	}
 	i.issuing.Lock() // a certificate issued from here on would be missing from the list
 	defer i.issuing.Unlock()

@@ -36,30 +36,33 @@ const (
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
 // secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
 func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (string, error) {
-	return i.createToken(pki.NewTokenSecret(), role, ttl, uses)
-}
-
-func (i *Issuer) createToken(secret [16]byte, role lcfs.Role, ttl time.Duration, uses int) (string, error) {
-	const op = "create token"
-	shared := uses > 1 || role == lcfs.RoleMachine
-	if role < lcfs.RoleMaster || role > lcfs.RoleMachine {
-		return "", lcfs.Errorf(op, lcfs.Invalid, "role %d", role)
-	}
-	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
+	t, err := i.createToken(role, ttl, uses, uses > 1 || role == lcfs.RoleMachine)
+	if err != nil {
 		return "", err
 	}
+	return t.String(), nil
+}
+
+func (i *Issuer) createToken(role lcfs.Role, ttl time.Duration, uses int, shared bool) (*pki.Token, error) {
+	const op = "create token"
+	if role < lcfs.RoleMaster || role > lcfs.RoleMachine {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "role %d", role)
+	}
+	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
+		return nil, err
+	}
 	if shared && (!i.Term.ClusterReaches(state.WithSnapshots) || i.hasOlderMaster()) {
-		return "", lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+		return nil, lcfs.Errorf(op, lcfs.VersionMismatch, "a master runs lcfs 0.2 or older, or does not answer")
 	}
 	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
-		CID: i.Term.CID, Secret: secret, Expiry: time.Now().Add(ttl)}
+		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
 	var ring state.Keyring
 	var formatted bool
 	i.Term.View(func(v *state.View) { ring, formatted = v.Keyring() })
 	if formatted {
 		k, err := keys.ParseKeyring(ring.Data)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		t.VID = k.VID()
 	}
@@ -71,14 +74,14 @@ func (i *Issuer) createToken(secret [16]byte, role lcfs.Role, ttl time.Duration,
 			_, err = i.Term.Propose(&state.SetOption{Name: usesPrefix + hexHash(t.Hash()), Value: strconv.Itoa(uses)})
 		}
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	if _, err := i.Term.Propose(&state.CreateToken{Token: state.Token{Hash: t.Hash(), Role: role,
 		Expiry: t.Expiry.UnixNano()}}); err != nil {
-		return "", err
+		return nil, err
 	}
-	return t.String(), nil
+	return &t, nil
 }
 
 // hasOlderMaster reports whether a master answers that it does not know shared tokens. A master
@@ -106,9 +109,9 @@ func (i *Issuer) ListTokens() (list []*wire.ListedToken) {
 		}
 		for hash, t := range liveTokens(v) {
 			uses, _ := strconv.Atoi(v.Option(usesPrefix + hash))
-			if left := max(uses, 1) - used[hash]; left > 0 {
+			if left := max(uses, 1) - used[hash]; left > 0 || isInvitation(v, t) {
 				list = append(list, &wire.ListedToken{Id: pki.TokenID(t.Hash), Role: uint32(t.Role),
-					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: i.invitations.has(t.Hash)})
+					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: isInvitation(v, t)})
 			}
 		}
 	})
@@ -121,24 +124,25 @@ func (i *Issuer) RevokeTokens() (int, error) { return i.RevokeToken("") }
 
 // RevokeToken is RevokeTokens for the tokens whose hash, in hex, begins with id.
 func (i *Issuer) RevokeToken(id string) (int, error) {
-	i.invitations.revoke(func(hash [32]byte) bool { return strings.HasPrefix(hexHash(hash), id) })
-	return i.expireTokens(func(_ *state.View, hash string) bool { return strings.HasPrefix(hash, id) })
+	return i.expireTokens(func(_ *state.View, t state.Token) bool { return strings.HasPrefix(hexHash(t.Hash), id) })
 }
 
 // RevokeSharedTokens makes the shared tokens invalid. A machine that is removed may have one, and
 // must not come back with it.
 func (i *Issuer) RevokeSharedTokens() error {
-	_, err := i.expireTokens(func(v *state.View, hash string) bool { return v.Option(usesPrefix+hash) != "" })
+	_, err := i.expireTokens(func(v *state.View, t state.Token) bool {
+		return v.Option(usesPrefix+hexHash(t.Hash)) != "" && !isInvitation(v, t)
+	})
 	return err
 }
 
-func (i *Issuer) expireTokens(matches func(v *state.View, hash string) bool) (int, error) {
+func (i *Issuer) expireTokens(matches func(*state.View, state.Token) bool) (int, error) {
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
 	var tokens map[string]state.Token
 	i.Term.View(func(v *state.View) {
 		tokens = liveTokens(v)
-		maps.DeleteFunc(tokens, func(hash string, _ state.Token) bool { return !matches(v, hash) })
+		maps.DeleteFunc(tokens, func(_ string, t state.Token) bool { return !matches(v, t) })
 	})
 	for _, t := range tokens {
 		if err := i.expireToken(t); err != nil {

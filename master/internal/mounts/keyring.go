@@ -242,7 +242,7 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 		// ask the other masters, so that the next try can succeed
 		t.term.Go(t.term.RaiseVersion)
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
-			"a master is of an older release, or has not answered since this leader was elected: that master could lead, and would serve removed members")
+			"a master runs lcfs 0.1, or has not answered since this leader was elected: that master could lead, and would serve removed members")
 	}
 	return &state.PutKeyring{Keyring: state.Keyring{Serial: row.Serial + 1, Data: b}}, nil
 }

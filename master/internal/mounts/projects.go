@@ -38,7 +38,7 @@ func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) 
 	case right == 0:
 		err = missingRightError(op, "the right", "--projects")
 	case !upgraded:
-		err = lcfs.Errorf(op, lcfs.Unsupported, "%s is of an older release, or does not answer", t.term.OlderMaster()).
+		err = lcfs.Errorf(op, lcfs.Unsupported, "%s runs lcfs 0.2 or older, or does not answer", t.term.OlderMaster()).
 			WithRemedy("upgrade and start all masters, then try again")
 	case id == nil || right == keys.RightProjects:
 	case !exists || p.Deleted:

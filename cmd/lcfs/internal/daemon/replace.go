@@ -38,7 +38,7 @@ type Replacement struct {
 
 var (
 	// ErrNoHolder means that the process is of a release whose mounts end with their process.
-	ErrNoHolder = errors.New("its process is of an earlier release, which cannot hand a mount over")
+	ErrNoHolder = errors.New("its process runs lcfs 0.2 or older, which cannot hand a mount over")
 	// ErrInside means that the binary lies in a mount that it would have to serve.
 	ErrInside = errors.New("this program lies inside the mount, so nothing could load it during the pause")
 )

@@ -137,7 +137,8 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 		return cli.Fail(inviting, err, "")
 	}
 	t, err := pki.ParseToken(r.Token)
-	t.VID = v.own.Keys.Volume // otherwise hostile masters could lead the guest into a volume of theirs
+	// otherwise hostile masters could lead the guest into a volume of theirs
+	t.CID, t.VID = v.own.Identity.CID, v.own.Keys.Volume
 	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret()}
 	return cli.Fail(inviting, err, "")
 }

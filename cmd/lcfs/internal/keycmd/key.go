@@ -176,13 +176,9 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return err
 			}
-			err = id.Save(path)
-			if lcfs.KindOf(err) == lcfs.Exist {
-				aside := fmt.Sprintf("%s.%d", path, time.Now().Unix())
-				if err = os.Rename(path, aside); err == nil {
-					cmd.PrintErrln("The key that was there is now in " + aside)
-					err = id.Save(path)
-				}
+			aside, err := membership.ReplaceKey(path, id)
+			if aside != "" {
+				cmd.PrintErrln("The key that was there is now in " + aside)
 			}
 			if err != nil {
 				return cli.Fail("save the key", err, "")

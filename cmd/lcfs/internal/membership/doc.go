@@ -8,6 +8,6 @@
 //	keyring       the last keyring that this machine saw
 //	masters       the masters' addresses
 //	joined        exists if the machine joined with a token
-//	mount-point   where the machine has accepted an invitation, or mounted its own cluster last
+//	mount-points  where the machine has accepted an invitation, or has mounted its own cluster
 //	data-dir      the data directory, if the cluster is a mount's own
 package membership

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
 	"lcfs/internal/wait"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -34,10 +37,6 @@ func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, sl
 			return nil, cli.Fail("save the key", err, "")
 		}
 	}
-	if m.Keys.Volume != i.Token.VID {
-		return nil, cli.Fail(accepting, fmt.Errorf("%s has the key of another volume", m.Dir),
-			"move that directory away, or choose another --state-dir")
-	}
 	if err := m.MarkJoined(); err != nil {
 		return nil, err
 	}
@@ -46,6 +45,10 @@ func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, sl
 }
 
 func joinAsGuest(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+	old, _ := keys.LoadIdentity(filepath.Join(dir, KeyFile)) // Load and Enrol report a damaged file
+	if old != nil && old.Volume != t.VID && old.Volume != (lcfs.VolumeID{}) {
+		return nil, cli.Fail(accepting, fmt.Errorf("%s has the key of another volume", dir), "choose another --state-dir")
+	}
 	if hasJoined(ctx, dir, t) {
 		m, err := Load(dir)
 		if err == nil {
@@ -57,7 +60,47 @@ func joinAsGuest(ctx context.Context, dir string, t pki.Token) (*Membership, err
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		return nil, cli.Fail(accepting, fmt.Errorf("it is used, withdrawn or expired (%s)", cli.Reason(err)), inviteAgain)
 	}
+	if err == nil && old != nil && !old.HasRoot() {
+		err = cli.Fail(accepting, m.replaceRemovedKey(ctx), "")
+	}
 	return m, err
+}
+
+// replaceRemovedKey gives this machine a new key if its old one no longer opens the volume. That
+// key may have been removed because it has leaked. It is put aside, not deleted.
+func (m *Membership) replaceRemovedKey(ctx context.Context) error {
+	r, _ := CallLeader(ctx, m, wire.AdminClient.AnswerInvitation, // without a secret, this only asks
+		&wire.GuestRequest{Secret: make([]byte, 16), Guest: &wire.Guest{Member: m.Keys.MemberKey()}})
+	if r.GetAdmitted() {
+		return nil
+	}
+	fresh, err := keys.NewIdentity()
+	if err != nil {
+		return err
+	}
+	fresh.Volume, m.Keys = m.Keys.Volume, fresh
+	_, err = ReplaceKey(filepath.Join(m.Dir, KeyFile), fresh)
+	return err
+}
+
+// ReplaceKey saves a key at path. If another key is there, ReplaceKey puts it aside, and says
+// where.
+func ReplaceKey(path string, id *keys.Identity) (aside string, err error) {
+	if err = id.Save(path); lcfs.KindOf(err) != lcfs.Exist {
+		return "", err
+	}
+	aside = fmt.Sprintf("%s.%d", path, time.Now().Unix())
+	if err := os.Rename(path, aside); err != nil {
+		return "", err
+	}
+	return aside, id.Save(path)
+}
+
+// HasSeenOwnSlot reports whether the last keyring that this machine saw has its key.
+func (m *Membership) HasSeenOwnSlot() bool {
+	k, _ := keys.LastSeen(filepath.Join(m.Dir, KeyringFile), m.Keys.Volume)
+	return k != nil &&
+		slices.ContainsFunc(k.Slots(), func(s keys.Slot) bool { return s.MemberKey() == m.Keys.MemberKey() })
 }
 
 // awaitAdmission repeats this machine's answer until the keyring has its key.

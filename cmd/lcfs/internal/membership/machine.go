@@ -1,9 +1,7 @@
 package membership
 
 import (
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +11,6 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
 	"lcfs/master"
-	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
@@ -23,7 +20,11 @@ import (
 // for machines, or else with any token. It returns zero if there is none, or if the machine has or
 // had a volume of its own in the default place: private files must never land in a shared volume by
 // mistake.
-func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) {
+func ClusterOfMachine(cmd *cobra.Command, stateDir string) lcfs.ClusterID {
+	return findClusterOfMachine(cmd, stateDir, true)
+}
+
+func findClusterOfMachine(cmd *cobra.Command, stateDir string, anyToken bool) (cid lcfs.ClusterID) {
 	if embedded.Exists(settings.DefaultDataDir()) {
 		return cid
 	}
@@ -44,7 +45,7 @@ func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 			asClient = append(asClient, identity.CID)
 		}
 	}
-	if len(found) == 0 && len(MastersOfJoinedClusters(stateDir)) == 1 {
+	if anyToken && len(found) == 0 && len(MastersOfJoinedClusters(stateDir)) == 1 {
 		found = asClient
 	}
 	if len(found) != 1 {
@@ -59,34 +60,6 @@ func ClusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 		return cid
 	}
 	return found[0]
-}
-
-const mountPointFile = "mount-point"
-
-// KeepMountPoint records where this volume belongs, for ClusterOfMountPoint.
-func (m *Membership) KeepMountPoint(point string) error {
-	if hasMountPoint(m.Dir, point) {
-		return nil
-	}
-	return disk.Replace(filepath.Join(m.Dir, mountPointFile), []byte(point))
-}
-
-func hasMountPoint(dir, point string) bool {
-	kept, err := os.ReadFile(filepath.Join(dir, mountPointFile))
-	return err == nil && string(kept) == point
-}
-
-// ClusterOfMountPoint is ClusterOfMachine, unless an invitation was accepted at point. The
-// invitation does not count if another volume belongs there, too: a script may expect that one.
-func ClusterOfMountPoint(cmd *cobra.Command, stateDir, point string) lcfs.ClusterID {
-	dirs := slices.DeleteFunc(settings.ListMembershipDirs(stateDir),
-		func(dir string) bool { return !hasMountPoint(dir, point) })
-	if len(dirs) == 1 && joinedWithToken(dirs[0]) {
-		if identity, err := pki.Load(dirs[0]); err == nil {
-			return identity.CID
-		}
-	}
-	return ClusterOfMachine(cmd, stateDir)
 }
 
 // FormatMountFlags returns the flags with which this machine mounts a cluster that it has joined.

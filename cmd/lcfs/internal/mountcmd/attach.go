@@ -9,6 +9,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -32,6 +33,9 @@ func (s *mountSettings) attachToRunning(ctx context.Context) (done bool, err err
 		if errors.Is(err, daemon.ErrOlder) {
 			return true, cli.Fail("mount at "+s.point, daemon.ErrOlder,
 				"unmount the other mounts of "+s.dataDir+" first, or upgrade them with 'lcfs mount --replace'")
+		}
+		if err == nil && owner.IdentityDir != "" {
+			_ = membership.KeepMountPoint(owner.IdentityDir, s.point) // as in joinOwnCluster
 		}
 		if lcfs.KindOf(err) != lcfs.Busy && !errors.Is(err, daemon.ErrNoAnswer) {
 			return true, cli.Fail("mount at "+s.point, err, "")

@@ -196,6 +196,9 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if pki.IsInvitation(o.Join) && !m.HasSeenOwnSlot() {
+		return nil
+	}
 	if o.Join, o.identityDir = "", dir; len(o.Masters) == 0 {
 		o.Masters = m.Masters
 	}
@@ -219,7 +222,7 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := m.KeepMountPoint(o.point); err != nil {
+	if err := m.ClaimMountPoint(o.point); err != nil {
 		return cli.Fail("keep identity", err, "")
 	}
 	if o.Join, o.identityDir = "", m.Dir; len(o.Masters) == 0 {

@@ -63,8 +63,8 @@ yours everywhere. The mount swaps the two numbers, so the files of the volume's 
 
 A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
 programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
-way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
-cluster of its own is only named, as its data cannot go back to an older version.`,
+way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a local
+volume is only named, as its data cannot go back to an older version.`,
 		Example: `  lcfs mount ~/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team

@@ -20,7 +20,7 @@ import (
 // declareFlags declares the options of lcfs mount.
 func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&o.dataDir, "data-dir", settings.DefaultDataDir(), "data of the mount's own cluster")
+	f.StringVar(&o.dataDir, "data-dir", settings.DefaultDataDir(), "data of a local volume")
 	settings.DeclareStateDir(cmd, &o.stateDir)
 	settings.DeclareMasters(cmd, &o.Masters)
 	membership.DeclareJoin(cmd, &o.Join, lcfs.RoleClient)
@@ -29,7 +29,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&o.Zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
 	f.IntVar(&o.Replicas, "replicas", lcfs.DefaultReplicas,
-		"copies of each chunk, for a new cluster of the mount's own")
+		"copies of each chunk, for a new local volume")
 	f.BoolVar(&o.Show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
 	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
 	f.BoolVar(&o.Show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")

@@ -93,10 +93,10 @@ func replaceAllWorkers(cmd *cobra.Command) error {
 	for _, p := range all {
 		switch point := slices.Min(p.Mounts); {
 		case p.Lineage == "":
-			hint("%s runs an earlier release, which cannot hand a mount over: unmount it, and mount it again",
+			hint("%s runs lcfs 0.2 or older, which cannot hand a mount over: unmount it, and mount it again",
 				cli.Escape(point))
 		case p.DataDir != "":
-			hint("%s has a cluster of its own, which cannot go back to an older version; to upgrade it, run: "+
+			hint("%s is a local volume, which cannot go back to an older version; to upgrade it, run: "+
 				"lcfs mount --replace %s", cli.Escape(point), cli.QuoteForShell(point))
 		default:
 			failed = cli.Report(cmd.ErrOrStderr(), replaceWorker(cmd, p)) != 0 || failed

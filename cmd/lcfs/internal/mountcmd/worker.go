@@ -355,7 +355,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 	}
 	if err == nil {
 		m.KeepDataDir(w.dataDir)
-		_ = m.KeepMountPoint(w.point) // a full disk must not prevent the mount
+		_ = membership.KeepMountPoint(m.Dir, w.point) // a full disk must not prevent the mount
 	}
 	return m, err
 }
