@@ -1,7 +1,35 @@
-// Package fs opens a volume and mounts it. It joins the session with the masters, the metadata
-// cache, the content of files and the kernel's FUSE protocol. A program can also use a volume
-// without the kernel: it calls Volume.Files instead of Volume.Mount. Files checks the
-// arguments in place of the kernel (files.go, files_open.go).
+// Package fs opens a volume, for a Go program or for a mount. A program reads and writes files by
+// path through a [Root], and needs no FUSE. It needs a key directory: that of a mount, or a new one
+// from these commands, on a master whose machine has made and mounted the volume:
+//
+//	lcfs token create --role client | lcfs key create DIR | xargs lcfs key add --label program
+//
+// This function writes a file, and reads it through io/fs, which it imports as iofs:
+//
+//	func greet(ctx context.Context, keyDir string) (err error) {
+//		volume, err := fs.OpenKeyDir(ctx, keyDir, fs.Config{})
+//		if err != nil {
+//			return err
+//		}
+//		// Close makes all changes durable, so its error counts.
+//		defer func() { err = errors.Join(err, volume.Close(ctx)) }()
+//
+//		root := volume.Root(ctx)
+//		if err := root.WriteFile("hello.txt", []byte("hello\n"), 0o644); err != nil {
+//			return err
+//		}
+//		text, err := iofs.ReadFile(root.FS(), "hello.txt")
+//		fmt.Printf("%s", text)
+//		return err
+//	}
+//
+// [Volume.Files] has all operations of a mount, by inode number. [Volume.Mount] mounts the volume.
+//
+// # Parts
+//
+// The package joins the session with the masters, the metadata cache, the content of files and the
+// kernel's FUSE protocol. Files checks arguments in place of the kernel (files*.go). Root also
+// resolves paths and locks the inodes that a call changes (root*.go).
 //
 //	session ── metadata ── ops ── fusefs ── kernel
 //	   └───────── filedata ─┘

@@ -26,6 +26,8 @@ type (
 // Files gives access to the files of a volume without the kernel. It has all operations of a mount.
 // These operations rely on the kernel to check their arguments, so the methods of Files check them
 // first. Kind Invalid means that the kernel would never have passed such an argument.
+//
+// Files works on inode numbers. Most programs want [Root], which works on paths.
 type Files struct {
 	*operations
 	rows *metadata.DB

@@ -48,8 +48,8 @@ type Config struct {
 	NoSnapshots bool           // nothing leads into a snapshot; see ErrNoSnapshots
 	MemoryLimit int64          // bytes for file data; metadata takes half as much again; 0 = 256 MiB for each
 	Network     client.Network // zero = TCP
-	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount
-	// and for CreateProject; Files has the stored ids.
+	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
+	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap
 	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
@@ -110,6 +110,7 @@ type Volume struct {
 	rooms    *quota.Rooms
 	ops      *ops.Volume
 	opened   openInodes // through Files
+	calls    *rootCalls
 	salvager *salvage.Salvager
 	stop     context.CancelFunc
 	running  sync.WaitGroup
@@ -181,6 +182,7 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 	v := &Volume{cfg: cfg, shared: shared, stop: func() {}, currentKeyring: currentKeyring{
 		id: cfg.Keys, lastSeen: cfg.LastKeyring, readOnly: cfg.ReadOnly, log: cfg.Log, memory: shared,
 		rekeyed: make(chan struct{}, 1), wentBack: make(chan struct{}, 1)}}
+	v.calls = newRootCalls()
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
 		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.db.DoubtChunk(id) }})
@@ -304,8 +306,9 @@ func (v *Volume) start(ctx context.Context) error {
 }
 
 // Close makes all changes durable and ends the session. If ctx ends first, changes that were not
-// durable yet may be lost, and the error says so.
+// durable yet may be lost, and the error says so. Close interrupts the calls of all Roots.
 func (v *Volume) Close(ctx context.Context) error {
+	v.endRootCalls(ctx)
 	err := v.ops.Leave(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = lcfs.Errorf("flush", lcfs.Unavailable,

@@ -17,6 +17,7 @@ var actions = []action{
 	{"replace a worker", 2, false, (*rig).replaceWorker},
 	{"mount again", 1, false, (*rig).mountAgain},
 	{"use up a share of locks", 1, false, (*rig).useUpLocks},
+	{"run a Go program", 2, false, (*rig).runGoProgram},
 
 	{"store an archive", 2, false, (*rig).storeArchive},
 	{"await shards", 1, true, (*rig).awaitShards},

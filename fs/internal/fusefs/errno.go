@@ -29,15 +29,19 @@ func (fs *filesystem) statusOf(op string, err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
 	}
-	if n, ok := errnos[lcfs.KindOf(err)]; ok && !lacksChunk(err) {
-		return fuse.Status(n)
-	}
-	var n syscall.Errno
-	if errors.As(err, &n) {
+	if n, ok := ErrnoOf(err); ok {
 		return fuse.Status(n)
 	}
 	fs.log.Error("an operation failed", "op", op, "err", err)
 	return fuse.EIO
+}
+
+// ErrnoOf returns the errno of an error, if the error has one of its own.
+func ErrnoOf(err error) (syscall.Errno, bool) {
+	if n, ok := errnos[lcfs.KindOf(err)]; ok && !lacksChunk(err) {
+		return n, true
+	}
+	return errors.AsType[syscall.Errno](err)
 }
 
 // lacksChunk reports whether err says that a chunk is missing, or that access to it was refused.

@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"math"
 	"strings"
 	"unsafe"
 
@@ -109,8 +108,7 @@ func (fs *filesystem) setattr(r *request) error {
 }
 
 func timeToSet(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *int64 {
-	const most = math.MaxInt64/1_000_000_000 - 1 // seconds, in the year 2262
-	t := min(max(int64(sec), -most), most)*1e9 + int64(nsec)
+	t := ops.JoinTime(int64(sec), int64(nsec))
 	switch {
 	case in.Valid&now != 0:
 		t = ops.Now
@@ -209,10 +207,8 @@ func (fs *filesystem) statfs(r *request) error {
 func (r *request) fillAttr(a *ops.Attr, out *fuse.Attr) {
 	out.Ino, out.Mode, out.Nlink = uint64(a.Ino), a.Mode, a.Nlink
 	out.Uid, out.Gid, out.Rdev = r.conn.owners.Users.Local(a.UID), r.conn.owners.Groups.Local(a.GID), a.Rdev
-	out.Size, out.Blocks, out.Blksize = uint64(a.Size), uint64(a.Size-a.Holes+511)/512, lcfs.BlockSize
-	if a.IsDir() {
-		out.Size, out.Blocks = 4096, 8
-	}
+	size, blocks := ops.ShownSize(a)
+	out.Size, out.Blocks, out.Blksize = uint64(size), uint64(blocks), lcfs.BlockSize
 	out.Atime, out.Atimensec = splitTime(a.Atime)
 	out.Mtime, out.Mtimensec = splitTime(a.Mtime)
 	out.Ctime, out.Ctimensec = splitTime(a.Ctime)

@@ -18,6 +18,14 @@ type Attr struct {
 	Read uint64
 }
 
+// ShownSize returns the size and the number of 512-byte blocks that programs see.
+func ShownSize(a *Attr) (size, blocks int64) {
+	if a.IsDir() {
+		return 4096, 8
+	}
+	return a.Size, (a.Size - a.Holes + 511) / 512
+}
+
 // inodes reads attributes, names and the targets of symbolic links. It changes nothing.
 type inodes struct {
 	db   *metadata.DB

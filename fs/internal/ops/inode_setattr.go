@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"math"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
@@ -19,6 +20,12 @@ type Change struct {
 
 // Now is a time that SetAttr replaces with the current time.
 const Now int64 = -1 << 63
+
+// JoinTime returns the nearest time that a Change can hold.
+func JoinTime(sec, nsec int64) int64 {
+	const most = math.MaxInt64/1_000_000_000 - 1 // seconds, in the year 2262
+	return min(max(sec, -most), most)*1e9 + nsec
+}
 
 // SetAttr changes attributes. Kinds TooLarge, Invalid.
 func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, err error) {

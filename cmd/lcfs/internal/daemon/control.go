@@ -15,6 +15,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
+	"lcfs/internal/rundir"
 	"lcfs/pkg/lcfs"
 )
 
@@ -82,7 +83,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	}
 	listeners, file, err := listenSockets(fmt.Sprintf("%d-%s.sock", os.Getpid(), key))
 	if len(listeners) == 0 {
-		return nil, s.explainFailure(ctx, Listen, runDir(), err)
+		return nil, s.explainFailure(ctx, Listen, rundir.Path(), err)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { writeAnswer(w, s.state(), nil) })

@@ -14,6 +14,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
+	"lcfs/internal/rundir"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -123,7 +124,7 @@ func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	cfg := s.cfg.Volume
 	cfg.Masters, cfg.Name, cfg.ReadOnly, cfg.NoSnapshots = s.Masters(), point, how.ReadOnly, how.NoSnapshots
 	cfg.MapUsers, cfg.MapGroups = how.MapUsers, how.MapGroups
-	cfg.Remains = filepath.Join(sessionsDir(), cfg.Identity.CID.String())
+	cfg.Remains = filepath.Join(rundir.Sessions(), cfg.Identity.CID.String())
 	return cfg
 }
 

@@ -4,13 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/embedded"
 	"lcfs/fs"
+	"lcfs/internal/rundir"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -227,6 +227,4 @@ func (s *Server) Masters() []string {
 
 // Lives reports whether the process that owns a session still runs. That may be another process on
 // this machine.
-func Lives(sid lcfs.SessionID) bool { return fs.Lives(sessionsDir(), sid) }
-
-func sessionsDir() string { return filepath.Join(runDir(), "sessions") }
+func Lives(sid lcfs.SessionID) bool { return fs.Lives(rundir.Sessions(), sid) }

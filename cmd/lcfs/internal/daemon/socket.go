@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/internal/rundir"
 )
 
 // A process with mounts listens at RUNDIR/PID-KEY.sock. Mounts outlive a user's RUNDIR, which is
@@ -19,36 +21,12 @@ import (
 // long as the process. Any user can bind or connect to such an address, so both sides ask the
 // kernel for the peer's user.
 
-func runDir() string {
-	if os.Geteuid() == 0 {
-		return "/run/lcfs"
-	}
-	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
-		return filepath.Join(dir, "lcfs")
-	}
-	return filepath.Join(os.TempDir(), fmt.Sprintf("lcfs-%d", os.Getuid()))
-}
-
 // ErrRunDir means that the run directory would let another user pose as this user's processes.
-var ErrRunDir = errors.New("it is not a directory that only this user can change")
-
-// checkRunDirOwner refuses a runDir that another user owns or can change. A missing directory is
-// fine.
-func checkRunDirOwner() error {
-	var st unix.Stat_t
-	err := unix.Lstat(runDir(), &st)
-	if err == unix.ENOENT {
-		return nil
-	}
-	if err == nil && (int(st.Uid) != os.Getuid() || st.Mode&unix.S_IFMT != unix.S_IFDIR || st.Mode&0o022 != 0) {
-		err = ErrRunDir
-	}
-	return err
-}
+var ErrRunDir = rundir.ErrShared
 
 // listenSockets returns at least one listener, and the socket file to remove at the end.
 func listenSockets(name string) (all []net.Listener, file string, err error) {
-	file = filepath.Join(runDir(), name)
+	file = filepath.Join(rundir.Path(), name)
 	l, err := listenFile(file)
 	if err == nil {
 		all = append(all, l)
@@ -62,10 +40,10 @@ func listenSockets(name string) (all []net.Listener, file string, err error) {
 }
 
 func listenFile(path string) (net.Listener, error) {
-	if err := os.MkdirAll(runDir(), 0o700); err != nil {
+	if err := os.MkdirAll(rundir.Path(), 0o700); err != nil {
 		return nil, err
 	}
-	if err := checkRunDirOwner(); err != nil {
+	if err := rundir.CheckOwner(); err != nil {
 		return nil, err
 	}
 	_ = os.Remove(path) // left by an earlier process with the same id
@@ -99,9 +77,9 @@ func abstractDir() string { return fmt.Sprintf("@lcfs-%d/", os.Geteuid()) }
 
 // listSockets lists the addresses of this user's processes with this key; "*" matches every key.
 func listSockets(key string) (paths []string) {
-	if checkRunDirOwner() == nil { // otherwise the sockets there cannot be trusted
+	if rundir.CheckOwner() == nil { // otherwise the sockets there cannot be trusted
 		// the pattern is well-formed
-		paths, _ = filepath.Glob(filepath.Join(runDir(), "*-"+key+".sock"))
+		paths, _ = filepath.Glob(filepath.Join(rundir.Path(), "*-"+key+".sock"))
 	}
 	if os.Geteuid() == 0 { // containers may share root's abstract names, but not its files
 		return paths

@@ -2,9 +2,7 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +11,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/internal/keydir"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -20,11 +19,11 @@ import (
 )
 
 // KeyFile holds this machine's keys for the volume. It lies beside identity.pem.
-const KeyFile = "volume.key"
+const KeyFile = keydir.KeyFile
 
 // KeyringFile holds the last keyring that this machine saw: the list of members who can open the
 // volume.
-const KeyringFile = "keyring"
+const KeyringFile = keydir.KeyringFile
 
 // JoinedFile marks a cluster that this machine has joined with a token, as opposed to a mount's own
 // cluster.
@@ -46,8 +45,7 @@ type Membership struct {
 // joined with an earlier version has no JoinedFile, but usually has an address other than loopback.
 func MastersOfJoinedClusters(dir string) (all [][]string) {
 	for _, dir := range settings.ListMembershipDirs(dir) {
-		b, _ := os.ReadFile(filepath.Join(dir, "masters"))
-		masters := strings.Fields(string(b))
+		masters, _ := keydir.ReadMasters(dir)
 		_, err := os.Stat(filepath.Join(dir, JoinedFile))
 		isRemote := func(addr string) bool { return !strings.HasPrefix(addr, "127.") }
 		if err == nil || slices.ContainsFunc(masters, isRemote) {
@@ -109,9 +107,7 @@ func Load(dir string) (*Membership, error) {
 	if m.Keys, err = keys.LoadIdentity(filepath.Join(dir, KeyFile)); err != nil {
 		return nil, cli.Fail("read the volume's key", err, KeyRemedy)
 	}
-	if b, err := os.ReadFile(filepath.Join(dir, "masters")); err == nil {
-		m.Masters = strings.Fields(string(b))
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	if m.Masters, err = keydir.ReadMasters(dir); err != nil {
 		return nil, cli.Fail("read the masters' addresses", err, "")
 	}
 	return m, nil
@@ -125,14 +121,7 @@ func IsEnrolled(dir string) (identity *pki.Identity, is bool) {
 }
 
 // SaveMasters records the masters' addresses, if they have changed.
-func (m *Membership) SaveMasters(masters []string) error {
-	path := filepath.Join(m.Dir, "masters")
-	old, _ := os.ReadFile(path)
-	if slices.Equal(slices.Sorted(slices.Values(masters)), slices.Sorted(strings.FieldsSeq(string(old)))) {
-		return nil
-	}
-	return disk.Replace(path, []byte(strings.Join(masters, "\n")+"\n"))
-}
+func (m *Membership) SaveMasters(masters []string) error { return keydir.SaveMasters(m.Dir, masters) }
 
 // MarkJoined creates the JoinedFile.
 func (m *Membership) MarkJoined() error {

@@ -1,0 +1,140 @@
+package fs
+
+import (
+	"context"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/tally"
+)
+
+// FS returns the Root for package io/fs. The result implements [fs.StatFS], [fs.ReadDirFS],
+// [fs.ReadFileFS] and [fs.ReadLinkFS]. Its files are Handles, so net/http can serve ranges of them.
+// Its paths must satisfy [fs.ValidPath].
+func (r *Root) FS() fs.FS { return rootFS{r} }
+
+type rootFS struct{ r *Root }
+
+func callIfValid[T any](op, name string, call func(string) (T, error)) (none T, err error) {
+	if !fs.ValidPath(name) {
+		return none, newPathError(op, name, fs.ErrInvalid)
+	}
+	return call(name)
+}
+
+func (f rootFS) Open(name string) (fs.File, error) {
+	h, err := callIfValid("open", name, f.r.Open)
+	if err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+func (f rootFS) Stat(name string) (fs.FileInfo, error)  { return callIfValid("stat", name, f.r.Stat) }
+func (f rootFS) Lstat(name string) (fs.FileInfo, error) { return callIfValid("lstat", name, f.r.Lstat) }
+func (f rootFS) ReadFile(name string) ([]byte, error)   { return callIfValid("open", name, f.r.ReadFile) }
+func (f rootFS) ReadLink(name string) (string, error) {
+	return callIfValid("readlink", name, f.r.Readlink)
+}
+
+func (f rootFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	h, err := callIfValid("open", name, f.r.Open)
+	if err != nil {
+		return nil, err
+	}
+	defer h.Close()
+	list, err := h.ReadDir(0)
+	slices.SortFunc(list, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return list, err
+}
+
+// dirEntry implements fs.DirEntry.
+type dirEntry struct {
+	root          *Root
+	dir           node
+	dirPath, name string
+	kind          uint8 // mode >> 12
+}
+
+func (e dirEntry) Name() string      { return e.name }
+func (e dirEntry) IsDir() bool       { return e.Type().IsDir() }
+func (e dirEntry) Type() fs.FileMode { return fileModeOf(uint32(e.kind) << 12) }
+func (e dirEntry) String() string    { return fs.FormatDirEntry(e) }
+
+func (e dirEntry) Info() (info fs.FileInfo, err error) {
+	err = e.root.runCall("lstat", path.Join(e.dirPath, e.name), tally.Stat, func(ctx context.Context) error {
+		d, err := e.root.lookUpName(ctx, e.dir, e.name)
+		if err != nil {
+			return staleAsMissing(err)
+		}
+		if !d.exists() {
+			return syscall.ENOENT
+		}
+		info = e.root.describeFile(e.name, &d.attr)
+		return nil
+	})
+	return info, err
+}
+
+// staleAsMissing returns the error that programs expect of a directory that was removed while they
+// walk a tree.
+func staleAsMissing(err error) error {
+	if lcfs.KindOf(err) == lcfs.Stale {
+		return syscall.ENOENT
+	}
+	return err
+}
+
+// fileInfo implements fs.FileInfo.
+type fileInfo struct {
+	name string
+	stat syscall.Stat_t
+}
+
+func (r *Root) describeFile(name string, a *Attr) fs.FileInfo {
+	cfg := &r.v.cfg
+	st := syscall.Stat_t{Ino: uint64(a.Ino), Mode: a.Mode, Rdev: uint64(a.Rdev), Blksize: lcfs.BlockSize,
+		Uid: cfg.MapUsers.Local(a.UID), Gid: cfg.MapGroups.Local(a.GID), Atim: syscall.NsecToTimespec(a.Atime),
+		Mtim: syscall.NsecToTimespec(a.Mtime), Ctim: syscall.NsecToTimespec(a.Ctime)}
+	st.Size, st.Blocks = ops.ShownSize(a)
+	setLinkCount(&st.Nlink, a.Nlink)
+	return &fileInfo{path.Base(name), st}
+}
+
+// setLinkCount sets a field whose type depends on the processor.
+func setLinkCount[T uint32 | uint64](field *T, n uint32) { *field = T(n) }
+
+func (i *fileInfo) Name() string       { return i.name }
+func (i *fileInfo) Size() int64        { return i.stat.Size }
+func (i *fileInfo) Mode() fs.FileMode  { return fileModeOf(i.stat.Mode) }
+func (i *fileInfo) ModTime() time.Time { return time.Unix(i.stat.Mtim.Unix()) }
+func (i *fileInfo) IsDir() bool        { return i.Mode().IsDir() }
+func (i *fileInfo) Sys() any           { return &i.stat }
+func (i *fileInfo) String() string     { return fs.FormatFileInfo(i) }
+
+var (
+	specialModeBits = map[uint32]fs.FileMode{syscall.S_ISUID: fs.ModeSetuid, syscall.S_ISGID: fs.ModeSetgid,
+		syscall.S_ISVTX: fs.ModeSticky}
+	fileTypes = map[uint32]fs.FileMode{syscall.S_IFREG: 0, syscall.S_IFDIR: fs.ModeDir,
+		syscall.S_IFLNK: fs.ModeSymlink, syscall.S_IFIFO: fs.ModeNamedPipe, syscall.S_IFBLK: fs.ModeDevice,
+		syscall.S_IFCHR: fs.ModeDevice | fs.ModeCharDevice}
+)
+
+func fileModeOf(bits uint32) fs.FileMode {
+	mode, ok := fileTypes[bits&syscall.S_IFMT]
+	if !ok {
+		mode = fs.ModeSocket // package ops shows unknown types as sockets, too
+	}
+	for bit, flag := range specialModeBits {
+		if bits&bit != 0 {
+			mode |= flag
+		}
+	}
+	return mode | fs.FileMode(bits).Perm()
+}

@@ -1,0 +1,312 @@
+package fs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+var _ interface {
+	fs.StatFS
+	fs.ReadDirFS
+	fs.ReadFileFS
+	fs.ReadLinkFS
+} = rootFS{}
+
+// openRoot opens a volume until the test ends. No handle or lock may be left then.
+func openRoot(t *testing.T, cfg Config) *Root {
+	v := openVolume(t, cfg)
+	t.Cleanup(func() {
+		v.calls.running.Wait()
+		_ = fs.WalkDir(v.Root(bg).FS(), ".", func(path string, _ fs.DirEntry, _ error) error {
+			ino := lcfs.Ino(statOf(t, v.Root(bg), path).Ino)
+			return v.db.Peek(bg, func(tx *metadata.Tx) error {
+				if tx.Opens(ino) > 0 {
+					t.Errorf("%s is still open", path)
+				}
+				return nil
+			})
+		})
+		if must(t, v.Close(bg)); len(v.calls.locked) > 0 {
+			t.Error("inodes are still locked")
+		}
+	})
+	return v.Root(bg)
+}
+
+func statOf(t *testing.T, r *Root, path string) *syscall.Stat_t {
+	t.Helper()
+	info, err := r.Lstat(path)
+	must(t, err)
+	return info.Sys().(*syscall.Stat_t)
+}
+
+func wantError(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("got %v, want %v", err, want)
+	}
+}
+
+func wantContent(t *testing.T, r *Root, path, want string) {
+	t.Helper()
+	if got, err := r.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("%s has %.40q, %v; want %.40q", path, got, err, want)
+	}
+}
+
+// newTree returns a new volume with the file d/f and some more.
+func newTree(t *testing.T) (*Root, Config) {
+	cfg := newConfig(t)
+	r := openRoot(t, cfg)
+	must(t, errors.Join(r.MkdirAll("d/e/empty", 0o755), r.WriteFile("d/f", []byte("content"), 0o644),
+		r.WriteFile("top", nil, 0), r.Symlink("../f", "d/e/link")))
+	return r, cfg
+}
+
+// wantNoChanges tries each change on the file f in dir.
+func wantNoChanges(t *testing.T, r *Root, dir string, want error) {
+	t.Helper()
+	f, fresh := dir+"/f", dir+"/new"
+	for i, err := range []error{r.WriteFile(f, nil, 0), r.WriteFile(fresh, nil, 0), r.Mkdir(fresh, 0), r.Remove(f),
+		r.MkdirAll(fresh+"/x", 0), r.RemoveAll(f), r.Rename(f, "moved"), r.Rename("top", f), r.Rename("top", fresh),
+		r.Symlink("x", fresh), r.Chmod(f, 0), r.Chtimes(f, time.Now(), time.Now()),
+		errorOfTwo(r.OpenFile(f, os.O_TRUNC, 0))} {
+		if _, ok := errors.AsType[*fs.PathError](err); !ok || !errors.Is(err, want) {
+			t.Errorf("change %d in %s: %v, want %v", i, dir, err, want)
+		}
+	}
+}
+
+func TestRootFS(t *testing.T) {
+	r, cfg := newTree(t)
+	must(t, r.v.Sync(bg))
+	must(t, fstest.TestFS(r.FS(), "d/f", "top", "d/e/empty", "d/e/link"))
+	must(t, fstest.TestFS(openRoot(t, cfg).FS(), "d/f"))
+
+	must(t, r.Symlink("/d/f", "absolute"))
+	for path, want := range map[string]string{"/d/e/link": "206 nte", "/none": "404", "/absolute": "403"} {
+		request, answer := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+		request.Header.Set("Range", "bytes=2-4")
+		http.FileServerFS(r.FS()).ServeHTTP(answer, request)
+		if got := fmt.Sprint(answer.Code, " ", answer.Body); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s, want %s", path, got, want)
+		}
+	}
+}
+
+func TestRootConfines(t *testing.T) {
+	r, _ := newTree(t)
+	takeSnapshot(t, r.v, "s")
+	sub, err := r.OpenRoot("d/e")
+	must(t, errors.Join(err, r.Symlink("..", "d/e/up"), r.Symlink("/d", "d/e/abs"), r.Symlink("loop", "d/e/loop")))
+	for _, dir := range []string{"..", "/d", "up", "abs", "empty/../..", ".snapshots/s/../../.."} {
+		wantError(t, errorOfTwo(sub.ReadFile(dir+"/f")), fs.ErrPermission)
+		wantNoChanges(t, sub, dir, fs.ErrPermission)
+	}
+	wantNoChanges(t, sub, "loop", syscall.ELOOP)
+	wantError(t, errorOfTwo(sub.ReadFile(".snapshots/s/link")), fs.ErrNotExist)
+	wantError(t, r.RemoveAll("d/e/.."), syscall.EINVAL)
+	must(t, r.RemoveAll("d/e"))
+	wantContent(t, r, "d/f", "content")
+}
+
+func TestRootSnapshots(t *testing.T) {
+	r, cfg := newTree(t)
+	takeSnapshot(t, r.v, "s")
+	must(t, r.WriteFile("d/f", []byte("later"), 0))
+	for _, path := range []string{".snapshots/s/d/f", "d/.snapshots/s/e/link", "d/.snapshots/latest/f"} {
+		wantContent(t, r, path, "content")
+	}
+	past, err := r.OpenRoot(".snapshots/s")
+	must(t, err)
+	must(t, fstest.TestFS(past.FS(), "d/f"))
+	if all, err := fs.Glob(r.FS(), ".snapshots/*/d/*"); err != nil || len(all) != 4 {
+		t.Errorf("s and latest have %q, %v", all, err)
+	}
+	if listed, err := fs.Glob(r.FS(), ".*"); err != nil || len(listed) > 0 {
+		t.Errorf("a walk would enter %q, %v", listed, err)
+	}
+	wantNoChanges(t, r, "d/.snapshots/s", syscall.EROFS)
+	wantError(t, r.RemoveAll(".snapshots"), syscall.EROFS)
+	wantError(t, r.Mkdir(".snapshots", 0), fs.ErrExist)
+	must(t, r.RemoveAll("d"))
+	wantContent(t, past, "d/f", "content")
+
+	cfg.NoSnapshots = true
+	r = openRoot(t, cfg)
+	wantError(t, errorOfTwo(r.Stat(".snapshots")), fs.ErrNotExist)
+	wantError(t, r.Mkdir(".snapshots", 0), syscall.EPERM)
+	wantError(t, r.Rename("top", ".snapshots"), syscall.EPERM)
+}
+
+// TestRootKeys reads with a read-only key, also after a rotation.
+func TestRootKeys(t *testing.T) {
+	r, cfg := newTree(t)
+	id, err := keys.NewIdentity()
+	must(t, err)
+	id.Volume, cfg.Keys = r.v.ID(), id
+	must(t, r.v.AddReader(bg, "reader", id.Recipient(), id.MemberKey()))
+	reader := openRoot(t, cfg)
+	wantNoChanges(t, reader, "d", syscall.EROFS)
+	tail, err := reader.Open("d/f")
+	must(t, err)
+	defer tail.Close()
+	must(t, errorOfTwo(io.ReadAll(tail)))
+	h, err := r.OpenFile("d/f", os.O_WRONLY|os.O_APPEND, 0)
+	must(t, err)
+	must(t, errors.Join(r.v.Rotate(bg), errorOfTwo(h.Write([]byte("s"))), h.Close()))
+	if more, err := io.ReadAll(tail); err != nil || string(more) != "s" {
+		t.Errorf("the open file has grown by %q, %v", more, err)
+	}
+	wantContent(t, reader, "d/f", "contents")
+}
+
+func TestRootQuota(t *testing.T) {
+	r, _ := newTree(t)
+	const quota = 3 << 19
+	must(t, errorOfTwo(r.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
+		ProjectChange{Bytes: new(int64(quota))})))
+	h, err := r.Create("p/f")
+	must(t, err)
+	data := bytes.Repeat([]byte("abc"), quota)
+	if n, err := h.Write(data); n != quota || !errors.Is(err, syscall.EDQUOT) {
+		t.Errorf("wrote %d bytes, %v", n, err)
+	}
+	must(t, h.Close())
+	wantContent(t, r, "p/f", string(data[:quota]))
+	wantError(t, r.Rename("d/f", "p/g"), syscall.EDQUOT)
+	wantError(t, r.Rename("d", "p/d"), syscall.EXDEV)
+	must(t, errors.Join(r.Remove("p/f"), r.WriteFile("p/g", data[:100], 0o644), r.RemoveAll("p")))
+}
+
+// TestRootAttributes covers what the comparison with os.Root does not meet.
+func TestRootAttributes(t *testing.T) {
+	r, _ := newTree(t)
+	files, dir := r.v.Files(), lcfs.Ino(statOf(t, r, "d").Ino)
+	must(t, errorOfTwo(files.SetAttr(bg, dir, Change{GID: new(uint32(77)), Mode: new(uint32(0o2777))})))
+	must(t, files.SetXattr(bg, dir, "system.posix_acl_default", accessList(1), 0)) // grants nothing
+	must(t, r.MkdirAll("d/x/y", 0o777))
+	if st := statOf(t, r, "d/x/y"); st.Gid != 77 || st.Mode != syscall.S_IFDIR|syscall.S_ISGID {
+		t.Errorf("group %d, mode %o", st.Gid, st.Mode)
+	}
+	r.keepsSetID = false
+	must(t, errors.Join(r.Chmod("top", fs.ModeSetuid|0o755), r.WriteFile("top", []byte("x"), 0),
+		r.Chtimes("top", time.Time{}, time.Unix(1<<40, 0))))
+	if st := statOf(t, r, "top"); st.Mode&permissions != 0o755 || time.Unix(st.Mtim.Unix()).Year() != 2262 {
+		t.Errorf("mode %o, mtime %v", st.Mode, st.Mtim)
+	}
+	must(t, errorOfTwo(files.Create(bg, dir, "pipe", syscall.S_IFIFO, 0, Caller{})))
+	wantError(t, r.WriteFile("d/pipe", nil, 0), syscall.ENXIO)
+	wantError(t, r.Mkdir("a\x00b", 0), syscall.EINVAL)
+	wantError(t, r.WriteFile("new", nil, fs.ModeDir), syscall.EINVAL)
+	h, err := r.Create("new")
+	must(t, err)
+	wantError(t, errorOfTwo(h.WriteAt([]byte("xy"), math.MaxInt64)), syscall.EFBIG)
+	wantError(t, errorOfTwo(h.ReadAt(make([]byte, 2), math.MaxInt64)), io.EOF)
+	must(t, h.Close())
+}
+
+// TestRootConcurrent lets goroutines create, append to and replace the same files: in one session,
+// and then in two.
+func TestRootConcurrent(t *testing.T) {
+	const workers, rounds = 6, 15
+	cfg := newConfig(t)
+	var roots []*Root
+	for range 2 {
+		roots = append(roots, openRoot(t, cfg))
+		inAll := func(work func(r *Root, own string)) {
+			var running sync.WaitGroup
+			for i := range workers {
+				running.Go(func() { work(roots[i%len(roots)], fmt.Sprint("a/", i)) })
+			}
+			running.Wait()
+		}
+		inAll(func(r *Root, own string) {
+			for range rounds {
+				wantError(t, r.MkdirAll("a/b/c", 0o755), nil)
+				h, err := r.OpenFile("a/b/c/log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+				if err == nil {
+					err = errors.Join(errorOfTwo(h.Write([]byte("line"))), h.Close())
+				}
+				wantError(t, errors.Join(err, r.WriteFile(own, []byte("whole"), 0o644), r.Rename(own, "a/f")), nil)
+				wantContent(t, r, "a/f", "whole")
+			}
+		})
+		wantContent(t, roots[0], "a/b/c/log", strings.Repeat("line", workers*rounds))
+		inAll(func(r *Root, _ string) { wantError(t, r.RemoveAll("a"), nil) })
+	}
+}
+
+// TestRootEnds ends a Root's context, and then closes the volume under a program that writes. No
+// accepted byte may be lost.
+func TestRootEnds(t *testing.T) {
+	other, cfg := newTree(t)
+	v := openVolume(t, cfg)
+	ctx, cancel := context.WithCancel(bg)
+	h, err := v.Root(ctx).Create("cancelled")
+	must(t, err)
+	must(t, errorOfTwo(h.Write([]byte("kept"))))
+	cancel()
+	wantNoChanges(t, v.Root(ctx), "d", context.Canceled)
+	wantError(t, h.Close(), context.Canceled)
+	wantError(t, h.Close(), fs.ErrClosed)
+
+	h, err = v.Root(bg).Create("open")
+	must(t, err)
+	var closing sync.WaitGroup
+	written := 0
+	for n := 0; err == nil; written += n {
+		if n, err = h.Write([]byte("x")); written == 100 {
+			closing.Go(func() { wantError(t, v.Close(bg), nil) })
+		}
+	}
+	closing.Wait()
+	wantError(t, err, fs.ErrClosed)
+	wantError(t, h.Close(), fs.ErrClosed)
+	wantNoChanges(t, v.Root(bg), "d", fs.ErrClosed)
+	wantContent(t, other, "cancelled", "kept")
+	wantContent(t, other, "open", strings.Repeat("x", written))
+}
+
+// TestRootDeadline lets calls wait for a silent master. Their bytes arrive when it answers again.
+func TestRootDeadline(t *testing.T) {
+	data := t.TempDir()
+	cfg := clusterIn(t, data)
+	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
+	var silence sync.RWMutex
+	r := openRoot(t, startHostileProxy(t, cfg, data, func(*wire.Up) {
+		silence.RLock()
+		defer silence.RUnlock()
+	}, nil))
+	h, err := r.v.Root(bg).Create("f")
+	must(t, err)
+	silence.Lock()
+	ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
+	defer cancel()
+	h.root.ctx = ctx
+	n, _ := h.Write([]byte("late")) // may have to wait, too
+	wantError(t, h.Sync(), context.DeadlineExceeded)
+	wantError(t, h.Close(), context.DeadlineExceeded)
+	silence.Unlock()
+	must(t, r.v.Sync(bg))
+	wantContent(t, r, "f", "late"[:n])
+}
