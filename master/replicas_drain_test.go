@@ -101,3 +101,35 @@ func TestDrainLastGood(t *testing.T) {
 	w.stopServer(0)
 	w.awaitHealthy(1)
 }
+
+// TestDrainToFewer drains one of two servers, although chunks want two replicas. The replica that
+// stays has rotted, and is repaired first.
+func TestDrainToFewer(t *testing.T) {
+	t.Parallel()
+	w := newCheckedCluster(t, 2, 2)
+	id := w.write(100_000, true)
+	w.awaitHealthy(2)
+	w.write(100_000, false)
+	w.change(w.files(1, id)[0], func(b []byte) []byte {
+		b[70_000]++
+		return b
+	})
+	drain := func(least string) error {
+		if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"min-replicas": least}); err != nil {
+			t.Fatal(err)
+		}
+		return w.m.leading.Load().admin.AnswerDrain(t.Context(), &wire.DrainRequest{Server: "cs-0", Fewer: true},
+			func(*wire.DrainProgress) error { return nil })
+	}
+	if err := drain("2"); lcfs.KindOf(err) != lcfs.Invalid {
+		t.Errorf("a drain that would stop all writes gives %v", err)
+	}
+	if err := drain("1"); err != nil {
+		t.Fatal(err)
+	}
+	w.stopServer(0)
+	if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"replicas": "1"}); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitHealthy(1)
+}

@@ -9477,9 +9477,11 @@ func (*EndBackupReply) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
+// fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
 type DrainRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	Fewer         bool                   `protobuf:"varint,2,opt,name=fewer,proto3" json:"fewer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9519,6 +9521,13 @@ func (x *DrainRequest) GetServer() string {
 		return x.Server
 	}
 	return ""
+}
+
+func (x *DrainRequest) GetFewer() bool {
+	if x != nil {
+		return x.Fewer
+	}
+	return false
 }
 
 type DrainProgress struct {
@@ -11078,9 +11087,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x10EndBackupRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05saved\x18\x02 \x01(\bR\x05saved\"\x10\n" +
-	"\x0eEndBackupReply\"&\n" +
+	"\x0eEndBackupReply\"<\n" +
 	"\fDrainRequest\x12\x16\n" +
-	"\x06server\x18\x01 \x01(\tR\x06server\"7\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
+	"\x05fewer\x18\x02 \x01(\bR\x05fewer\"7\n" +
 	"\rDrainProgress\x12\x12\n" +
 	"\x04left\x18\x01 \x01(\x04R\x04left\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\bR\x04done\"9\n" +

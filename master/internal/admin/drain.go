@@ -16,7 +16,13 @@ import (
 // Unavailable if the server is the leader, which steps down so that the next leader can take it
 // out.
 func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
+	return l.AnswerDrain(ctx, &wire.DrainRequest{Server: string(id)}, send)
+}
+
+// AnswerDrain is Drain with the options of a request.
+func (l *Leader) AnswerDrain(ctx context.Context, q *wire.DrainRequest, send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
+	id := lcfs.ServerID(q.Server)
 	row, _ := l.Self.Server(id)
 	switch {
 	// After an interrupted call, a master may have left and still be a member: then go on.
@@ -36,7 +42,7 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		l.Term.Node.StepDown()
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s leads the masters, and another one has to take it out", id)
 	case row.Role == lcfs.RoleChunkserver && row.State != state.ServerEnrolled:
-		if err := l.Replicas.DrainServer(ctx, id, send); err != nil {
+		if err := l.Replicas.DrainServer(ctx, id, q.Fewer, send); err != nil {
 			return err
 		}
 	case row.Role == lcfs.RoleMaster:

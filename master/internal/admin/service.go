@@ -160,7 +160,7 @@ func (s *Service) Remove(ctx context.Context, r *wire.RemoveRequest) (*wire.Remo
 func (s *Service) Drain(r *wire.DrainRequest, stream grpc.ServerStreamingServer[wire.DrainProgress]) error {
 	begun, err := relayAcrossTerms(s, wire.AdminClient.Drain, r, stream,
 		func(l *Leader, send func(*wire.DrainProgress) error) error {
-			return l.Drain(stream.Context(), lcfs.ServerID(r.Server), send)
+			return l.AnswerDrain(stream.Context(), r, send)
 		})
 	// NotFound: the previous leader has finished, but could not answer. Unauthenticated: this
 	// master was the one to drain, and the others refuse it now.

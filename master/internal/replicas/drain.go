@@ -19,7 +19,11 @@ import (
 // returns when no chunk needs the server any more. Kind Invalid if too few servers would stay, or
 // if the last chunks cannot be copied because no live server has them; NoSpace if the other
 // servers have no room for them.
-func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
+//
+// With fewer, a proven replica on each other live server is enough for a chunk that wants more. The
+// setting min-replicas still holds.
+func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, fewer bool,
+	send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
 	m.mu.Lock()
 	busy := m.draining != ""
@@ -36,7 +40,10 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		m.mu.Unlock()
 		m.term.Wake()
 	}()
-	d := &drain{m: m, id: id, proven: map[chunkReplica]struct{}{}}
+	d := &drain{m: m, id: id, proof: wire.LeavesProven, proven: map[chunkReplica]struct{}{}}
+	if fewer { // a single replica may remain, so a check some hours ago is not enough
+		d.proof = wire.LeavesAnew
+	}
 	var cancel context.CancelFunc
 	d.ctx, cancel = context.WithCancel(m.term.Context())
 	defer cancel()
@@ -45,15 +52,15 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		began := time.Now()
 		// The server must be seen empty twice: by then a chunk that was being placed when the drain
 		// began is in the state.
-		wanted, others := int(m.term.Cluster().Settings.Replicas), d.countOtherServers()
-		if others == 0 {
-			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks").
-				WithRemedy("add a chunkserver first")
-		} else if others < wanted {
-			return lcfs.Errorf(op, lcfs.Invalid, "%d copies of each chunk are wanted, and %d other chunkservers live",
-				wanted, others).WithRemedy("add one first, or lower the number with 'lcfs set replicas=%d'", others)
+		settings, others, enough := m.term.Cluster().Settings, d.countOtherServers(), lcfs.MaxReplicas
+		if fewer {
+			enough = others
 		}
-		left, most, stuck := d.countChunksLeft()
+		wanted := min(int(settings.Replicas), enough)
+		if err := checkOtherServers(others, wanted, int(settings.MinReplicas)); err != nil {
+			return err
+		}
+		left, most, stuck := d.countChunksLeft(enough)
 		if others < most {
 			return lcfs.Errorf(op, lcfs.Invalid,
 				"a project wants %d copies of chunks on this server, and %d other chunkservers live", most, others).
@@ -83,6 +90,23 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 	}
 }
 
+// checkOtherServers refuses a drain after which too few chunkservers would live.
+func checkOtherServers(others, wanted, least int) error {
+	const op = "drain server"
+	switch {
+	case others == 0:
+		return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks").
+			WithRemedy("add a chunkserver first")
+	case others < wanted:
+		return lcfs.Errorf(op, lcfs.Invalid, "%d copies of each chunk are wanted, and %d other chunkservers live",
+			wanted, others).WithRemedy("add one first, or lower the number with 'lcfs set replicas=%d'", others)
+	case others < least:
+		return lcfs.Errorf(op, lcfs.Invalid, "writes need %d chunkservers, and %d others live", least, others).
+			WithRemedy("add one first, or lower the number with 'lcfs set min-replicas=%d'", others)
+	}
+	return nil
+}
+
 const (
 	progressEvery = time.Second            // between two counts of the chunks that still need the server
 	proveEvery    = 500 * time.Millisecond // between two rounds of proving the replicas on other servers
@@ -94,9 +118,10 @@ const (
 
 // drain is the drain of one chunkserver.
 type drain struct {
-	m   *Manager
-	id  lcfs.ServerID
-	ctx context.Context // ends with the drain
+	m     *Manager
+	id    lcfs.ServerID
+	ctx   context.Context // ends with the drain
+	proof uint32          // see Servers.Prove
 
 	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; countChunksLeft uses it
 	left       uint64                     // chunks that needed the server at the last count
@@ -155,14 +180,17 @@ func (d *drain) eachChunk(f func(c *state.Chunk, good []state.Replica)) {
 // countChunksLeft counts the chunks whose proven replicas on other servers lack the wanted margin,
 // and closes the open ones. most is the most replicas that one of them wants. While rules change,
 // all chunks count. stuck has those that no live server can copy, and says whether files have bytes
-// in each.
-func (d *drain) countChunksLeft() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
+// in each. A chunk without shards wants at most enough replicas.
+func (d *drain) countChunksLeft(enough int) (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
 	now, waited := d.m.takeSurvey(), d.sourceless
 	changing := now.changing
 	d.sourceless, stuck = map[lcfs.ChunkID]time.Time{}, map[lcfs.ChunkID]bool{}
 	settings := d.m.term.Cluster().Settings
 	d.eachChunk(func(c *state.Chunk, good []state.Replica) {
 		wanted := c.Wanted(settings)
+		if !c.Coded() {
+			wanted = min(wanted, enough)
+		}
 		isGood := func(p *state.Replica) bool { return slices.Contains(good, *p) }
 		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
 		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted && !changing {
@@ -264,7 +292,7 @@ func (d *drain) proveReplica(c *state.Chunk, p state.Replica) {
 	if d.ctx.Err() != nil {
 		return
 	}
-	if err := d.m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+	if err := d.m.servers.Prove(c, p, d.proof); err != nil {
 		d.m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
 		return
 	}
