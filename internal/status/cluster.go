@@ -40,6 +40,8 @@ type Cluster struct {
 	Reasons      []Reason      `json:"reasons"`           // the worst first
 	// Leaderless is set if the answer comes from a master that cannot ask a leader.
 	Leaderless *Leaderless `json:"without_leader,omitempty"`
+	// ServerClients lacks the clients that are shut out. Leaders before 0.4 report none.
+	ServerClients []ServerClient `json:"server_clients,omitempty"`
 
 	LeftMasters []lcfs.ServerID `json:"-"` // a chunkserver that has left stays in Chunkservers
 	ShutOut     []lcfs.ServerID `json:"-"` // clients

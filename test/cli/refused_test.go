@@ -56,7 +56,7 @@ func listRefusals(master, taken string) []refusal {
 		{"mount @/free --state-dir @/open --master " + master,
 			"read the volume's key: others can read the secret key in OPEN/volume.key; run 'chmod 600 OPEN/volume.key'", 0},
 		{"drain none --data-dir @/live/data",
-			"drain none: there is no server \"none\"; 'lcfs status' names them", 0},
+			"drain none: there is no server \"none\"; 'lcfs status' names them (the servers are chunkserver-1, master-1)", 0},
 		{"drain master-1 --data-dir @/live/data",
 			"drain master-1: master-1 is the only master, and without it all files are lost; add another one first", 0},
 		{"status --data-dir @/stopped --state-dir @/free",

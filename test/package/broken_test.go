@@ -27,8 +27,12 @@ func TestBrokenMachines(t *testing.T) {
 	const whole = "seq 1000000 | cmp - /mnt/team/file; lcfs verify /mnt/team"
 
 	a.CutPower(t)
-	b.Run(t, retryScript("lcfs status | grep 'chunkserver-1 *dead'"))
-	b.Run(t, "lcfs server remove master-1; lcfs server remove chunkserver-1")
+	b.Run(t, retryScript("lcfs status | grep 'lcfs cluster remove a'"))
+	failsWith(t, b, "lcfs server remove a", "'lcfs cluster remove a'")
+	failsWith(t, b, "lcfs server drain a", "'lcfs cluster remove a'")
+	failsWith(t, b, "lcfs cluster remove c --force --yes", "no majority")
+	succeedsWith(t, b, "lcfs cluster remove A", "chunkserver-1 is dead", "the key that made the volume", "needs three")
+	succeedsWith(t, b, "lcfs cluster remove a", "out of the cluster already")
 	join(b.Run(t, "lcfs token create"), d)
 	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+retryScript("lcfs status")+whole)
 	wantServers(t, b, "HEALTHY master-2 master-3 master-4 chunkserver-2 chunkserver-3 chunkserver-4")
@@ -39,9 +43,18 @@ func TestBrokenMachines(t *testing.T) {
 	b.Run(t, retryScript("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]
 systemctl stop lcfs-master; mv /var/lib/lcfs/master /var/lib/lcfs/master.old
 echo secret | lcfs restore /root/lcfs.backup --id master-2 --key lcfs-recovery.txt; systemctl start lcfs-master
-`+retryScript("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
+`+retryScript("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs cluster remove c; lcfs server remove chunkserver-4")
 	join(b.Run(t, "lcfs token create --role chunkserver"), e)
 	b.Run(t, "lcfs set replicas=2")
 	e.Run(t, retryScript("lcfs status")) // with no identity but its chunkserver's
 	b.Run(t, whole)
+
+	// The cluster is destroyed. Its last machine has no master to ask.
+	failsWith(t, b, "lcfs cluster remove b --force --yes", "the only master")
+	b.Run(t, "lcfs umount /mnt/team")
+	failsWith(t, b, "lcfs cluster leave --force", "destroys all files", "--yes")
+	b.Run(t, "lcfs cluster leave --force --yes; test -s /var/lib/lcfs/master.old/id;"+noServerLeft)
+	failsWith(t, e, "LCFS_FORCE=true lcfs cluster leave --yes", "no master confirms")
+	e.Run(t, "lcfs cluster leave --force --yes;"+noServerLeft)
+	succeedsWith(t, e, "lcfs cluster create --json", `"token": "`, "The next two machines", "lcfs key invite")
 }

@@ -31,7 +31,13 @@ func freshMachines(t *testing.T, names ...string) []*machine.Machine {
 // failsWith runs a command that must fail, and looks for texts in its messages.
 func failsWith(t *testing.T, m *machine.Machine, command string, texts ...string) string {
 	t.Helper()
-	said := m.Run(t, "if { "+command+"; } 2>&1; then exit 1; fi")
+	return succeedsWith(t, m, "if { "+command+"; }; then exit 1; fi", texts...)
+}
+
+// succeedsWith runs a command, and looks for texts in its output and its messages.
+func succeedsWith(t *testing.T, m *machine.Machine, command string, texts ...string) string {
+	t.Helper()
+	said := m.Run(t, "{ "+command+"; } 2>&1")
 	for _, text := range texts {
 		if !strings.Contains(said, text) {
 			t.Errorf("%s does not say %q", command, text)
@@ -62,6 +68,12 @@ func wantServers(t *testing.T, m *machine.Machine, want string) {
 		t.Errorf("the cluster is %q, want %q: %v", got, want, s.Reasons)
 	}
 }
+
+// noServerLeft is a script that fails if a file or a service of a server is left.
+const noServerLeft = `
+if find /var/lib/lcfs/{master,chunkserver}{,-1}/* /etc/lcfs/roles 2>/dev/null | grep .; then exit 1; fi
+if systemctl is-enabled lcfs-{master,chunkserver} || systemctl is-active lcfs-{master,chunkserver}; then exit 1; fi
+`
 
 const three = "master-1 master-2 master-3 chunkserver-1 chunkserver-2 chunkserver-3"
 
@@ -98,13 +110,21 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 			t.Errorf("%s: %s has restarted services", m.Name, command)
 		}
 	}
+	if said := succeedsWith(t, a, "lcfs cluster create"); strings.Contains(said, "The next") {
+		t.Errorf("a complete cluster promises masters: %s", said)
+	}
 	failsWith(t, d, "lcfs cluster create", "chunkserver-4 of a cluster is in /srv/new/lcfs")
 
 	// A machine that was taken out joins again, once its old data is gone.
-	a.Run(t, "lcfs server remove chunkserver-4")
+	failsWith(t, d, "lcfs cluster leave", "still counts on chunkserver-4", "'lcfs cluster remove d'")
+	for _, command := range []string{"server remove chunkserver-4", "cluster remove d"} { // at a terminal
+		failsWith(t, a, "echo n | script -qec 'lcfs "+command+"' /dev/null", "Go on?", "nothing has changed")
+	}
+	succeedsWith(t, a, "lcfs cluster remove d --json", `"action": "drain"`)
 	join = "echo " + a.Run(t, "lcfs token create") + " | lcfs cluster join"
-	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "/srv/new/lcfs away")
-	d.Run(t, "systemctl stop lcfs-master lcfs-chunkserver; rm -r /srv/new/lcfs/*; "+join)
+	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "lcfs cluster leave")
+	succeedsWith(t, d, "touch /srv/new/lcfs/photo; lcfs cluster leave", "/srv/new/lcfs/photo", "no longer sets")
+	d.Run(t, `test "$(ls -A /srv/new/lcfs)" = photo; `+join)
 	failsWith(t, d, "lcfs mount /mnt/team", "this machine has no key")
 
 	// The first machine may be away, also for itself.
@@ -112,6 +132,14 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 	for _, m := range []*machine.Machine{a, b} {
 		m.Run(t, "lcfs mount --wait 2m /mnt/team; grep hello /mnt/team/hello; lcfs umount /mnt/team")
 	}
+
+	// A removal ends the machine's mounts. Its key works again with a new token.
+	a.ExpectsUndo = true
+	a.Run(t, "lcfs mount /mnt/team")
+	succeedsWith(t, b, "lcfs cluster remove a", "The mount a:/mnt/team ends", "the key that made the volume")
+	a.Run(t, "lcfs umount /mnt/team")
+	failsWith(t, a, "lcfs mount /mnt/team", "taken out")
+	a.Run(t, "echo "+b.Run(t, "lcfs token create")+" | lcfs mount --join - /mnt/team; grep hello /mnt/team/hello")
 }
 
 // checkRefusals tries mistakes on a machine that has not joined. None of them changes the machine.
@@ -120,6 +148,11 @@ func checkRefusals(t *testing.T, m *machine.Machine, token string) {
 	m.Run(t, "mkdir /srv/full /srv/closed; touch /srv/full/photo; chmod 700 /srv/closed")
 	before, join := m.Run(t, files), "echo "+token+" | lcfs cluster join"
 	failsWith(t, m, "lcfs cluster join "+token, "other users can read a token on the command line")
+	for _, way := range []string{"--token ", "--token=", "--token-file ", "a "} {
+		if said := failsWith(t, m, "lcfs cluster join "+way+token, "paste the token"); strings.Contains(said, token[20:]) {
+			t.Errorf("the refusal of %q repeats the token", way)
+		}
+	}
 	failsWith(t, m, "echo "+token[:100]+" | lcfs cluster join", "cut off")
 	failsWith(t, m, join+" --roles master", "three masters already")
 	failsWith(t, m, join+" --disk /srv/full", `other files, such as "photo"`)
@@ -150,6 +183,7 @@ func TestInterruptedCommands(t *testing.T) {
 	machines := freshMachines(t, "a", "b", "c")
 	a, b, c := machines[0], machines[1], machines[2]
 	a.Run(t, "lcfs mount /mnt/data; echo mine >/mnt/data/file")
+	succeedsWith(t, a, "lcfs cluster leave --force --yes", "nothing to leave", "local volume in /var/lib/lcfs stays")
 	failsWith(t, a, "lcfs cluster create", "--keep-volume")
 	failsWith(t, a, "lcfs cluster create --keep-volume", "is mounted")
 	a.Run(t, "lcfs umount /mnt/data; echo 'lcfs /mnt/data lcfs noauto 0 0' >>/etc/fstab")
@@ -166,11 +200,27 @@ func TestInterruptedCommands(t *testing.T) {
 	c.Run(t, "lcfs cluster create; test ! -e /etc/lcfs/keys") // the repetition keeps the roles
 	c.Run(t, "lcfs mount /mnt/team; touch /mnt/team/file; lcfs umount /mnt/team")
 	wantServers(t, c, "AT RISK master-1 chunkserver-1")
-	failsWith(t, c, "lcfs cluster join <token", "master-1 of another cluster", "move /var/lib/lcfs/master")
-	c.Run(t, `systemctl disable --now lcfs-master lcfs-chunkserver; mv /var/lib/lcfs/* /srv; lcfs cluster join <token`)
+	failsWith(t, c, "lcfs cluster join <token", "master-1 of another cluster", "lcfs cluster leave")
+	c.Run(t, killedAgainAndAgain("lcfs cluster leave --force --yes")+noServerLeft+
+		"test -s /etc/lcfs/keys/left-*/*/volume.key; lcfs cluster join <token")
 
 	a.Run(t, `lcfs mount /mnt/data; grep mine /mnt/data/file
 timeout 120 sh -c 'until lcfs status >/dev/null; do sleep 1; done'`)
 	wantServers(t, a, "HEALTHY "+three)
 	failsWith(t, c, "lcfs mount /mnt/team", "lcfs key add")
+	checkOwnRemoval(t, a, b)
+}
+
+// checkOwnRemoval lets the first of three machines take itself out. It has the key and a mount, and
+// usually leads.
+func checkOwnRemoval(t *testing.T, a, b *machine.Machine) {
+	failsWith(t, a, "lcfs cluster remove a", "only 2 of their 3 replicas", "--yes")
+	failsWith(t, a, "lcfs cluster leave --force --yes", "lcfs umount /mnt/data")
+	a.Run(t, "lcfs umount /mnt/data; lcfs cluster remove a --yes")
+	wantServers(t, b, "AT RISK master-2 master-3 chunkserver-2 chunkserver-3")
+	failsWith(t, a, "lcfs cluster leave", "/etc/fstab mounts the volume at /mnt/data")
+	succeedsWith(t, a, "sed -i /lcfs/d /etc/fstab; lcfs cluster leave", "--state-dir /etc/lcfs/keys/left-1")
+	a.Run(t, noServerLeft+"echo secret | lcfs key recovery --state-dir /etc/lcfs/keys/left-1 >copy")
+	a.Run(t, "mv /etc/lcfs/keys/left-1/* /etc/lcfs/keys; echo "+b.Run(t, "lcfs token create")+
+		" | lcfs cluster join --roles chunkserver,client; lcfs mount /mnt/data; grep mine /mnt/data/file")
 }

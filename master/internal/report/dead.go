@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
@@ -21,18 +22,12 @@ func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.R
 	case works:
 		what += "; files work"
 	}
-	// The leader lets a master go only if most of the others run: see admin.CheckMajority.
-	stay, run := 0, 0
-	for _, other := range d.Masters {
-		if other.Votes && other.ID != m.ID {
-			if stay++; other.Alive {
-				run++
-			}
-		}
-	}
+	stay, run := d.CountOtherVoters(m.ID)
 	remedy := d.adviseStart(m.Host)
 	switch {
 	case run <= stay/2:
+	case d.canRemoveMachine(m.Host):
+		remedy += adviseMachineRemoval(m.Host)
 	case !m.Votes:
 		remedy += adviseDrain(m.ID)
 	case d.isMachineDown(m.Host):
@@ -62,12 +57,29 @@ func (d *diagnosis) describeDeadChunkserver(c *status.Chunkserver) status.Reason
 	case d.Chunks.ByReplicas[0] > 0:
 		r.Remedy += ", as it may have the only copy of some chunks; if it is gone for good, see " +
 			"'Lost, stolen, or gone' in docs/12-repair.md"
+	case d.canRemoveMachine(c.Host):
+		r.Remedy += adviseMachineRemoval(c.Host)
 	case d.canDrain():
 		r.Remedy += adviseDrain(c.ID)
 	default:
 		r.Remedy += adviseReplacement(c.ID, "server remove")
 	}
 	return r
+}
+
+// canRemoveMachine reports whether a machine is down, and 'lcfs cluster remove' would take it out.
+// A shell must not take the name for an option or a pattern.
+func (d *diagnosis) canRemoveMachine(host string) bool {
+	on, certain := d.FindServersOn(host)
+	if !certain || !d.isMachineDown(host) || d.Chunks.ByReplicas[0] > 0 || host[0] == '-' || strings.Contains(host, "?") {
+		return false
+	}
+	stay, run := d.CountOtherVoters(on[len(on)-1].ID)
+	return run > stay/2
+}
+
+func adviseMachineRemoval(host string) string {
+	return fmt.Sprintf(", or take it out for good with 'lcfs cluster remove %s' and add another: see docs/12-repair.md", host)
 }
 
 func adviseDrain(id lcfs.ServerID) string {

@@ -27,7 +27,7 @@ func newMachines() *diagnosis {
 func TestAdviceForDeadServer(t *testing.T) {
 	t.Parallel()
 	const drain, remove = "'lcfs drain cc'", "'lcfs server remove cc'"
-	command := regexp.MustCompile(`'lcfs (drain|server) [^']*'`)
+	command := regexp.MustCompile(`'lcfs (drain|server|cluster) [^']*'`)
 	for _, k := range []struct {
 		name   string
 		change func(*diagnosis)
@@ -44,7 +44,14 @@ func TestAdviceForDeadServer(t *testing.T) {
 		{"copies will find no room", func(d *diagnosis) { d.Space, d.backlog.Bytes = &status.Space{Free: 1}, 2 }, remove},
 		{"it may have the only copy", func(d *diagnosis) { d.Chunks.ByReplicas[0] = 1 }, ""},
 		{"a drain is under way", func(d *diagnosis) { d.Chunkservers[2].Leaving = true }, ""},
-		{"its machine is down", func(d *diagnosis) { d.Masters[2].Alive = false }, "'lcfs server remove mc' " + drain},
+		{"its machine is down", func(d *diagnosis) { d.Masters[2].Alive = false },
+			"'lcfs cluster remove c' 'lcfs cluster remove c'"},
+		{"two machines have its name", func(d *diagnosis) {
+			d.Masters[2].Alive, d.Masters[2].Addr, d.Chunkservers[2].Addr = false, "10.0.0.3:9400", "10.0.0.4:9410"
+		}, "'lcfs server remove mc' " + drain},
+		{"its name is an option", func(d *diagnosis) {
+			d.Masters[2].Alive, d.Masters[2].Host, d.Chunkservers[2].Host = false, "--force", "--force"
+		}, "'lcfs server remove mc' " + drain},
 		{"too few masters would run", func(d *diagnosis) {
 			d.Masters[2].Alive, d.Masters[1].Alive, d.Masters[1].Unreachable = false, false, true
 		}, drain},

@@ -108,6 +108,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	}
 	r.Term.View(func(v *state.View) {
 		n, tally, rows, s.Snapshots = v.Counters(), v.ExpectedTally(firstNew), v.Servers(), sumSnapshots(v)
+		s.ServerClients = access.ListServerClients(v)
 	})
 	r.addServers(s, rows)
 	r.carryOverClosedPorts(s)

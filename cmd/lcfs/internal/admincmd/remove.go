@@ -1,20 +1,26 @@
 package admincmd
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 func serverCommand() *cobra.Command {
-	cmd := cli.NewGroup("server", "Handle machines that are lost or stolen")
-	cmd.AddCommand(serverRemoveCommand())
+	cmd := cli.NewGroup("server", "Take a single server out, or shut a client out")
+	drain := drainCommand()
+	drain.Example = "  lcfs server drain chunkserver-2"
+	cmd.AddCommand(drain, serverRemoveCommand())
 	return cmd
 }
 
@@ -22,11 +28,13 @@ func serverRemoveCommand() *cobra.Command {
 	a := &target.Master{}
 	var force, asJSON bool
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Shut out a machine that is lost or stolen, at once",
+		Use: "remove NAME", Short: "Shut out a server or client that is lost or stolen, at once",
 		Long: `Shuts out a chunkserver, a master or a client within seconds, whether it runs or not. The masters
 refuse its certificate, close its connections and never reuse its name. A chunkserver's chunks are then repaired from
 their other replicas. If the server still works, use 'lcfs drain' instead, which copies the chunks first. 'lcfs
-status' shows the names of servers, and with --json the client of each mount. Run this on a master.`,
+status' shows the names of servers, and with --json the client of each mount. Run this on a master.
+
+'lcfs cluster remove NAME' takes out all servers of a machine.`,
 		Example: "  lcfs server remove chunkserver-2\n  lcfs server remove client-5f0c2a9be1d47386 --json",
 		Args:    cli.ExactArgs(1, "one NAME, as 'lcfs status' has it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -35,11 +43,15 @@ status' shows the names of servers, and with --json the client of each mount. Ru
 				return err
 			}
 			defer done()
+			if err := cli.ConfirmRisk(cmd, describeRemoval(args[0], force)); err != nil {
+				return err
+			}
 			ctx, cancel := cli.WithPatience(cmd.Context())
 			defer cancel()
 			r, err := c.Remove(ctx, &wire.RemoveRequest{Name: args[0], Force: force})
 			if err != nil {
-				return cli.Fail("remove "+args[0], wire.FromStatus(err), "see 'lcfs server remove --help'")
+				return suggestMachine(ctx, a, args[0],
+					cli.Fail("remove "+args[0], wire.FromStatus(err), "see 'lcfs server remove --help'"))
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"name": args[0],
@@ -61,7 +73,45 @@ status' shows the names of servers, and with --json the client of each mount. Ru
 		},
 	}
 	a.DeclareFlags(cmd)
+	cli.DeclareYes(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "go on even if the server has the only replica of some chunks")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+func describeRemoval(name string, force bool) string {
+	risk := name + " is shut out for good, and nothing is copied from it first."
+	if force {
+		risk += " Files whose last replica is there are lost."
+	}
+	return risk
+}
+
+// suggestMachine gives the error for an unknown server a remedy with the name that was meant.
+func suggestMachine(ctx context.Context, a *target.Master, name string, err error) error {
+	var f *cli.Failure
+	if !errors.As(err, &f) || lcfs.KindOf(f.Cause) != lcfs.NotFound {
+		return err
+	}
+	var s status.Cluster
+	if b, e := a.Status(ctx); e != nil || json.Unmarshal(b, &s) != nil {
+		return err
+	}
+	on, _ := s.FindServersOn(name)
+	var ids []lcfs.ServerID
+	for _, p := range on {
+		ids = append(ids, p.ID)
+	}
+	if len(ids) > 0 {
+		f.Remedy = fmt.Sprintf("%s takes out that machine, with %s", cli.QuoteCommand("lcfs cluster remove", name),
+			status.JoinIDs(ids))
+	} else if !strings.HasPrefix(name, "client") {
+		var names []string
+		for _, p := range s.ListPlacements() {
+			names = append(names, string(p.ID))
+		}
+		// no "did you mean": the name next to that of a removed server belongs to a healthy one
+		f.Remedy += " (the servers are " + strings.Join(names, ", ") + ")"
+	}
+	return f
 }

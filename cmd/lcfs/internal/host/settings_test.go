@@ -43,3 +43,16 @@ func TestWriteSettings(t *testing.T) {
 		})
 	}
 }
+
+func TestWithoutSetting(t *testing.T) {
+	for text, want := range map[string]string{
+		"\ufeffs.disk = 'a'\r\ndisk = 'b'\r\n": "\ufeff# s.disk = 'a'\r\ndisk = 'b'\r\n",
+		"[s]\ndisk = [\n'a',\n]\nzone = 'z'\n": "[s]\n# disk = [\n# 'a',\n# ]\nzone = 'z'\n",
+		"[t]\ndisk = 'a'\n[s]\ndisk = 'a'":     "[t]\ndisk = 'a'\n[s]\n# disk = 'a'",
+		"s = {disk = 'a'}\n":                   "",
+	} {
+		if got, ok := withoutSetting(text, Setting{Section: "s", Key: "disk"}); got != want || ok != (want != "") {
+			t.Errorf("%q becomes %q, %v", text, got, ok)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -28,10 +29,9 @@ import (
 const defaultUses = 10 // machines for one token
 
 func clusterCommand(newRoot func() *cobra.Command) *cobra.Command {
-	cmd := cli.NewGroup("cluster", "Make this machine a part of a cluster")
-	// These commands read the settings of the services, and have none of their own.
-	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.ResolvePaths(cmd, nil) }
-	cmd.AddCommand(clusterCreateCommand(newRoot), clusterJoinCommand())
+	cmd := cli.NewGroup("cluster", "Create a cluster, and add or remove machines")
+	cmd.AddCommand(clusterCreateCommand(newRoot), clusterJoinCommand(), clusterRemoveCommand(),
+		clusterLeaveCommand(newRoot))
 	return cmd
 }
 
@@ -64,6 +64,7 @@ new token.`,
 	p.declareFlags(cmd)
 	cmd.Flags().Uint32Var(&uses, "uses", defaultUses, "how many machines can join with the token")
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print JSON")
 	cmd.Flags().BoolVar(&p.keepVolume, "keep-volume", false,
 		"make the volume that 'lcfs mount' has created on this machine the cluster's volume")
 	return cmd
@@ -75,24 +76,15 @@ func clusterJoinCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "join", Short: "Add this machine to a cluster; asks for the token",
 		Long: `Adds this machine to the cluster that made the token, and starts its services. Every machine gets a
-chunkserver, and the first three get a master, too. The machine gets no key of the volume: 'lcfs mount' here says how to
-get one. 'lcfs cluster create' prints a token, and so does 'lcfs token create' on a master.
+chunkserver, and the first three get a master, too. The machine gets no key of the volume: 'lcfs key invite' gives it
+one. 'lcfs cluster create' prints a token, and so does 'lcfs token create' on a master.
 
 Run it as root. It first checks ports, disks, clocks, and that the machines reach one another. If it is interrupted, run
 it again. It reads the token from the terminal, a pipe or a file, because every user can read command lines.`,
 		Example: `  lcfs cluster join
   lcfs cluster join --disk /srv/lcfs --zone rack-2
   lcfs cluster join --roles chunkserver --token-file /root/token`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			if _, err := pki.ParseToken(args[0]); err == nil {
-				return &cli.Failure{What: "cluster join", Why: "other users can read a token on the command line", Status: cli.ExitUsage,
-					Remedy: "leave it out, and paste it when asked; 'lcfs token revoke' on a master makes this one invalid"}
-			}
-			return cli.UsageError(cmd, "expected no arguments: the token names the cluster")
-		},
+		Args: refuseSecretArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			unlock, err := p.readAndLock(cmd)
 			if err != nil {
@@ -112,8 +104,38 @@ it again. It reads the token from the terminal, a pipe or a file, because every 
 	}
 	p.declareFlags(cmd)
 	cmd.Flags().StringVar(&file, "token-file", "", "read the token from this file")
+	for _, guess := range []string{"token", "join"} { // see refuseSecretArguments
+		cmd.Flags().String(guess, "", "")
+		cmd.Flag(guess).Hidden = true
+	}
 	cmd.Flags().BoolVar(&p.force, "force", false, "join although the clocks differ, or a port cannot be reached")
 	return cmd
+}
+
+// refuseSecretArguments refuses each way to put a token on the command line, and repeats none of
+// it.
+func refuseSecretArguments(cmd *cobra.Command, args []string) error {
+	const right = "run 'lcfs cluster join' alone and paste the token when asked, or give --token-file FILE"
+	refuse := func(why, remedy string) error {
+		return &cli.Failure{What: "cluster join", Why: why, Remedy: remedy, Status: cli.ExitUsage}
+	}
+	texts := slices.Clone(args)
+	for _, name := range []string{"token", "join", "token-file"} {
+		texts = append(texts, cmd.Flag(name).Value.String())
+	}
+	for _, text := range texts {
+		if pki.IsInvitation(text) {
+			return refuse("that is an invitation to mount", "run 'lcfs mount --join - DIR', and paste it when asked")
+		}
+		if _, err := pki.ParseToken(text); err == nil {
+			return refuse("other users can read a token on the command line",
+				right+"; 'lcfs token revoke' on a master makes this one invalid")
+		}
+	}
+	if len(args) > 0 || cmd.Flag("token").Changed || cmd.Flag("join").Changed {
+		return refuse("the token names the cluster, and does not belong on the command line", right)
+	}
+	return nil
 }
 
 // suggestResume adds the remedy to the error of an interrupted command.
@@ -160,17 +182,25 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 	if err := p.makeVolume(ctx, own); err != nil {
 		return err
 	}
-	if _, err := p.awaitServers(ctx, own); err != nil {
+	s, err := p.awaitServers(ctx, own)
+	if err != nil {
 		return err
 	}
 	token, err := p.makeToken(ctx, ttl, uses) // only now does it name the volume
 	if err != nil {
 		return err
 	}
+	masters := map[int]string{1: " The next two machines become masters.", 2: " The next machine becomes a master."}
 	p.say("\nThe cluster runs. On each further machine, run 'sudo lcfs cluster join' and paste this token.\n"+
-		"Keep it secret: it admits %s within %s, the first two as masters.\n",
-		units.Count(int(uses), "machine"), units.RoughDuration(ttl))
-	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
+		"Keep it secret: it admits %s within %s.%s\n",
+		units.Count(int(uses), "machine"), units.RoughDuration(ttl), masters[len(s.Masters)])
+	if p.asJSON {
+		err = cli.PrintJSON(p.cmd.OutOrStdout(), map[string]any{"cluster": token.CID.String(), "token": token.String(),
+			"uses": uses, "expires": token.Expiry.UTC()})
+	} else {
+		_, err = fmt.Fprintln(p.cmd.OutOrStdout(), token)
+	}
+	if err != nil {
 		return cli.Fail("print the token", err, "make another with 'lcfs token create'")
 	}
 	p.sayHowToMount(own)
@@ -213,6 +243,12 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 	if err != nil {
 		return
 	}
+	_, err = os.Stat(filepath.Join(m.Dir, membership.KeyringFile))
+	if err != nil && !m.Keys.HasRoot() && t.VID != (lcfs.VolumeID{}) {
+		p.say("\nTo use the files here, run 'sudo lcfs key invite' on the machine that made the volume,\n" +
+			"and here: sudo lcfs mount --join - /mnt/team")
+		return
+	}
 	mount := "sudo lcfs mount /mnt/team"
 	setting, _ := settings.OfService(p.cmd, "mount") // readAndLock has read the file
 	if membership.ClusterOfMachine(p.cmd, p.stateDir) != t.CID || setting("data-dir") != settings.DefaultDataDir() {
@@ -220,6 +256,7 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 	}
 	p.say("\nTo use the files here: %s", mount)
 	if m.Keys.HasRoot() {
+		p.say("Then, to let another machine use them: sudo lcfs key invite")
 		p.say("Without the key nobody can read them. Keep a copy elsewhere: sudo lcfs key recovery > lcfs-recovery.txt")
 	}
 }

@@ -107,12 +107,11 @@ func (p *machinePlan) refuseOtherCluster(cid lcfs.ClusterID) error {
 				"give the master another place with --master-dir DIR, or join with --roles chunkserver,client")
 		case cid == (lcfs.ClusterID{}):
 			return cli.Fail("create a cluster", fmt.Errorf("%s of a cluster is in %s, and no master is in %s", identity.ID, dir,
-				p.master.Dir), "if the master's disk is missing, mount it; for a token, run 'lcfs token create' on a master")
+				p.master.Dir), "if the master's disk is missing, mount it; for a token, run 'lcfs token create' on a master; "+
+				"to start over, run 'lcfs cluster leave'")
 		default:
 			return cli.Fail("use "+dir, fmt.Errorf("it belongs to %s of another cluster (%s)", identity.ID, identity.CID),
-				"to leave that cluster, and lose its files if it has no other machine, run "+
-					"'systemctl disable --now lcfs-master lcfs-chunkserver', "+
-					"move "+p.master.Dir+" and "+strings.Join(p.chunks.Disks, ", ")+" away, and run this again")
+				"run 'lcfs cluster leave' first")
 		}
 	}
 	return nil
@@ -248,16 +247,15 @@ func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) e
 		}
 		return identity.ID
 	}
-	var names, dirs []string
+	var names []string
 	for _, role := range settings.ServerRoles {
 		if name := out(p.dirsOf(role)[0]); name != "" && p.roles[role] {
-			names, dirs = append(names, name), append(dirs, p.dirsOf(role)...)
+			names = append(names, name)
 		}
 	}
 	if len(names) > 0 {
 		return cli.Fail("join the cluster", fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(names, " and ")),
-			"run 'systemctl stop lcfs-master lcfs-chunkserver', move the content of "+strings.Join(dirs, " and ")+
-				" away, and run this again")
+			"run 'lcfs cluster leave', which deletes the old data, and then this again")
 	}
 	identity, err := pki.Load(p.memberDir(t.CID))
 	p.clientIsOut = out(p.memberDir(t.CID)) != "" || err == nil && pki.Fingerprint(identity.CA) != t.CAFingerprint

@@ -37,7 +37,7 @@ type machinePlan struct {
 		roles, disks             []string
 		masterDir, address, zone string
 	}
-	force, keepVolume bool
+	force, keepVolume, asJSON bool
 
 	roles map[lcfs.Role]bool // for this run
 	// kept has the roles that a later run without --roles takes; see rolesPath.
@@ -107,6 +107,18 @@ func (p *machinePlan) readAndLock(cmd *cobra.Command) (unlock func(), err error)
 			return nil, cli.Fail(what, err, "")
 		}
 	}
+	if unlock, err = p.lockAndReadSettings(); err != nil {
+		return nil, err
+	}
+	if host.IsHalfErased(p.master.Dir) || slices.ContainsFunc(p.chunks.Disks, host.IsHalfErased) {
+		unlock()
+		return nil, cli.Fail(what, errors.New("this machine has begun to leave a cluster"), "finish with 'lcfs cluster leave'")
+	}
+	return unlock, nil
+}
+
+func (p *machinePlan) lockAndReadSettings() (unlock func(), err error) {
+	what := strings.TrimPrefix(p.cmd.CommandPath(), "lcfs ")
 	if err := os.MkdirAll(settings.ConfigDir(), 0o755); err != nil {
 		return nil, cli.Fail(what, err, "")
 	}
@@ -131,7 +143,7 @@ var hostName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,251}[a-zA-Z0-9])
 func (p *machinePlan) readFlags() error {
 	cmd, given := p.cmd, &p.given
 	for _, name := range []string{"roles", "disk", "master-dir", "address", "zone"} {
-		if f := cmd.Flag(name); f.Changed && strings.Trim(f.Value.String(), "[] ") == "" {
+		if f := cmd.Flag(name); f != nil && f.Changed && strings.Trim(f.Value.String(), "[] ") == "" {
 			return cli.UsageError(cmd, "--%s is empty", name)
 		}
 	}

@@ -9,7 +9,7 @@
 // after the network or a server: these start after local-fs.target, so the order would be a cycle.
 //
 // Mount.Scope orders the process, and Mount.DropIn orders the mount unit of a line in /etc/fstab.
-// Start starts a server's service for 'lcfs cluster'.
+// Start and Stop handle a server's service for 'lcfs cluster'.
 //
 // The package uses systemd's commands and files only, because no D-Bus runs early in the boot. It
 // has no goroutines and no state.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"lcfs/pkg/lcfs"
@@ -63,6 +64,27 @@ func Start(ctx context.Context, unit string, restart bool) error {
 		return wire.RemoteError(lcfs.Other, why) // the server's own message
 	}
 	return lcfs.WithRemedy(errors.New("the service has failed"), "see 'journalctl -u %s'", unit)
+}
+
+// Stop disables a unit, and returns when its process has ended.
+func Stop(ctx context.Context, unit string) error {
+	if _, err := runSystemctl(ctx, "disable", "--now", unit); err != nil {
+		return err
+	}
+	// A chunkserver that was taken out has failed. For any other unit, this call may fail.
+	_, _ = runSystemctl(ctx, "reset-failed", unit)
+	return nil
+}
+
+// ListEnabledMounts returns the services of the package that mount a volume at boot.
+func ListEnabledMounts() (units []string) {
+	for _, pattern := range []string{"lcfs@*.service", "lcfs-s3.service"} {
+		links, _ := filepath.Glob("/etc/systemd/system/*.wants/" + pattern) // the pattern is well-formed
+		for _, link := range links {
+			units = append(units, filepath.Base(link))
+		}
+	}
+	return units
 }
 
 // NeededForSleep returns the services that a sleep waits for: systemd's own, and those that an
