@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
@@ -57,7 +58,15 @@ func ConfirmRisk(cmd *cobra.Command, risk string) error {
 // WillAsk reports whether ConfirmRisk would ask, for commands that need a request to know the risk.
 func WillAsk(cmd *cobra.Command) bool {
 	yes, _ := cmd.Flags().GetBool("yes")
-	return !yes && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd()))
+	return !yes && CanAsk()
+}
+
+// CanAsk reports whether a person can answer a question. A job in the background, also one below
+// timeout(1), would be stopped when it reads from the terminal.
+func CanAsk() bool {
+	front, err := unix.IoctlGetUint32(int(os.Stdin.Fd()), unix.TIOCGPGRP) // fails without job control
+	return term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) &&
+		(err != nil || int(front) == unix.Getpgrp())
 }
 
 // UntilInterrupted returns the result of read, which waits for a person, or ctx's error after

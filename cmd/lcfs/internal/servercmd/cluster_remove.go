@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
@@ -75,7 +73,7 @@ func printList(cmd *cobra.Command, items ...string) {
 // confirmRisk is cli.ConfirmRisk. If the risk is grave, a script has to agree, too, with --yes.
 func confirmRisk(cmd *cobra.Command, risk string, grave bool) error {
 	yes, _ := cmd.Flags().GetBool("yes")
-	if grave && !yes && !(term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd()))) {
+	if grave && !yes && !cli.CanAsk() {
 		cmd.PrintErrln(cli.EscapeMessage(risk))
 		return lcfs.WithRemedy(errors.New("there is no terminal at which to ask, and nothing has changed"), "agree with --yes")
 	}
