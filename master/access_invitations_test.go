@@ -60,8 +60,13 @@ func TestInvitations(t *testing.T) {
 	if _, _, err := (client.Network{}).Enrol(ctx, closed, lcfs.RoleClient, "", "", ""); err == nil || answer(closed, "late") {
 		t.Error("a closed invitation works")
 	}
-	if _, _, err := (client.Network{}).Enrol(ctx, token, lcfs.RoleClient, "", "", ""); err != nil {
-		t.Fatal(err) // the invitation stays open, and can be revoked
+	guest, _, err := client.Network{}.Enrol(ctx, token, lcfs.RoleClient, "", "", "") // the invitation stays open
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyless := &fakeMount{t: t, addr: m.Addr(), identity: guest, sid: lcfs.NewSessionID()}
+	if d := keyless.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
+		t.Errorf("the token alone gives a session: %v", d)
 	}
 	if n, err := m.leading.Load().issuer.RevokeTokens(); n != 2 || err != nil {
 		t.Fatal(n, err)

@@ -43,7 +43,8 @@ type Token struct {
 	Seat [16]byte
 }
 
-// MachinePrefix begins the name of every client that has joined with a token of lcfs.RoleMachine.
+// MachinePrefix begins the name of every client that has joined with a token of lcfs.RoleMachine,
+// or with an invitation.
 const MachinePrefix = "client-m"
 
 // Admits reports whether a token of role admits a machine as want.

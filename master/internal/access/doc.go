@@ -43,7 +43,8 @@
 // invitation is open as long as that row has not expired.
 //
 //   - The leader changes, or an answer is lost. The inviter's next call opens the mailbox again.
-//   - An answer comes twice or late, or the inviter has died. Nobody adds a key.
+//   - An answer comes twice or late, or the inviter has died. Nobody adds a key. The guest has a
+//     name with pki.MachinePrefix, so its certificate alone opens no session.
 //   - A master makes up an answer, or changes one. The proof is wrong.
 //   - Another client floods the leader with answers. Without the token they reach no mailbox.
 //

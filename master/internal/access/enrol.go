@@ -142,7 +142,7 @@ func (i *Issuer) chooseName(t *admission, r *wire.EnrolRequest) (string, error) 
 	case role == lcfs.RoleClient:
 		var n [8]byte
 		rand.Read(n[:])
-		if t.Role == lcfs.RoleMachine {
+		if t.Role == lcfs.RoleMachine || t.invitation {
 			return pki.MachinePrefix + hex.EncodeToString(n[:]), nil
 		}
 		return ClientPrefix + hex.EncodeToString(n[:]), nil

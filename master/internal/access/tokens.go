@@ -231,6 +231,8 @@ type admission struct {
 	seatName string // of the option
 	seat     seat   // zero if the machine is new
 	masters  int    // in the cluster
+
+	invitation bool
 }
 
 // findAdmission looks a token up. Kinds: Invalid; Unauthenticated if the token admits this machine
@@ -256,6 +258,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.isShared() {
 			return
 		}
+		a.invitation = isInvitation(v, a.Token)
 		for name, s := range readSeats(v) {
 			if name == a.seatName {
 				a.seat = s

@@ -8,6 +8,7 @@
 //	keyring       the last keyring that this machine saw
 //	masters       the masters' addresses
 //	joined        exists if the machine joined with a token
+//	invited       exists if the machine has answered an invitation
 //	mount-points  where the machine has accepted an invitation, or has mounted its own cluster
 //	data-dir      the data directory, if the cluster is a mount's own
 package membership

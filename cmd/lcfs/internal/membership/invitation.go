@@ -12,11 +12,16 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
 	"lcfs/internal/wait"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
+
+// invitedFile tells an invited machine from one that has joined with a token for machines. Their
+// certificates look alike.
+const invitedFile = "invited"
 
 const (
 	accepting   = "accept the invitation"
@@ -36,6 +41,9 @@ func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, sl
 		if err := m.SaveKeys(m.Keys); err != nil {
 			return nil, cli.Fail("save the key", err, "")
 		}
+	}
+	if err := disk.Replace(filepath.Join(m.Dir, invitedFile), nil); err != nil {
+		return nil, cli.Fail("keep identity", err, "")
 	}
 	if err := m.MarkJoined(); err != nil {
 		return nil, err

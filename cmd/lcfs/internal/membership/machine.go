@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -39,7 +40,8 @@ func findClusterOfMachine(cmd *cobra.Command, stateDir string, anyToken bool) (c
 	var asClient []lcfs.ClusterID
 	for _, dir := range settings.ListMembershipDirs(stateDir) {
 		identity, err := pki.Load(dir)
-		if err == nil && !serves && strings.HasPrefix(identity.ID, pki.MachinePrefix) {
+		_, uninvited := os.Stat(filepath.Join(dir, invitedFile))
+		if err == nil && !serves && uninvited != nil && strings.HasPrefix(identity.ID, pki.MachinePrefix) {
 			found = append(found, identity.CID)
 		} else if err == nil && joinedWithToken(dir) {
 			asClient = append(asClient, identity.CID)

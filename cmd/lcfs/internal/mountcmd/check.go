@@ -228,12 +228,8 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	if o.Join, o.identityDir = "", m.Dir; len(o.Masters) == 0 {
 		o.Masters = m.Masters
 	}
-	var needed []string
-	if cmd.Flags().Changed("data-dir") || membership.ClusterOfMountPoint(cmd, o.stateDir, o.point) != m.Identity.CID {
-		needed = m.Masters
-	}
-	again := strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(o.stateDir, needed))
-	cmd.PrintErrf("This machine has a key now. From now on, %s mounts this volume.\n", cli.QuoteCommand(again, o.point))
+	cmd.PrintErrf("This machine has a key now. From now on, %s mounts this volume.\n",
+		cli.QuoteCommand(o.formatNextMount(cmd, m), o.point))
 	return nil
 }
 

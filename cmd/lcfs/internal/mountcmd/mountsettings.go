@@ -6,11 +6,15 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
 	"lcfs/pkg/pki"
 )
@@ -69,6 +73,17 @@ func decodeSettings(r io.Reader) (mountSettings, error) {
 
 // hasOwnCluster reports whether the mount runs its own cluster.
 func (s *mountSettings) hasOwnCluster() bool { return len(s.Masters) == 0 && s.Join == "" }
+
+// formatNextMount returns the shortest command that mounts m's volume at s.point, without that
+// argument.
+func (s *mountSettings) formatNextMount(cmd *cobra.Command, m *membership.Membership) string {
+	var masters []string
+	if s.dataDir != settings.DefaultDataDir() || cmd.Flags().Changed("data-dir") ||
+		membership.ClusterOfMountPoint(cmd, s.stateDir, s.point) != m.Identity.CID {
+		masters = m.Masters
+	}
+	return strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(s.stateDir, masters))
+}
 
 // forSuccessors returns the settings that the first worker leaves with the holder, once it has
 // found the membership m. They hold no token.

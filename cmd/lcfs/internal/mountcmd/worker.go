@@ -47,6 +47,7 @@ const stoppingStatus = "flushing written data to the servers"
 // worker is the process that serves mounts, as the first one of its holder or as a successor.
 type worker struct {
 	mountSettings
+	cmd      *cobra.Command
 	link     *holder.Link
 	log      *slog.Logger
 	faults   *fault.Set
@@ -57,7 +58,7 @@ type worker struct {
 // newWorker prepares this process to serve mounts with the settings s.
 func newWorker(cmd *cobra.Command, link *holder.Link, s mountSettings) (w *worker, err error) {
 	_ = cmd.Flags().Set("verbose", strconv.FormatBool(s.Verbose)) // the value is valid
-	w = &worker{mountSettings: s, link: link, log: process.NewLog(cmd), counters: fs.NewMetrics(),
+	w = &worker{mountSettings: s, cmd: cmd, link: link, log: process.NewLog(cmd), counters: fs.NewMetrics(),
 		messages: cmd.ErrOrStderr()}
 	process.Manager().ReportStopAfter(cmd.Context(), stoppingStatus)
 	process.LimitHeap(s.MemoryLimit)
@@ -267,14 +268,15 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 		s.Stop()
 		return nil, cli.Fail("mount at "+w.point, err, "mount again")
 	}
-	if _, err := os.Stat(filepath.Join(m.Dir, membership.JoinedFile)); err == nil && cluster == nil {
-		if err := m.SaveMasters(s.Masters()); err != nil { // for the next start, when the first master may be away
+	if _, err := os.Stat(filepath.Join(m.Dir, membership.JoinedFile)); err == nil || cluster != nil {
+		// for the next start, when the first master may be away, and for Go programs
+		if err := m.SaveMasters(s.Masters()); err != nil {
 			w.log.Warn("the masters' addresses are not saved", "err", err)
 		}
 	}
 	if w.Join != "" {
-		w.say("This machine has joined the cluster. From now on mount it with:\n  lcfs mount %s %s",
-			membership.FormatMountFlags(w.stateDir, m.Masters), cli.QuoteForShell(w.point))
+		w.say("This machine has joined the cluster. From now on mount it with:\n  %s %s",
+			w.formatNextMount(w.cmd, m), cli.QuoteForShell(w.point))
 	}
 	return s, nil
 }
