@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/internal/version"
 )
 
 // record is the JSON object of one measurement: its figures, and when, where and on which commit
@@ -20,6 +22,7 @@ import (
 type record struct {
 	Time    time.Time `json:"time"`
 	Commit  string    `json:"commit"`
+	Release string    `json:"release"`
 	CPUs    int       `json:"cpus"`
 	Machine machine   `json:"machine"`
 	results
@@ -63,6 +66,7 @@ func (r *results) write(file string) error {
 	b, err := json.MarshalIndent(record{
 		Time:    time.Now().UTC().Truncate(time.Second),
 		Commit:  lastLine("git", "describe", "--always", "--dirty"),
+		Release: version.Release,
 		CPUs:    runtime.NumCPU(),
 		Machine: thisMachine(),
 		results: *r,

@@ -133,8 +133,11 @@ func (r *record) describeMethod(runs int) string {
 		text = "One run"
 	}
 	m := r.Machine
-	text += fmt.Sprintf(" at %s on %s; %d cores", cmp.Or(r.Commit, "an unknown commit"),
-		r.Time.Format(time.DateOnly), r.CPUs)
+	build := "at " + cmp.Or(r.Commit, "an unknown commit")
+	if r.Release != "" {
+		build = "of lcfs " + r.Release
+	}
+	text += fmt.Sprintf(" %s on %s; %d cores", build, r.Time.Format(time.DateOnly), r.CPUs)
 	if m.Processor != "" {
 		text += " of " + m.Processor
 	}
