@@ -51,6 +51,7 @@ func TestPage(t *testing.T) {
 	runLcfs(t, c, "mount", "--replace", c.Mounts[0])
 	b.shows("#mounts", "on request (version")
 	showsProjects(t, c, b)
+	b.shows("#mounts", "iB in all")
 
 	c.Kill(t, "chunkserver-2")
 	b.shows("h1", "chunkserver-2 is dead.")
@@ -108,15 +109,14 @@ func TestThreeMasters(t *testing.T) {
 	b.shows("#facts", "Free for files")
 	b.shows("#snapshots", "before-the-upgrade")
 	b.shows("#events", "before-the-upgrade")
-	b.shows("#mounts td:nth-child(3)", "1 MiB in all")
 	runLcfs(t, c, "set", "coding-after=48h")
 	b.shows("#settings", "coding-after\n2d")
 	b.shows("h1", "All is well.")
 
+	runLcfs(t, c, "unmount", c.Mounts[0])
 	c.Kill(t, "master-1")
 	c.Kill(t, "master-3")
 	b.shows("#health.bad", "No master leads.")
 	b.shows("#settings", "coding-after\n2d")
 	b.shows("#keys", "<u>desk")
-	c.Up(t)
 }

@@ -52,6 +52,9 @@ func (w *Web) Listen() (err error) {
 	if ip := net.ParseIP(w.host); w.host == "" || ip != nil && ip.IsUnspecified() {
 		w.host, _, _ = net.SplitHostPort(w.Self.Addr)
 	}
+	if w.servesOnDemand() {
+		w.host = "127.0.0.1"
+	}
 	if w.plain, w.HTTP, err = listenOn(w.HTTP); err != nil {
 		return err
 	}
@@ -119,13 +122,15 @@ func (w *Web) Run(ctx context.Context) {
 	running.Wait()
 }
 
+func (w *Web) servesOnDemand() bool { return w.Self.Private && w.HTTP == "" && w.HTTPS == "" }
+
 // listenOnDemand returns the address of a local volume's dashboard; the first call opens the port.
 // The port is on loopback and still demands a login, as the volume belongs to one user.
 func (w *Web) listenOnDemand() (string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.demanded == "" && !w.ended {
-		l, addr, err := listenOn("127.0.0.1:0")
+		l, addr, err := listenOn(net.JoinHostPort(w.host, "0"))
 		if err != nil {
 			return "", err
 		}
@@ -165,13 +170,12 @@ func (w *Web) DashboardLinks() (*wire.DashboardReply, error) {
 		}
 		r.Here = "http://" + net.JoinHostPort(host, port) + "/"
 	}
-	key, host, addr := w.pageKey(), w.host, w.HTTPS
-	if w.Self.Private && w.HTTP == "" && addr == "" {
+	key, addr := w.pageKey(), w.HTTPS
+	if w.servesOnDemand() {
 		var err error
 		if addr, err = w.listenOnDemand(); err != nil {
 			return nil, err
 		}
-		host, _, _ = net.SplitHostPort(addr)
 	}
 	if addr == "" || key == nil {
 		return r, nil
@@ -182,7 +186,7 @@ func (w *Web) DashboardLinks() (*wire.DashboardReply, error) {
 	}
 	_, port, _ := net.SplitHostPort(addr)
 	now := time.Now()
-	r.Link = "https://" + net.JoinHostPort(host, port) + key.Link(now)
+	r.Link = "https://" + net.JoinHostPort(w.host, port) + key.Link(now)
 	r.Until, r.Certificate = now.Add(dashboard.LinkLife).Unix(), sum[:]
 	return r, nil
 }

@@ -56,6 +56,9 @@ const trace = (values, height, isArea) => values.map((v, i) => {
   return `${has(i - 1) ? "" : `M${x} ${isArea ? 100 : y}`}L${x} ${y}${isArea && !has(i + 1) ? "V100" : ""}`;
 }).join("");
 
+// alone keeps the values that have no neighbour, and so get no line.
+const alone = values => values.map((v, i) => ((values[i - 1] ?? values[i + 1] ?? null) === null ? v : null));
+
 // drawing makes an SVG of paths with a class each.
 function drawing(paths) {
   const name = "http://www.w3.org/2000/svg", svg = document.createElementNS(name, "svg");
@@ -86,7 +89,8 @@ function chart({ title, unit, scale, lines: names }, minutes, span) {
   const { marks, height } = scale(lines.flatMap(l => l.values).filter(v => v !== null)), last = span.points - 1;
   const svg = drawing([["grid", marks.map(m => `M0 ${100 - height(m)}H100`).join("")],
     ...(scale === logarithmic ? [] : lines.map(l => [`area ${l.tone}`, trace(l.values, height, true)])),
-    ...lines.map(l => [l.tone, trace(l.values, height, false)]), ["quiet", ""]]);
+    ...lines.map(l => [l.tone, trace(l.values, height, false)]),
+    ...lines.map(l => [`dot ${l.tone}`, trace(alone(l.values), height, false)]), ["quiet", ""]]);
   const plot = el("div.plot", svg, ...marks.map(m => label("y", height(m), m ? unit(m) : "0")), ...timeLabels(span));
   const caption = el("figcaption");
   const showPoint = (i, cursor) => {

@@ -16,7 +16,7 @@ function lastBackup({ status: { backups: { automatic, manual }, masters }, time:
     return fact(name, age(automatic.time, now), dotted("automatic", manual ? `manual: ${age(manual.time, now)}` : "no manual one"));
   }
   if (manual) return fact(name, age(manual.time, now), dotted("manual", automatic && `automatic: ${age(automatic.time, now)}`));
-  return masters.every(m => m.version && !m.version.endsWith("older")) ? fact(name, "none yet", ...prose("'lcfs backup FILE' makes one")) :
+  return !masters.some(m => m.version.endsWith("older")) ? fact(name, "none yet", ...prose("'lcfs backup FILE' makes one")) :
     fact(name, "not known", "recorded once all masters run 0.4");
 }
 
@@ -24,7 +24,8 @@ function facts(now) {
   const s = now.status, { total, healthy, unknown } = s.chunks, complete = total === healthy || now.local && s.health === "HEALTHY";
   const sum = field => s.chunkservers.reduce((n, c) => n + (c.state === "dead" ? 0 : c[field]), 0);
   return [
-    fact("Space used", el("span", bytes(sum("used")), el("span.soft", ` of ${bytes(sum("capacity"))}`)), bar(sum("used"), sum("capacity") || 1)),
+    fact("Space used", el("span", bytes(sum("used")), el("span.soft", ` of ${bytes(sum("capacity"))}`)),
+      bar(sum("used"), sum("capacity") || 1), now.local && "by all files on the disk"),
     s.space && fact("Free for files", bytes(s.space.free), `with ${copies(s.space.copies)}`),
     fact(hasShards(s) ? "Chunks as safe as wanted" : "Chunks with all copies",
       unknown ? "not known yet" : !total ? "none yet" : complete ? `all ${number(total)}` : el("span.warn", `${number(healthy)} of ${number(total)}`),
