@@ -22,6 +22,23 @@ func TestGroupByMachine(t *testing.T) {
 	}
 }
 
+// TestMergeDeaths: a machine that is down has one reason, but the warning of a last copy stays.
+func TestMergeDeaths(t *testing.T) {
+	for lost := range 2 {
+		s := &status.Cluster{Chunks: status.Chunks{ByReplicas: []uint64{uint64(lost)}},
+			Masters: []status.Master{{ID: "m1", Alive: true, Votes: true}, {ID: "m2", Alive: true, Votes: true},
+				{ID: "m3", Host: "c", Addr: "10.0.0.3:1", Votes: true}},
+			Chunkservers: []status.Chunkserver{{ID: "c3", Host: "c", Addr: "10.0.0.3:2", State: status.Dead}}}
+		d := diagnosis{Cluster: s}
+		s.Reasons = []status.Reason{d.describeDeadMaster(&s.Masters[2], status.AtRisk),
+			d.describeDeadChunkserver(&s.Chunkservers[0])}
+		got := mergeDeaths(s, groupByMachine(s))
+		if len(got) != 1+lost || got[0].What != "machine c is down, and the cluster stops if another master fails" {
+			t.Errorf("with %d lost chunks: %q", lost, got)
+		}
+	}
+}
+
 func TestMarkOldLeader(t *testing.T) {
 	for reported, old := range map[string]bool{"": true, "0.4": false} {
 		masters := []status.Master{{ID: "m1", Leader: true, Alive: true}, {ID: "m2", Alive: true}, {ID: "m3", Alive: true}}
