@@ -11,7 +11,7 @@ func TestSpellings(t *testing.T) {
 		{"mount", "--read-only=yes", "read-only", "true"}, {"mount", "-oallow_other=Off", "allow-other", "false"},
 		{"status", "--verbose=on", "verbose", "true"}, {"mount", "--wait=2 min", "wait", "2m0s"},
 		{"token create", "--ttl=1d", "ttl", "24h0m0s"}, {"key add", "--projects=no", "projects", "false"},
-		{"project set", "--snapshots=yes", "snapshots", ""},
+		{"project set", "--snapshots=yes", "snapshots", "yes"},
 	} {
 		cmd, _, _ := newRootCommand().Find(strings.Fields(c.command))
 		if err := cmd.ParseFlags([]string{c.arg}); err != nil || cmd.Flag(c.flag).Value.String() != c.want {

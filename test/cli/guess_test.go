@@ -38,6 +38,9 @@ func (h *home) guessNames(t *testing.T) {
 		{"snapshot schedule keep-daily=3", "did you mean daily?", 2},
 		{"snapshot rm mondya", "did you mean monday?", 1}, {"snapshot diff Monday @/mnt", "did you mean monday?", 1},
 		{"project rm @/mnt/flims", "did you mean @/mnt/films?", 1},
+		{"info @/mnt/Docs/reprot", "did you mean @/mnt/docs/report?", 1}, {"backup @/no/such/file", "mkdir -p @/no/such", 1},
+		{"restore-files @/mnt/docs/reprot --from monday", "did you mean @/mnt/docs/report?", 1},
+		{"clone @/mnt/elsewhere @/mnt/docs", "the source comes first", 1}, {"set @/mnt/films replicas=2", "project set", 2},
 		{"restore @/mnt/docs/report", "lcfs restore-files", 1}, {"status json", "write --json", 1},
 	} {
 		if got := h.refused(t, c.status, strings.Fields(c.line)...); !strings.Contains(got, c.want) {
@@ -88,6 +91,7 @@ func (h *home) answerQuestions(t *testing.T) {
 	const question = "Go on? [y/N]"
 	for _, line := range []string{"project set @/mnt/films --snapshots off", "project delete @/mnt/films",
 		"project create @/mnt/docs --replicas 2", "project set @/mnt/docs --replicas 1",
+		"token revoke", "project set @/mnt/docs --quota 100", "set coding-after=6m",
 		"set replicas=1", "set backup-every=0", "snapshot schedule off", "snapshot delete monday"} {
 		for _, answer := range []string{"n\n", "y\ny\n"} {
 			said, ok := h.runAndType(t, line, answer)

@@ -86,7 +86,7 @@ func TestOnePlace(t *testing.T) {
 		if cmd.Wait() == nil {
 			fine++
 		} else if !strings.Contains(said[i].String(),
-			"something is mounted there already; unmount it first, or choose another directory") {
+			"something is mounted there already; ") {
 			t.Error(said[i].String())
 		}
 	}

@@ -26,7 +26,8 @@ func snapshotDiffCommand() *cobra.Command {
 		Use: "diff FROM [TO] [PATH]", Short: "Show which files differ between two snapshots, or one and now",
 		Long: `Shows which files were added, removed, moved and changed between two snapshots, or since one snapshot.
 TO can also be "now", and FROM and TO can be "latest". The command compares the files below PATH, a directory in a
-mount, which need not exist any more; the default is the working directory. With two arguments, the second is PATH if
+mount, which need not exist any more; the default is the working directory, or else the only mount.
+With two arguments, the second is PATH if
 it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
 file with several names may be shown under only one of them. A project whose snapshots were off is shown as "unknown".`,
 		Example: `  lcfs snapshot diff 2026-12-20_14.00
@@ -44,6 +45,10 @@ file with several names may be shown under only one of them. A project whose sna
 				} else {
 					to = rest[0]
 				}
+			}
+			if points := daemon.Places(); len(points) == 1 && path == "." && !slices.Contains(args, ".") &&
+				daemon.MountAround(daemon.WorkingDir()) == "" {
+				path = points[0]
 			}
 			p, q, err := daemon.Serving(cmd.Context(), path)
 			if errors.Is(err, daemon.ErrNoAnswer) && !cli.IsRoot() {

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"lcfs/pkg/lcfs"
 )
 
 // Exit statuses. Scripts rely on them.
@@ -19,6 +21,10 @@ const (
 	ExitDamaged  = 4
 	ExitLeft     = 5
 )
+
+// ErrNothingOfUser is the cause of a failure to find any key, mount or master of this user. It has
+// the kind NotFound.
+var ErrNothingOfUser = fmt.Errorf("this user has nothing: %w", lcfs.NotFound)
 
 // Failure is an error as a person sees it: one line `lcfs: WHAT: WHY; REMEDY`.
 type Failure struct {

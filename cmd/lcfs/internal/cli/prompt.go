@@ -55,6 +55,15 @@ func ConfirmRisk(cmd *cobra.Command, risk string) error {
 		Remedy: "answer y, or give --yes", Status: ExitFailure}
 }
 
+// ConfirmDoubt is ConfirmRisk for a command line that is valid, but often a mistake. A script gets
+// a warning.
+func ConfirmDoubt(cmd *cobra.Command, doubt string) error {
+	if !CanAsk() {
+		cmd.PrintErrln("lcfs: warning: " + EscapeMessage(doubt))
+	}
+	return ConfirmRisk(cmd, doubt)
+}
+
 // WillAsk reports whether ConfirmRisk would ask, for commands that need a request to know the risk.
 func WillAsk(cmd *cobra.Command) bool {
 	yes, _ := cmd.Flags().GetBool("yes")

@@ -26,6 +26,7 @@ import (
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
 )
 
 // filesShown is the number of files that are listed before the command asks for confirmation.
@@ -79,7 +80,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 		Args: cli.ArgsBetween(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.from == "" {
-				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time, as in --from latest or --from 2h")
+				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time, as in --from latest, --from NAME or --from 2h")
 			}
 			if _, ok := units.ParseSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
@@ -178,6 +179,10 @@ func (r *restoreFiles) locateInSnapshot(path string) (f snapshotPath, name strin
 			none = cli.WithoutPath(err)
 		}
 		if dir == mount || dir == "/" {
+			past := filepath.Join(mount, r.dir, name)
+			if meant, ok := strings.CutPrefix(cli.NearestPath(filepath.Join(past, below)), past); ok {
+				none = lcfs.WithRemedy(none, "did you mean %s?", cli.QuoteForShell(mount+meant))
+			}
 			return f, "", none
 		}
 	}
@@ -203,7 +208,8 @@ func (r *restoreFiles) chooseSnapshot(mount string) (string, error) {
 		names := slices.SortedFunc(maps.Keys(taken), func(a, b string) int { return taken[a].Compare(taken[b]) })
 		some := names[max(0, len(names)-10):]
 		return "", &cli.Failure{What: "find a snapshot", Why: err.Error(), Status: cli.ExitFailure,
-			Remedy: "choose one by its name: " + cli.Escape(strings.Join(some, ", "))}
+			Remedy: "choose one by its name: " + cli.Escape(strings.Join(some, ", ")) +
+				"; or give latest, yesterday, 14:00, 2026-12-20, or an age such as 5m, 2h or 3d"}
 	}
 	return name, err
 }

@@ -25,6 +25,9 @@ func explainArguments(f *cli.Failure, cmd *cobra.Command, line []string) {
 	for n := range min(len(args), 3) {
 		surplus = surplus || cmd.ValidateArgs(args[:n]) == nil
 	}
+	if !surplus {
+		advice = cmp.Or(advice, suggestMissingValue(cmd, line))
+	}
 	switch example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n"); {
 	case advice != "":
 		f.Remedy = advice
@@ -85,7 +88,48 @@ func suggestForArguments(cmd *cobra.Command, line []string) string {
 	case slices.ContainsFunc(args, credential.MatchString) && cmd.Flag("join") != nil:
 		return "write --join - and paste the token, or --join @FILE"
 	}
-	return cmp.Or(suggestJoinedValue(cmd, line), suggestForWord(cmd, args[0]), suggestDashes(cmd, args))
+	return cmp.Or(suggestJoinedValue(cmd, line), suggestJoinedWords(cmd, line), suggestForWord(cmd, args[0]),
+		suggestDashes(cmd, args))
+}
+
+// suggestMissingValue returns the remedy for an option that has taken the path behind it, or "".
+func suggestMissingValue(cmd *cobra.Command, line []string) string {
+	n := len(line)
+	if n < 2 || !strings.HasPrefix(line[n-2], "--") || !strings.HasPrefix(line[n-1], "/") {
+		return ""
+	}
+	f := cmd.Flag(line[n-2][2:])
+	switch {
+	case f == nil || f.NoOptDefVal != "":
+		return ""
+	case f.Name == "join":
+		return "write " + cli.QuoteCommand(cmd.CommandPath()+" --join -", line[n-1]) + ", and paste the invitation"
+	}
+	return "the path is the value of --" + f.Name + ", and the argument has to follow: " + quoteUsage(cmd)
+}
+
+// suggestJoinedWords returns the remedy for the value of an option that a space has split, or "".
+func suggestJoinedWords(cmd *cobra.Command, line []string) string {
+	for i := 2; i < len(line); i++ {
+		name, long := strings.CutPrefix(line[i-2], "--")
+		f, value, rest := cmd.Flag(name), line[i-1], line[i]
+		if !long || f == nil || f.NoOptDefVal != "" || rest == "" || isOption(rest) || strings.ContainsAny(rest, "/=") {
+			continue
+		}
+		_, isSize := units.ParseSize(value+rest, 1000)
+		_, isTime := units.ParseDuration(value + rest[:1])
+		switch {
+		case isSize:
+			return "write --" + name + " " + value + rest + ", without the space"
+		case isTime && !strings.HasPrefix(rest, "mo"):
+			return "write --" + name + " " + value + rest[:1]
+		case hasWord("label since", name):
+			return "put the value in quotes: --" + name + " " + cli.QuoteForShell(value+" "+rest)
+		case hasWord("master roles", name):
+			return "join the values with commas: --" + name + " " + strings.TrimSuffix(value, ",") + "," + rest
+		}
+	}
+	return ""
 }
 
 // suggestJoinedValue returns the remedy for a switch with a separate value, or "".

@@ -15,6 +15,11 @@ func suggestCommand(root *cobra.Command, args []string) string {
 	if len(words) == 0 {
 		return ""
 	}
+	for _, row := range pathAdvice {
+		if hasWord(row.words, words[0]) && strings.Contains(strings.Join(args, ""), "/") {
+			return row.advice
+		}
+	}
 	best := d.findPhrases(words)
 	if len(best) == 0 { // a subcommand without its group, or a command behind a needless word
 		if best = d.findSubcommands(words[0]); len(best) == 0 {
@@ -43,6 +48,9 @@ func suggestCommand(root *cobra.Command, args []string) string {
 		if len(best) > 0 {
 			remedy += "; " + describePhrases(best)
 		}
+	}
+	if advice := groupAdvice[group.Name()]; advice != "" && !strings.Contains(remedy, "; ") {
+		remedy += "; " + advice
 	}
 	return remedy
 }
@@ -190,6 +198,9 @@ func describePhrases(best []phrase) string {
 		if p.cmd != nil {
 			names = append(names, "'"+p.cmd.CommandPath()+"'")
 		}
+	}
+	if slices.Contains(names, "'lcfs key add'") { // the shorter way
+		names = slices.Insert(names, 0, "'lcfs key invite'")
 	}
 	switch {
 	case len(names) > 0:

@@ -11,15 +11,19 @@ import (
 	"github.com/spf13/pflag"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/lcfs"
 )
 
 // aliases lists the names that run the same command.
 var aliases = [][]string{{"remove", "delete", "rm"}, {"list", "ls"}, {"create", "add", "new"}, {"umount", "unmount"}}
 
-// Install gives all commands their aliases, and lets 'lcfs help' refuse an unknown command.
+// Install gives all commands their aliases and doubts, and lets 'lcfs help' refuse an unknown
+// command.
 func Install(root *cobra.Command) {
 	for _, cmd := range listCommands(root) {
 		addAliases(cmd)
+		addDoubt(cmd)
 	}
 	root.InitDefaultHelpCmd()
 	help, _, _ := root.Find([]string{"help"})
@@ -67,11 +71,6 @@ func listCommands(cmd *cobra.Command) (all []*cobra.Command) {
 func Execute(ctx context.Context, root *cobra.Command, line []string) (*cobra.Command, error) {
 	root.SetArgs(line)
 	cmd, err := root.ExecuteContextC(ctx)
-	if args := cmd.Flags().Args(); err == nil && cli.NameOf(cmd) == "backup" && len(args) == 1 {
-		if advice := suggestForWord(cmd, args[0]); advice != "" { // any word is a valid FILE
-			cmd.PrintErrf("lcfs: %q was taken as the name of a file; %s\n", args[0], advice)
-		}
-	}
 	var f *cli.Failure
 	if !errors.As(err, &f) {
 		return cmd, err
@@ -87,10 +86,16 @@ func Execute(ctx context.Context, root *cobra.Command, line []string) (*cobra.Co
 	case errors.As(err, &unknown):
 		explainUnknownOption(f, cmd, line, unknown)
 	case errors.As(err, &invalid):
-		f.Remedy = cmp.Or(suggestTwoDashes(cmd, line), suggestForList(cmd, invalid), f.Remedy)
+		f.Remedy = cmp.Or(suggestTwoDashes(cmd, line), suggestForList(cmd, invalid),
+			suggestJoinedWords(cmd, line), f.Remedy)
 	case errors.Is(err, cli.ErrArgumentCount):
 		explainArguments(f, cmd, line)
+	case errors.Is(err, cli.ErrNothingOfUser):
+		explainOtherUser(f, cmd)
+	case lcfs.KindOf(err) == lcfs.Busy && hasWord("master chunkserver", cmd.Name()) && settings.HasServices():
+		f.Remedy = "see 'systemctl status lcfs-" + cmd.Name() + "' and 'lcfs status': the service probably runs it already"
 	case f.Status == cli.ExitFailure:
+		explainMissingPath(f, cmd)
 		explainMisreadArgument(f, cmd, line)
 		if cmd.HasAlias(cmd.CalledAs()) { // the help has the command under its own name
 			f.What += " (" + cmd.CommandPath() + ")"

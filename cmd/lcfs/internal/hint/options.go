@@ -78,8 +78,10 @@ func suggestForList(cmd *cobra.Command, err *pflag.InvalidValueError) string {
 }
 
 func findOptionAdvice(command, name string) string {
+	isNear := func(word string) bool { return cli.EditDistance(name, word) == 1 }
 	for _, row := range optionAdvice {
-		if slices.Contains(strings.Split(row.commands, ","), command) && hasWord(row.names, name) {
+		if slices.Contains(strings.Split(row.commands, ","), command) && (hasWord(row.names, name) ||
+			command != "" && len(name) > 4 && slices.ContainsFunc(strings.Fields(row.names), isNear)) {
 			return row.advice
 		}
 	}
@@ -169,9 +171,9 @@ func quoteUsage(cmd *cobra.Command) string {
 // describeOptions lists the options of cmd, and names the few commands that have the option name.
 func describeOptions(cmd *cobra.Command, name string) string {
 	own := slices.DeleteFunc(listOptions(cmd.LocalNonPersistentFlags()), func(o string) bool { return o == "help" })
-	text := quoteUsage(cmd) + " has no options"
+	text := "leave it out: " + quoteUsage(cmd) + " has no options"
 	if len(own) > 0 {
-		text = quoteUsage(cmd) + " has --" + strings.Join(own, ", --")
+		text = "leave it out, or choose another: " + quoteUsage(cmd) + " has --" + strings.Join(own, ", --")
 	}
 	var others []string
 	for _, c := range listCommands(cmd.Root()) {

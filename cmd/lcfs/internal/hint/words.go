@@ -48,23 +48,48 @@ var synonyms = map[string]string{
 
 // Advice that several tables give.
 const (
-	aboutRestoring  = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
-	aboutJoining    = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
-	aboutPasswords  = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
-	aboutRetention  = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
-	aboutLeaving    = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
-	aboutBrowsing   = "each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"
-	aboutUndraining = "interrupt 'lcfs drain', and the server stays; after its end, the machine has to join again"
-	aboutStatus     = "'lcfs status' shows servers, mounts, space and health"
-	aboutQuotas     = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
+	aboutRestoring   = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
+	aboutJoining     = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
+	aboutPasswords   = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
+	aboutRetention   = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
+	aboutLeaving     = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
+	aboutBrowsing    = "each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"
+	aboutUndraining  = "interrupt 'lcfs drain', and the server stays; after its end, the machine has to join again"
+	aboutMaintenance = "for maintenance, just stop or reboot one machine at a time; 'lcfs drain' and 'lcfs cluster remove' take it out for good"
+	aboutStatus      = "'lcfs status' shows servers, mounts, space and health"
+	aboutQuotas      = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
 )
+
+// groupAdvice answers a word behind a group that is no command, and may be an argument.
+var groupAdvice = map[string]string{
+	"snapshot": "'lcfs snapshot create NAME' takes one",
+	"project":  "'lcfs project create DIR --quota SIZE' makes one",
+	"key":      "'lcfs key invite' lets a machine in",
+	"server":   "'lcfs status' lists the servers, and 'lcfs cluster join' adds a machine",
+	"cluster":  "'lcfs status' shows the cluster",
+}
+
+// pathAdvice answers an unknown command that comes with a path.
+var pathAdvice = []struct{ words, advice string }{
+	{"ls list dir tree rm del mv move rename rmdir ln chmod chown grep get",
+		"a mount is an ordinary directory: use ls, cp, mv, rm and the like there, without 'lcfs'"},
+	{"du df usage size summary", "use du or df there, without 'lcfs'; 'lcfs project list' shows the use of quotas"},
+	{"getgoal getstripe checkfile", "did you mean 'lcfs info'?"},
+	{"history versions log", "each directory has its earlier files in .snapshots, and 'lcfs snapshot diff' compares them"},
+}
 
 // foreignCommands has what users of restic, zfs, ceph, k3s, docker, JuiceFS, gocryptfs and
 // systemctl type. Commas separate phrases. The two words of a phrase may come in either order.
 var foreignCommands = []struct{ phrases, advice string }{
 	{"server|cluster|volume|mount|disk|session list|status, df|du|space|usage|capacity|sessions|" +
 		"servers|nodes|masters|chunkservers|machines|hosts|peers|mounts|volumes|disks|leader, " +
-		"cluster server|members, drain|authority status|list", aboutStatus},
+		"cluster server|members, drain status|list", aboutStatus},
+	{"authority status|list|check|expiry", "certificates renew by themselves, and 'lcfs status --json' has their ends; 'lcfs authority replace' replaces all"},
+	{"maintenance|reboot|cordon|noout, server|cluster maintenance|reboot|cordon", aboutMaintenance},
+	{"bench|benchmark|perf|profile", "lcfs has no such command: use fio or dd in a mount, and see 'lcfs dashboard'"},
+	{"leader elect|transfer|change, master promote|failover|elect|stepdown", "the masters elect their leader by themselves; restart the leader's service for another"},
+	{"server|cluster rename", "a server keeps its name; a machine has the name that hostname prints when its servers start"},
+	{"logs, server|cluster|mount logs", "'lcfs events' has the cluster's history; 'journalctl -u lcfs-master' and /var/log/lcfs have the logs"},
 	{"list|ls|show", aboutStatus + "; see also 'lcfs snapshot list', 'lcfs key list', 'lcfs project list' and 'lcfs token list'"},
 	{"snapshots", "did you mean 'lcfs snapshot list'?"},
 	{"keys|users|members|clients", "did you mean 'lcfs key list'?"},
@@ -78,7 +103,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"init|setup|install|bootstrap|mkfs|volume, volume create",
 		"'lcfs mount DIR' makes a volume on this machine, and 'lcfs cluster create' a cluster of several"},
 	{"master init", "'lcfs cluster create' sets up the services, and 'lcfs master --init' runs a first master by hand"},
-	{"join|login, server add|create|join, cluster add|invite|expand|grow", aboutJoining},
+	{"join|login, server add|create|join|probe, cluster add|invite|expand|grow", aboutJoining},
 	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe, volume remove, " +
 		"node|machine|host remove, server leave", aboutLeaving},
 	{"server replace", "'lcfs cluster remove NAME' takes the old machine out, and 'lcfs cluster join' adds the new one"},
@@ -99,7 +124,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"project rename", "mv renames a project, and 'lcfs project set DIR --label TEXT' changes its label"},
 	{"config|get|unset, config list|set, cluster|volume config|set",
 		"'lcfs set' shows the cluster's settings, and 'lcfs set KEY=VALUE' changes one"},
-	{"replicas|replication|copies|setgoal|scale", "'lcfs set replicas=3' chooses the number of copies"},
+	{"replicas|replication|copies|setgoal|scale", "'lcfs set replicas=3' chooses the number of copies, and 'lcfs project set DIR --replicas 3' that of one directory"},
 	{"balance|rebalance|balancer", "the cluster balances by itself; 'lcfs set balance=fast' hurries it"},
 	{"coding|erasure|ec, coding|erasure|ec enable", "'lcfs set coding=on' turns erasure coding on"},
 	{"check", "'lcfs verify PATH' checks files, 'lcfs scrub' all disks, and 'lcfs status' shows the health"},
@@ -110,6 +135,8 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"key recover", "'lcfs key recovery' makes a copy of the key, and 'lcfs key restore FILE' puts it back"},
 	{"backup create|now|start", "write 'lcfs backup FILE'"},
 	{"backup restore", "'lcfs restore FILE' brings back the masters; " + aboutRestoring},
+	{"backup schedule|enable|disable|daily", "'lcfs set backup-every=1d' says how often the masters back up"},
+	{"backup verify|check|test", "docs/09-backups.md says how to try a backup"},
 	{"backups, backup list", "'lcfs status' shows the newest backups, and 'lcfs backup FILE' makes one"},
 	{"cat|put|upload|download|mkdir|find|touch|rmr|encrypt|decrypt|send|receive",
 		"'lcfs mount DIR' gives an ordinary directory, which encrypts its files; use cp, cat and the like there"},

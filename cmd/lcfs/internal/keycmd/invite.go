@@ -51,12 +51,7 @@ The invitation is a secret while this command waits: its holder gets all files. 
 afterwards. Ctrl-C withdraws it.`,
 		Example: "  lcfs key invite\n  lcfs key invite --label backup --read-only\n" +
 			"  lcfs key invite | ssh laptop lcfs mount --join - /mnt/team",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				return cli.UsageError(cmd, "expected no arguments: to name the machine, give --label NAME")
-			}
-			return cli.ExactArgs(0, "no arguments")(cmd, args)
-		},
+		Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return v.inviteGuest(cmd) },
 	}
 	v.declareFlags(cmd, "", "name in 'lcfs key list', instead of the machine's own; the masters can read it")

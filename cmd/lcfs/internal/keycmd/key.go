@@ -107,7 +107,7 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 	}
 	if len(all) == 0 {
 		return nil, &cli.Failure{What: "find the key", Why: "there is no key in " + stateDir, Status: cli.ExitFailure,
-			Remedy: "mount first, which makes one, or choose the directory with --state-dir"}
+			Cause: cli.ErrNothingOfUser, Remedy: "mount first, which makes one, or choose the directory with --state-dir"}
 	}
 	return all, nil
 }
@@ -131,6 +131,10 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if len(all) > 1 {
 				return cli.Fail("make a recovery copy", fmt.Errorf("this machine has the keys of %d volumes", len(all)),
 					"choose one: lcfs key recovery "+all[0].Keys.Volume.String()[:12])
+			}
+			if !all[0].Keys.HasRoot() {
+				cmd.PrintErrln("lcfs: warning: this key did not make the volume, so its copy can neither let machines in nor " +
+					"restore the masters; run 'lcfs key recovery' on the machine that made the volume")
 			}
 			pass, err := cli.AskPassphrase(cmd.Context(), "Passphrase for the copy: ", "The same again: ")
 			if err != nil {

@@ -134,5 +134,6 @@ func askClusterIDAt(ctx context.Context, addr string) (string, error) {
 		return "", lcfs.Errorf("connect", lcfs.KindOf(ctx.Err()), "%s does not answer", addr).
 			WithRemedy("see its log, or start it again")
 	}
-	return "", lcfs.Errorf("connect", lcfs.Unavailable, "%s is no master", addr).WithRemedy("correct the address")
+	return "", lcfs.Errorf("connect", lcfs.Unavailable, "%s is no master", addr).
+		WithRemedy("correct the address; masters usually have the port 9400")
 }

@@ -61,7 +61,7 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 	found := settings.ListMembershipDirs(dir)
 	if len(found) == 0 {
 		return nil, &cli.Failure{What: "find this machine's identity", Why: "there is no identity in " + dir,
-			Status: cli.ExitFailure, Cause: lcfs.NotFound,
+			Status: cli.ExitFailure, Cause: cli.ErrNothingOfUser,
 			Remedy: "join with an invitation of 'lcfs key invite', or with the token that 'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT"}
 	}
 	if len(masters) == 0 {

@@ -18,7 +18,10 @@ import (
 	"lcfs/pkg/pki"
 )
 
-const maxToken = 1 << 16 // bytes of input that are searched for a token
+const (
+	shortestToken = 100     // bytes
+	maxToken      = 1 << 16 // bytes of input that are searched for a token
+)
 
 // DeclareJoin declares --join, whose value is an argument for ReadToken.
 func DeclareJoin(cmd *cobra.Command, to *string, role lcfs.Role) {
@@ -66,6 +69,9 @@ func TokenIn(text string) (pki.Token, error) {
 
 func readTokenText(ctx context.Context, arg, remedy string) (token string, err error) {
 	name, isFile := strings.CutPrefix(arg, "@")
+	if !isFile {
+		remedy += "; 'lcfs token create' on a master prints a token, and 'lcfs key invite' an invitation for a mount"
+	}
 	ifWrong := "copy the whole token, in one line"
 	switch {
 	case arg == "-" && term.IsTerminal(int(os.Stdin.Fd())):
@@ -75,7 +81,8 @@ func readTokenText(ctx context.Context, arg, remedy string) (token string, err e
 	case isFile:
 		token, err = readTokenFile(name)
 	default:
-		if token = strings.TrimSpace(arg); strings.ContainsAny(token, "./:") { // a file, or a master's address
+		token = strings.TrimSpace(arg)
+		if len(token) < shortestToken && !strings.HasPrefix(token, "lcfs") { // a file, or a master's address
 			ifWrong = remedy
 		}
 	}

@@ -55,6 +55,9 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 	if err := o.check(cmd); err != nil || o.fake {
 		return err
 	}
+	if err := o.confirmDoubtfulMount(cmd); err != nil {
+		return err
+	}
 	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
 	if o.Join != "" {
 		if o.Join, err = membership.ReadTokenOrInvitation(cmd.Context(), o.Join); err != nil {
@@ -68,6 +71,20 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 	}
 	o.Verbose, _ = cmd.Flags().GetBool("verbose")
 	return mount()
+}
+
+// confirmDoubtfulMount asks before a mount that is valid, but seldom meant.
+func (o *mountOptions) confirmDoubtfulMount(cmd *cobra.Command) error {
+	switch outer := daemon.MountAround(o.point); {
+	case o.foreground || o.Show.Source != "" || cmd.Flags().Changed("data-dir"):
+	case outer != "":
+		return cli.ConfirmDoubt(cmd, fmt.Sprintf("%s is a directory of the mount %s, so you can use it as it is. "+
+			"This mounts a whole volume on top of it.", o.point, outer))
+	case o.hasOwnCluster() && !embedded.Exists(o.dataDir) && !cli.IsRoot() && settings.HasServices():
+		return cli.ConfirmRisk(cmd, "This makes a new, private volume. For the volume of this machine's cluster, use sudo, "+
+			"or 'lcfs key invite' and 'lcfs mount --join - DIR'.")
+	}
+	return nil
 }
 
 // parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting that is
@@ -402,6 +419,10 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 	}
 	if !utf8.ValidString(real) { // the masters and the control socket carry it as text
 		return bad(errors.New("the path is no text in UTF-8"), "choose another directory")
+	}
+	if slices.Contains(daemon.Places(), real) {
+		return bad(errors.New("something is mounted there already"),
+			"it is a volume of lcfs, so use it as it is, or unmount it first")
 	}
 	if daemon.Mounted(real) {
 		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")

@@ -42,6 +42,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.BoolVarP(&o.foreground, "foreground", "f", false, "stay in the foreground and log to stderr")
 	f.BoolVar(&o.replace, "replace", false, "let this program take over an existing mount, without unmounting")
 	f.BoolVar(&o.all, "all", false, "with --replace, in place of MOUNTPOINT: all your mounts of other clusters; for root, all users'")
+	cli.DeclareYes(cmd)
 	// hidden flags for the processes behind a mount; see holder.go
 	f.IntVar(&o.readyFD, "ready-fd", 0, "")
 	f.IntVar(&o.holderFD, holder.HolderFDFlag, 0, "")

@@ -100,7 +100,7 @@ func (o *csiOptions) socketPath(cmd *cobra.Command) (string, error) {
 	}
 	switch path := strings.TrimPrefix(strings.TrimSpace(o.endpoint), "unix:"); {
 	case o.endpoint == "":
-		return "", cli.UsageError(cmd, "expected --endpoint unix:///PATH")
+		return "", cli.UsageError(cmd, "expected --endpoint unix:///PATH (to install the driver, see docs/gateways/kubernetes.md)")
 	case !filepath.IsAbs(path):
 		return "", cli.UsageError(cmd, "--endpoint cannot be %q: want unix:///PATH, a socket with its full path", o.endpoint)
 	case len(filepath.Clean(path)) > longest:

@@ -20,28 +20,33 @@ type optional[T any] struct {
 	to    **T
 	kind  string // for the help
 	parse func(string) (T, error)
+	typed string
 }
 
-func (o optional[T]) String() string { return "" }
-func (o optional[T]) Type() string   { return o.kind }
+func newOptional[T any](to **T, kind string, parse func(string) (T, error)) *optional[T] {
+	return &optional[T]{to: to, kind: kind, parse: parse}
+}
 
-func (o optional[T]) Set(text string) error {
+func (o *optional[T]) String() string { return o.typed }
+func (o *optional[T]) Type() string   { return o.kind }
+
+func (o *optional[T]) Set(text string) error {
 	v, err := o.parse(text)
-	*o.to = &v
+	*o.to, o.typed = &v, text
 	return err
 }
 
 // declareRuleFlags declares the flags that describe a project.
 func declareRuleFlags(cmd *cobra.Command, c *fs.ProjectChange) {
 	f := cmd.Flags()
-	f.Var(optional[int64]{&c.Bytes, "SIZE", parseQuota}, "quota",
+	f.Var(newOptional(&c.Bytes, "SIZE", parseQuota), "quota",
 		"most bytes, such as 500G or 1.5T, or none; T and TiB count by 1024, TB by 1000")
-	f.Var(optional[int64]{&c.Files, "COUNT", parseFiles}, "files",
+	f.Var(newOptional(&c.Files, "COUNT", parseFiles), "files",
 		"most files and directories, such as 50k or 1M (a million), or none")
-	f.Var(optional[int]{&c.Replicas, "N", parseReplicas}, "replicas",
+	f.Var(newOptional(&c.Replicas, "N", parseReplicas), "replicas",
 		"copies of each chunk, or default: as many as outside the project")
-	f.Var(optional[bool]{&c.Snapshots, "on|off", parseSwitch}, "snapshots", "whether new snapshots include the project")
-	f.Var(optional[string]{&c.Label, "TEXT", parseLabel}, "label",
+	f.Var(newOptional(&c.Snapshots, "on|off", parseSwitch), "snapshots", "whether new snapshots include the project")
+	f.Var(newOptional(&c.Label, "TEXT", parseLabel), "label",
 		"a name for events, metrics and the web page; unlike the path, the masters can read it")
 }
 

@@ -133,7 +133,8 @@ func refuseSecretArguments(cmd *cobra.Command, args []string) error {
 		}
 	}
 	if len(args) > 0 || cmd.Flag("token").Changed || cmd.Flag("join").Changed {
-		return refuse("the token names the cluster, and does not belong on the command line", right)
+		return refuse("the token names the cluster, and does not belong on the command line",
+			right+"; 'lcfs token create' on a master prints one")
 	}
 	return nil
 }
@@ -151,6 +152,10 @@ func suggestResume(err error) error {
 func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses uint32) error {
 	if !p.roles[lcfs.RoleMaster] {
 		return cli.UsageError(p.cmd, "this machine's roles lack master, and the first machine needs one")
+	}
+	if master.Exists(p.master.Dir) && !p.keepVolume && settings.HasServices() {
+		p.say("This machine has a cluster already, so the command makes no new one, and prints a token as " +
+			"'lcfs token create' does. To start over, see 'lcfs cluster leave'.")
 	}
 	p.rememberRoles()
 	if err := p.checkCreate(ctx); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -68,6 +69,10 @@ func ParseAssignments(cmd *cobra.Command, args []string, keys []Key) (map[string
 // form, such as "replicas 3" or "--replicas=3".
 func RewriteAsAssignment(cmd *cobra.Command, args []string, keys []Key) string {
 	words := strings.FieldsFunc(strings.Join(args, " "), func(r rune) bool { return strings.ContainsRune(" =:", r) })
+	if i := slices.IndexFunc(args, filepath.IsAbs); i >= 0 {
+		return "the command sets values for the whole volume; for one directory, see the options of " +
+			cli.QuoteCommand("lcfs project set", args[i]) + ": --quota, --replicas and --snapshots"
+	}
 	shows := "'" + cmd.CommandPath() + "' shows all values"
 	for i, word := range words {
 		word = strings.TrimLeft(word, "-")

@@ -20,7 +20,7 @@ import (
 
 // CommandLineOnly has the flags that make sense only on the command line.
 var CommandLineOnly = map[string]bool{
-	"config": true, "help": true, "version": true, "json": true, "bare": true, "mount": true,
+	"config": true, "help": true, "version": true, "json": true, "bare": true, "mount": true, "yes": true,
 	"init": true, "hand-to": true, "role": true, "ttl": true, "uses": true, "label": true,
 	"foreground": true, "replace": true, "all": true, "options": true, "source": true, "sloppy": true, "fake": true,
 	"ready-fd": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true,

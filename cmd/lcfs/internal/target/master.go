@@ -141,6 +141,8 @@ func (a *Master) noMasterError() error {
 	}
 	if len(hosts) > 0 {
 		f.Why, f.Remedy = "no master runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
+	} else if a.stateDir != "" { // the command also works as a client
+		f.Cause = cli.ErrNothingOfUser
 	}
 	return f
 }

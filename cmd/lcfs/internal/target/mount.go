@@ -11,6 +11,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 )
 
@@ -57,6 +58,8 @@ func NotMountedError(path string) error {
 	remedy := "nor anywhere else: 'lcfs mount --help' says how to mount"
 	if points := slices.Sorted(maps.Keys(daemon.Points())); len(points) > 0 {
 		remedy = "it has mounted " + strings.Join(points, ", ")
+	} else if settings.HasServices() {
+		remedy = "run this on a machine that has mounted the volume, as 'lcfs status' lists them, or run 'lcfs mount DIR' first"
 	}
 	return cli.Fail(path, daemon.ErrNotMounted, remedy)
 }

@@ -2,7 +2,6 @@ package target
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -45,9 +44,9 @@ func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Reques
 		volumes[p.Volume] = true
 	}
 	if len(volumes) == 0 {
-		return nil, daemon.Request{}, cli.Fail("find the volume",
-			errors.New("this user has no volume mounted on this machine"),
-			"run the command on the machine that made the volume, as the user who has mounted it there")
+		return nil, daemon.Request{}, &cli.Failure{What: "find the volume", Cause: cli.ErrNothingOfUser,
+			Why: "this user has no volume mounted on this machine", Status: cli.ExitFailure,
+			Remedy: "run the command on the machine that made the volume, as the user who has mounted it there"}
 	}
 	if len(volumes) > 1 {
 		return nil, daemon.Request{}, cli.Fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),
