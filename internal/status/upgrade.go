@@ -85,7 +85,13 @@ func (c *Cluster) PlanUpgrade(here Installation) {
 		}
 	}
 	if c.Upgrade != nil {
-		due := slices.DeleteFunc(all, func(p process) bool { return !p.NeedsRestart })
+		// A leader of 0.3 tells no versions. Its restart alone would come too early.
+		blind := slices.ContainsFunc(c.Masters, func(m Master) bool {
+			return m.Leader && m.NeedsRestart && m.Version == version.Unreported
+		})
+		due := slices.DeleteFunc(all, func(p process) bool {
+			return !p.NeedsRestart && !(blind && p.unit != "" && p.Version == "")
+		})
 		c.Upgrade.Restarts = groupRestarts(due, here)
 	}
 }

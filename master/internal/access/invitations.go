@@ -168,7 +168,7 @@ func (i *Issuer) checkCreator(client string, r *wire.InviterRequest) error {
 		}
 	}
 	return lcfs.Errorf("invite", lcfs.NotPermitted, "only the key that made the volume can invite").
-		WithRemedy("run this on the machine that made the volume")
+		WithRemedy("run this on the machine that made the volume; if that is gone, see 'The creator is gone' in docs/12-repair.md")
 }
 
 // readKeyring returns the keyring, or nil if there is no volume.

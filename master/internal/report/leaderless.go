@@ -76,8 +76,8 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	if refusal := self.Refusal(); refusal != "" {
 		return newReason(self.ID, status.Unavailable,
 			fmt.Sprintf("%s knows no leader, as another master refuses it (%s)", self.ID, refusal),
-			"run 'lcfs status' on another machine: the cluster may work. If this master was taken out, stop it, and "+
-				"see 'Replace one server' in docs/12-repair.md")
+			"run 'lcfs status' on another machine: the cluster may work. If this machine was removed, 'lcfs cluster leave' "+
+				"lets it start over; for this master alone, see 'Replace one server' in docs/12-repair.md")
 	}
 	if holder, yes := self.Node.LacksEntries(); yes {
 		return newReason("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",

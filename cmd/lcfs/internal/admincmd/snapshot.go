@@ -139,6 +139,9 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 			for _, s := range r.Snapshots.Temporary { // not in JSON: scripts take its last for the newest
 				list = append(list, snapshotOf(s))
 			}
+			if len(list) == 0 {
+				defer cmd.PrintErrln("There is no snapshot yet; 'lcfs snapshot create' takes one now.")
+			}
 			return printSnapshots(cmd.OutOrStdout(), list, time.Now())
 		},
 	}

@@ -157,14 +157,14 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	return t.Flush()
 }
 
-// describeMount names a mount's write leases, its pending changes, its last takeover, and whether
+// describeMount names a mount's leases, its pending changes, its last takeover, and whether
 // it needs an update.
 func describeMount(s *status.Mount) string {
 	var parts []string
 	if s.VolumeLease {
 		parts = append(parts, "works alone")
 	} else if s.Leases > 0 {
-		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
+		parts = append(parts, fmt.Sprintf("leases on directories: %d", s.Leases))
 	}
 	if s.Recalled > 0 {
 		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))

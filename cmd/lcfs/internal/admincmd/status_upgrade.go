@@ -45,7 +45,7 @@ func (s *statusReport) addInstallation(here status.Installation) {
 func (s *statusReport) printUpgrade(w io.Writer) {
 	if s.oldAuthor != "" {
 		fmt.Fprintf(w, "versions: %s runs lcfs %s, and cannot tell which other servers and mounts need a restart; "+
-			"upgrade the chunkservers first ('systemctl restart lcfs-chunkserver'), and that master last\n",
+			"restart that master last, and skip the servers that you have upgraded already\n",
 			cli.Escape(s.oldAuthor), version.Unreported)
 	}
 	u := s.Upgrade
@@ -66,7 +66,7 @@ func (s *statusReport) printUpgrade(w io.Writer) {
 		fmt.Fprintf(w, "  %s: %s\n", cli.Escape(where), cli.EscapeMessage(r.Command))
 	}
 	if more := len(u.Restarts) - maxRestarts; more > 0 {
-		fmt.Fprintf(w, "  and %d more, which the list below marks\n", more)
+		fmt.Fprintf(w, "  and %d more, which 'lcfs status --json' lists\n", more)
 	}
 }
 

@@ -16,7 +16,8 @@ func TestStatusOfOldLeader(t *testing.T) {
 		answer   = leader + follower + `}]}`
 		want     = leader + `,"version":"0.3 or older","needs_restart":true` + follower +
 			`,"version":"","needs_restart":false}],"upgrade":{"version":"0.4+git20270101.000000.abc",` +
-			`"source":"this command","restarts":[{"host":"a","names":["m1"],` +
+			`"source":"this command","restarts":[{"host":"b","names":["m2"],"command":"systemctl restart lcfs-master"},` +
+			`{"host":"a","names":["m1"],` +
 			`"command":"systemctl restart lcfs-master"}]},"lost_found":[]}` + "\n"
 	)
 	s := statusReport{LostFound: []string{}}

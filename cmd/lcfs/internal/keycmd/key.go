@@ -65,9 +65,9 @@ public half. The holder of the volume's root key needs the public half to let th
 					fmt.Fprintln(cmd.OutOrStdout())
 				}
 				if _, err = fmt.Fprintf(cmd.OutOrStdout(),
-					"cluster    %s\nvolume     %s\nfile       %s\nrecipient  %s\nmember     %s\nroot key   %s\n",
+					"cluster    %s\nvolume     %s\nfile       %s\nrecipient  %s\nmember     %s\nroot key   %s\nstored     %s\n",
 					m.Identity.CID, m.Keys.Volume, filepath.Join(m.Dir, membership.KeyFile), m.Keys.Recipient(),
-					m.Keys.MemberKey(), root); err != nil {
+					m.Keys.MemberKey(), root, m.DescribeStorage()); err != nil {
 					return err
 				}
 			}

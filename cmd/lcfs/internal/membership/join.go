@@ -36,7 +36,7 @@ func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 func hasJoined(ctx context.Context, dir string, t pki.Token) bool {
 	old, is := IsEnrolled(dir)
 	return is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
-		(&Membership{Identity: old}).IsAcceptedAt(ctx, ReachableMasters(ctx, t.Masters)[0]))
+		(&Membership{Identity: old}).IsAcceptedBy(ctx, t.Masters))
 }
 
 // CheckClientToken refuses a token for another role.

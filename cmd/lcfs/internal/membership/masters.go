@@ -92,15 +92,16 @@ func FetchStatus(ctx context.Context, c wire.AdminClient, alone bool) ([]byte, e
 	return r.GetJson(), err
 }
 
-// IsAcceptedAt reports whether the master at addr accepts this machine's identity. A master that
-// does not answer counts as accepting.
-func (m *Membership) IsAcceptedAt(ctx context.Context, addr string) bool {
-	conn, err := client.Network{}.DialMaster(addr, m.Identity)
-	if err == nil {
-		defer conn.Close()
-		_, err = FetchStatus(ctx, wire.NewAdminClient(conn), true)
-	}
-	return lcfs.KindOf(wire.FromStatus(err)) != lcfs.Unauthenticated
+// IsAcceptedBy reports whether no master refuses this machine's identity. It asks them all, because
+// a master that was removed with this machine does not know of the removal.
+func (m *Membership) IsAcceptedBy(ctx context.Context, masters []string) bool {
+	return !slices.ContainsFunc(ReachableMasters(ctx, masters), func(addr string) bool {
+		err := m.CallMasters(ctx, []string{addr}, func(ctx context.Context, c wire.AdminClient) error {
+			_, err := FetchStatus(ctx, c, true)
+			return err
+		})
+		return lcfs.KindOf(err) == lcfs.Unauthenticated
+	})
 }
 
 // askClusterID asks the masters for the id of their cluster. The answer is not authenticated: it

@@ -54,6 +54,14 @@ Without lcfs, the program age prints the key. It is the file volume.key:
 		cli.Version(), data, rights, first, then)
 }
 
+// DescribeStorage tells a person where the volume's data is.
+func (m *Membership) DescribeStorage() string {
+	if dir, err := os.ReadFile(filepath.Join(m.Dir, settings.DataFile)); err == nil && !joinedWithToken(m.Dir) {
+		return "locally, in " + cli.Escape(string(dir))
+	}
+	return "on the servers at " + cli.Escape(strings.Join(m.Masters, ", "))
+}
+
 func joinedWithToken(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, JoinedFile))
 	return err == nil

@@ -81,17 +81,18 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 			again = "mount here with " + membership.FormatMountFlags(s.stateDir, f.Masters)
 		}
 		return cli.Fail(what, errors.New("this machine has no key for it"),
-			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s%s', or here 'lcfs key restore' "+
+			fmt.Sprintf("get one with 'lcfs key invite', or on the machine that made the volume run 'lcfs key add %s %s%s', or here 'lcfs key restore' "+
 				"with a recovery copy; then %s", m.Keys.Recipient(), m.Keys.MemberKey(), label, again))
 	case strange && m.Keys.Volume == (lcfs.VolumeID{}):
 		return cli.Fail(what,
 			errors.New("this machine joined before the cluster had a volume, and cannot tell whether this is the right volume"),
 			"remove "+m.Dir+" and join with a new token")
 	case strange:
-		if m.IsAcceptedAt(ctx, f.Masters[0]) { // the identity is accepted, so the key is wrong
+		if m.IsAcceptedBy(ctx, f.Masters) { // the identity is accepted, so the key is wrong
 			return cli.Fail(what, f.Err, membership.KeyRemedy)
 		}
-		return cli.Fail(what, f.Err, "if that is right, join again with a new token: lcfs mount --join - "+cli.QuoteForShell(f.At))
+		return cli.Fail(what, f.Err, "if that is right, join again with an invitation of 'lcfs key invite', or a new token: "+
+			"lcfs mount --join - "+cli.QuoteForShell(f.At))
 	}
 	return cli.Fail(what, f.Err, "")
 }

@@ -242,7 +242,7 @@ func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) e
 	out := func(dir string) (name string) {
 		identity, err := pki.Load(dir)
 		if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint || identity.Usable(time.Now()) != nil ||
-			(&membership.Membership{Identity: identity}).IsAcceptedAt(ctx, t.Masters[0]) {
+			(&membership.Membership{Identity: identity}).IsAcceptedBy(ctx, t.Masters) {
 			return ""
 		}
 		return identity.ID

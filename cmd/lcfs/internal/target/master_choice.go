@@ -60,8 +60,11 @@ func (a *Master) chooseCluster(cmd *cobra.Command) error {
 	}
 	// the unmounted volume of the default directory is less likely meant than a mounted one
 	id, runs := a.localCluster()
-	if runs || id != "" && !(looks && embedded.Exists(a.dataDir)) ||
-		len(membership.MastersOfJoinedClusters(a.identitiesDir())) > 0 {
+	joined := membership.MastersOfJoinedClusters(a.identitiesDir())
+	if runs && len(joined) > 0 && embedded.Exists(a.dataDir) {
+		cmd.PrintErrf("lcfs: this is about the local volume in %s; for the cluster, add --mount with its mount point\n", a.dataDir)
+	}
+	if runs || id != "" && !(looks && embedded.Exists(a.dataDir)) || len(joined) > 0 {
 		return nil
 	}
 	return a.useOnlyMount(ctx)
@@ -90,8 +93,8 @@ func (a *Master) useWorkingDir(p *daemon.Client, point string, looks bool) error
 		a.cmd.PrintErrf("lcfs: asking the cluster of %s, as the working directory lies there\n", point)
 	default:
 		return cli.Fail("choose a cluster",
-			fmt.Errorf("the working directory lies in %s, which belongs to another cluster than this machine", point),
-			"add "+cli.QuoteCommand("--mount", point)+" for the cluster of that mount, or run this in another directory")
+			fmt.Errorf("the working directory lies in %s, but this machine has another volume, too", point),
+			"add "+cli.QuoteCommand("--mount", point)+" for the cluster of that mount, or leave the mount for the other volume")
 	}
 	return a.useMount(p)
 }
