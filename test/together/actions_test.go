@@ -44,6 +44,8 @@ var actions = []action{
 	{"lose a chunkserver", 1, true, (*rig).loseChunkserver},
 	{"remove a chunkserver", 1, true, (*rig).removeChunkserver},
 	{"lose a master", 1, true, (*rig).loseMaster},
+	{"retire a machine", 1, true, (*rig).retireMachine},
+	{"lose a machine", 1, true, (*rig).loseMachine},
 
 	{"back up the masters", 1, false, (*rig).backUp},
 	{"fetch an automatic backup", 1, true, (*rig).fetchBackup},

@@ -7,8 +7,8 @@
 //
 // Meanwhile an administrator takes the actions of one table in a random order (actions_test.go).
 // Every new feature adds its commands to that table. The administrator stays within the documented
-// limits: a chunk wants two replicas or more, and only one server is away at a time. The actions
-// are in volume_test.go, servers_test.go and restore_test.go.
+// limits: a chunk wants two replicas or more, and only one machine is away at a time. The actions
+// are in volume_test.go, servers_test.go, machine_test.go and restore_test.go.
 //
 // The test checks four things:
 //

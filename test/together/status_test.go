@@ -125,7 +125,7 @@ var advice = []struct {
 	{`project set PATH --replicas (\d)`, func(r *rig, n string) { r.limitProjects(int(n[0] - '0')) }},
 	{`drain (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "drain") }},
 	{`server remove (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "server", "remove") }},
-	// All servers share the machine of the leader. test/package follows this advice.
+	// Outside machine_test.go, all servers share one machine. test/package follows this advice.
 	{`cluster remove (\S+)`, func(r *rig, name string) { r.Fatalf("the status calls machine %s down", name) }},
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
