@@ -1,6 +1,7 @@
 package master
 
 import (
+	"strings"
 	"testing"
 
 	"lcfs/master/internal/state"
@@ -48,6 +49,33 @@ func TestRemove(t *testing.T) {
 	if r, err := l.admin.Remove(t.Context(), "cs-2", true); err != nil || r.Lost != r.Chunks || r.Lost == 0 {
 		t.Errorf("the last one, all the same: %v, %v", r, err)
 	}
+}
+
+// TestRemoveBesideDeadServer needs force for a server, alive or dead, whose chunk has its other
+// replica on a dead server. The chunk is back when that server is.
+func TestRemoveBesideDeadServer(t *testing.T) {
+	t.Parallel()
+	w := newCheckedCluster(t, 2, 2)
+	w.write(100_000, true)
+	w.awaitHealthy(2)
+	l := w.m.leading.Load()
+	for i, id := range []lcfs.ServerID{"cs-0", "cs-1"} {
+		w.stopServer(i)
+		waitFor(t, "the server to be dead", func() bool {
+			row, _ := w.m.self.Server(id)
+			return row.State == state.ServerDead
+		})
+		_, err := l.admin.Remove(t.Context(), "cs-1", false)
+		if lcfs.KindOf(err) != lcfs.Invalid || !strings.Contains(err.Error(), "dead chunkservers") {
+			t.Fatalf("with %d dead servers: %v", i+1, err)
+		}
+	}
+	if r, err := l.admin.Remove(t.Context(), "cs-1", true); err != nil || r.Lost != 0 {
+		t.Fatalf("with force: %v, %v", r, err)
+	}
+	w.start(0)
+	w.add(t.TempDir())
+	w.awaitHealthy(2)
 }
 
 // TestRemoveClient shuts out a machine that mounts: its session ends, and it gets no other. Others

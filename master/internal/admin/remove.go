@@ -3,9 +3,11 @@ package admin
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 
+	"lcfs/internal/units"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -18,7 +20,7 @@ import (
 // stolen. The leader repairs a chunkserver's chunks from their other replicas.
 //
 // Kinds: NotFound, also if the server has left before; Invalid if the server is the leader, if too
-// few masters would stay, or if a chunk could not be read without the server and force is false.
+// few masters would stay, or if force is false and the other live servers cannot give a chunk.
 func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wire.RemoveReply, error) {
 	const op = "remove"
 	row, _ := l.Self.Server(id)
@@ -35,20 +37,11 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 			return nil, err
 		}
 	}
-	r := &wire.RemoveReply{Role: uint32(row.Role)}
-	var coded bool
-	if r.Chunks, r.Lost, coded = l.countReplicas(id); r.Lost > 0 && !force {
-		why, chunks := "%s has the only copy of %d %s", "chunks"
-		if coded {
-			why = "without %s, too few shards and no copy are left of %d %s"
-		}
-		if r.Lost == 1 {
-			chunks = "chunk"
-		}
-		return nil, lcfs.Errorf(op, lcfs.Invalid, why, id, r.Lost, chunks).
-			WithRemedy("bring it back and drain it, or lose their files with --force")
+	n := l.countReplicas(id)
+	if err := n.refuseLoss(id); err != nil && !force {
+		return nil, err
 	}
-	return r, l.removeServer(ctx, id, false)
+	return &wire.RemoveReply{Role: uint32(row.Role), Chunks: n.all, Lost: n.lost}, l.removeServer(ctx, id, false)
 }
 
 // shutOutKeylessClient shuts out the client that has joined together with a server, unless a member
@@ -79,15 +72,47 @@ func (l *Leader) shutOutKeylessClient(server lcfs.ServerID, drained bool) (err e
 	return err
 }
 
-// countReplicas counts the chunks with a replica on a server, and the chunks among them that can be
-// read with the server and not without it. coded says that some of the latter have shards.
-func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) {
-	left := map[lcfs.ServerID]bool{} // the state may still list replicas on servers that have left
+// replicaCount says how many chunks depend on a server.
+type replicaCount struct {
+	all      uint64 // chunks with a replica on the server
+	lost     uint64 // chunks that can be read with the server, and never without it
+	stranded uint64 // chunks that can be read without it only if a dead server comes back
+	coded    bool   // some lost chunks have shards
+}
+
+// refuseLoss returns an error of kind Invalid if chunks may be lost with the server.
+func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
+	const op = "remove"
+	switch {
+	case n.lost > 0:
+		why := "%s has the only copy of %s"
+		if n.coded {
+			why = "without %s, too few shards and no copy are left of %s"
+		}
+		if n.stranded > 0 {
+			why += fmt.Sprintf(", and %d more would depend on dead chunkservers", n.stranded)
+		}
+		return lcfs.Errorf(op, lcfs.Invalid, why, id, units.Count(n.lost, "chunk")).
+			WithRemedy("bring it back and drain it, or lose their files with --force")
+	case n.stranded > 0:
+		return lcfs.Errorf(op, lcfs.Invalid, "without %s, %s would depend on dead chunkservers", id,
+			units.Count(n.stranded, "chunk")).
+			WithRemedy("start those first; if %s is stolen or gone for good, add --force, and the files "+
+				"can be read again once those run", id)
+	}
+	return nil
+}
+
+// countReplicas counts the chunks with a replica on a server.
+func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
+	// The state may still list replicas on servers that have left.
+	left, dead := map[lcfs.ServerID]bool{}, map[lcfs.ServerID]bool{}
 	for _, s := range l.Self.Servers() {
-		left[s.ID] = s.State == state.ServerLeft
+		left[s.ID], dead[s.ID] = s.State == state.ServerLeft, s.State == state.ServerDead
 	}
 	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
+	liveWithout := func(r *state.Replica) bool { return without(r) && !dead[r.Server] }
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
 		l.Term.View(func(v *state.View) { page = v.ChunksOn(id, after, term.PageSize) })
@@ -98,12 +123,16 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 			if !with(c.Replica(id)) || c.State == state.ChunkDoomed {
 				continue
 			}
-			if all++; !c.IsHeld() && c.Margin(with) >= 0 && c.Margin(without) < 0 {
-				lost, coded = lost+1, coded || c.Coded()
+			switch n.all++; {
+			case c.IsHeld() || c.Margin(with) < 0:
+			case c.Margin(without) < 0:
+				n.lost, n.coded = n.lost+1, n.coded || c.Coded()
+			case c.Margin(liveWithout) < 0:
+				n.stranded++
 			}
 		}
 	}
-	return all, lost, coded
+	return n
 }
 
 // RefuseMachine shuts out the machine of a member whose key was removed from the volume. It reports

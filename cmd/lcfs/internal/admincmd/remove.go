@@ -74,7 +74,7 @@ status' shows the names of servers, and with --json the client of each mount. Ru
 	}
 	a.DeclareFlags(cmd)
 	cli.DeclareYes(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "go on even if the server has the only replica of some chunks")
+	cmd.Flags().BoolVar(&force, "force", false, "go on even if the other live servers lack some of its chunks")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
