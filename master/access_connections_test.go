@@ -33,7 +33,7 @@ func markLeft(t *testing.T, l *leader, id lcfs.ServerID) {
 func wantOut(t *testing.T, what string, err error) {
 	t.Helper()
 	if err = wire.FromStatus(err); !errors.Is(err, lcfs.Unauthenticated) ||
-		!strings.Contains(err.Error(), "another name") {
+		!strings.Contains(err.Error(), "lcfs cluster leave") {
 		t.Errorf("%s: %v", what, err)
 	}
 }

@@ -123,7 +123,12 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 	succeedsWith(t, a, "lcfs cluster remove d --json", `"action": "drain"`)
 	join = "echo " + a.Run(t, "lcfs token create") + " | lcfs cluster join"
 	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "lcfs cluster leave")
-	succeedsWith(t, d, "touch /srv/new/lcfs/photo; lcfs cluster leave", "/srv/new/lcfs/photo", "no longer sets")
+	// Its disk is away at first, and is not in /etc/fstab.
+	failsWith(t, d, "systemctl stop lcfs-chunkserver; mv /srv/new /srv/away; lcfs cluster leave", "mount or repair its disk")
+	succeedsWith(t, d, "lcfs cluster leave --force --yes; mv /srv/away /srv/new", "no longer sets")
+	const leave = "lcfs cluster leave --disk /srv/new/lcfs"
+	failsWith(t, d, join+" --disk /srv/new/lcfs", leave)
+	succeedsWith(t, d, "touch /srv/new/lcfs/photo; "+leave, "/srv/new/lcfs/photo")
 	d.Run(t, `test "$(ls -A /srv/new/lcfs)" = photo; `+join)
 	failsWith(t, d, "lcfs mount /mnt/team", "this machine has no key")
 

@@ -71,7 +71,8 @@ func (g *Gate) CheckMember(role lcfs.Role, id string) error {
 	}
 	if known && (s.State == state.ServerLeft || s.Role != role) { // older releases reused names across roles
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "%s has left the cluster for good", id).
-			WithRemedy("its machine can join again with a new token, an empty directory and another name")
+			WithRemedy("if its whole machine is out, 'sudo lcfs cluster leave' there lets it start over; " +
+				"otherwise see 'Replace one server' in docs/12-repair.md")
 	}
 	return nil
 }

@@ -18,10 +18,10 @@ func drainCommand() *cobra.Command {
 		Long: `Takes a server out of the cluster for good. A chunkserver's chunks are first copied to the other
 chunkservers, while files stay readable and writable. If the command is interrupted, the server stays in the cluster;
 run the command again to resume. Once the command has returned, stop the server and remove its data: the masters
-refuse it from then on. Tokens for several machines end, because its machine may know one. The machine can join again
-with a new token, an empty directory and another name. Run this on a master.
+refuse it from then on. Tokens for several machines end, because its machine may know one. Run this on a master.
 
-'lcfs cluster remove NAME' takes out all servers of a machine.`,
+'lcfs cluster remove NAME' takes out all servers of a machine. Once they are all out, 'lcfs cluster leave' on that
+machine stops them and deletes their data, so that it can join again.`,
 		Example: "  lcfs drain chunkserver-2", Args: cli.ExactArgs(1, "one SERVER, as 'lcfs status' names it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, done, err := a.DialLocal()

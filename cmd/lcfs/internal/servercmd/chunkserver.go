@@ -121,8 +121,8 @@ func runChunkserver(ctx context.Context, c chunkserver.Config) error {
 	}
 	if errors.Is(err, chunkserver.ErrLeft) {
 		return &cli.Failure{What: "run chunkserver", Why: cli.Reason(err), Status: cli.ExitLeft, Cause: err,
-			Remedy: "if it is a service, 'systemctl disable --now lcfs-chunkserver'; " +
-				"to have this machine join again, give it a new token, an empty directory and another name"}
+			Remedy: "if the whole machine is out, 'sudo lcfs cluster leave' lets it start over; otherwise run " +
+				"'systemctl disable --now lcfs-chunkserver', or see 'Replace one server' in docs/12-repair.md"}
 	}
 	return chunkserverPreflight(c).explainFailure(err)
 }

@@ -108,10 +108,10 @@ func (p *machinePlan) refuseOtherCluster(cid lcfs.ClusterID) error {
 		case cid == (lcfs.ClusterID{}):
 			return cli.Fail("create a cluster", fmt.Errorf("%s of a cluster is in %s, and no master is in %s", identity.ID, dir,
 				p.master.Dir), "if the master's disk is missing, mount it; for a token, run 'lcfs token create' on a master; "+
-				"to start over, run 'lcfs cluster leave'")
+				"to start over, run "+p.quoteLeaveCommand())
 		default:
 			return cli.Fail("use "+dir, fmt.Errorf("it belongs to %s of another cluster (%s)", identity.ID, identity.CID),
-				"run 'lcfs cluster leave' first")
+				"run "+p.quoteLeaveCommand()+" first")
 		}
 	}
 	return nil
@@ -255,7 +255,7 @@ func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) e
 	}
 	if len(names) > 0 {
 		return cli.Fail("join the cluster", fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(names, " and ")),
-			"run 'lcfs cluster leave', which deletes the old data, and then this again")
+			"run "+p.quoteLeaveCommand()+", which deletes the old data, and then this again")
 	}
 	identity, err := pki.Load(p.memberDir(t.CID))
 	p.clientIsOut = out(p.memberDir(t.CID)) != "" || err == nil && pki.Fingerprint(identity.CA) != t.CAFingerprint

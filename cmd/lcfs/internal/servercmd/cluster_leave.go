@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -69,6 +70,9 @@ needs --yes as well.`,
 			case len(d.dirs)+len(d.keyDirs) == 0:
 				cli.PrintSuccess(cmd, "There is nothing to leave: no server of a cluster is in %s or %s.",
 					d.machine.master.Dir, d.machine.chunks.Disks[0])
+				if cli.IsRoot() && os.Getenv("SUDO_USER") != "" {
+					d.note("If you mount without sudo, run this without sudo, too.")
+				}
 			default:
 				cli.PrintSuccess(cmd, "This machine has left the cluster, and can join or create one.")
 			}
@@ -77,10 +81,28 @@ needs --yes as well.`,
 		},
 	}
 	cli.DeclareYes(cmd)
+	cmd.Flags().StringSliceVar(&d.machine.given.disks, "disk", nil, "directory for chunks that the settings do not name")
+	cmd.Flags().StringVar(&d.machine.given.masterDir, "master-dir", "",
+		"directory of a master that the settings do not name")
 	cmd.Flags().BoolVar(&d.machine.force, "force", false,
 		"delete the data although the cluster still needs it, or cannot be asked")
 	cmd.Flags().BoolVar(&d.machine.asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// quoteLeaveCommand returns the command that erases the directories of this plan.
+func (p *machinePlan) quoteLeaveCommand() string {
+	line := "lcfs cluster leave"
+	if dir := p.given.masterDir; dir != "" {
+		line += " --master-dir " + cli.QuoteForShell(dir)
+	}
+	for _, dir := range p.given.disks {
+		line += " --disk " + cli.QuoteForShell(dir)
+	}
+	if strings.Contains(line, "'") {
+		return line
+	}
+	return "'" + line + "'"
 }
 
 // leaveCluster keeps an order in which a repetition finds the rest of the work: the settings name
@@ -119,7 +141,7 @@ func (d *departure) note(format string, args ...any) {
 }
 
 func (d *departure) confirmPlan(context.Context) error {
-	if len(d.dirs)+len(d.keyDirs) == 0 {
+	if len(d.dirs)+len(d.keyDirs)+len(d.risks) == 0 {
 		return nil
 	}
 	cmd, risk := d.machine.cmd, "This machine cannot mount the volume afterwards."
@@ -196,6 +218,8 @@ func (d *departure) moveKeys(context.Context) error {
 		if hasRootKey(to) {
 			d.note("The key made the volume, so keep it while the volume or a backup exists: %s prints a copy. To use it "+
 				"here again, move it back before you join.", cli.QuoteCommand("lcfs key recovery --state-dir", aside))
+		} else if len(d.dirs) == 0 {
+			d.note("The key opens the volume until 'lcfs key remove LABEL' runs on the machine that made the volume.")
 		}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (d *departure) findServers(ctx context.Context) error {
 			if dir != nil {
 				d.dirs = append(d.dirs, dir)
 			} else if err == nil {
-				err = settings.RefuseUnmountedDisk(path)
+				err = refuseMissingDisk(role, path)
 			}
 			if err == nil {
 				continue
@@ -63,6 +63,16 @@ func (d *departure) findServers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// refuseMissingDisk refuses a directory without a server's data, if its disk may be away. Not every
+// disk is in /etc/fstab. An interrupted run has disabled the service before it has erased anything.
+func refuseMissingDisk(role lcfs.Role, path string) error {
+	err := settings.RefuseUnmountedDisk(path)
+	if unit := settings.UnitOf(role); err == nil && cli.IsRoot() && systemd.Enabled(unit) {
+		return fmt.Errorf("the service %s is enabled, and its data is not there", unit)
+	}
+	return err
 }
 
 // findLocalVolumeAround returns the data directory of the local volume to which a server's

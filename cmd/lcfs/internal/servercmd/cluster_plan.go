@@ -2,6 +2,7 @@ package servercmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -22,6 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/embedded"
 	"lcfs/internal/ownaddr"
+	"lcfs/internal/wait"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -112,7 +115,8 @@ func (p *machinePlan) readAndLock(cmd *cobra.Command) (unlock func(), err error)
 	}
 	if host.IsHalfErased(p.master.Dir) || slices.ContainsFunc(p.chunks.Disks, host.IsHalfErased) {
 		unlock()
-		return nil, cli.Fail(what, errors.New("this machine has begun to leave a cluster"), "finish with 'lcfs cluster leave'")
+		return nil, cli.Fail(what, errors.New("this machine has begun to leave a cluster"),
+			"finish with "+p.quoteLeaveCommand())
 	}
 	return unlock, nil
 }
@@ -126,7 +130,7 @@ func (p *machinePlan) lockAndReadSettings() (unlock func(), err error) {
 	if err != nil {
 		return nil, cli.Fail(what, err, "")
 	}
-	if unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+	if !awaitLock(p.cmd.Context(), lock) {
 		err = cli.Fail(what, errors.New("another 'lcfs cluster' runs on this machine"), "wait for it, or end it")
 	} else {
 		p.resumed, err = readSeat() != [16]byte{}, p.readSettings()
@@ -136,6 +140,19 @@ func (p *machinePlan) lockAndReadSettings() (unlock func(), err error) {
 		return nil, err
 	}
 	return func() { lock.Close() }, nil
+}
+
+// awaitLock reports whether it has locked f within some seconds. A command that was killed keeps
+// its lock until its last system call has ended.
+func awaitLock(ctx context.Context, f *os.File) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,251}[a-zA-Z0-9])?$`)
