@@ -31,7 +31,8 @@ func TestBrokenMachines(t *testing.T) {
 	failsWith(t, b, "lcfs server remove a", "'lcfs cluster remove a'")
 	failsWith(t, b, "lcfs server drain a", "'lcfs cluster remove a'")
 	failsWith(t, b, "lcfs cluster remove c --force --yes", "no majority")
-	succeedsWith(t, b, "lcfs cluster remove A", "chunkserver-1 is dead", "the key that made the volume", "needs three")
+	succeedsWith(t, b, "lcfs cluster remove A", "chunkserver-1 is dead", "the key that made the volume", "needs three",
+		"new volume")
 	succeedsWith(t, b, "lcfs cluster remove a", "out of the cluster already")
 	join(b.Run(t, "lcfs token create"), d)
 	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+retryScript("lcfs status")+whole)

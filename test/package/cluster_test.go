@@ -117,7 +117,7 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 
 	// A machine that was taken out joins again, once its old data is gone.
 	failsWith(t, d, "lcfs cluster leave", "still counts on chunkserver-4", "'lcfs cluster remove d'")
-	for _, command := range []string{"server remove chunkserver-4", "cluster remove d"} { // at a terminal
+	for _, command := range []string{"server remove chunkserver-4", "drain chunkserver-4", "cluster remove d"} { // at a terminal
 		failsWith(t, a, "echo n | script -qec 'lcfs "+command+"' /dev/null", "Go on?", "nothing has changed")
 	}
 	succeedsWith(t, a, "lcfs cluster remove d --json", `"action": "drain"`)

@@ -29,6 +29,9 @@ machine stops them and deletes their data, so that it can join again.`,
 				return err
 			}
 			defer done()
+			if err := cli.ConfirmRisk(cmd, args[0]+" leaves the cluster for good. A restart needs no drain."); err != nil {
+				return err
+			}
 			if err := target.DrainServer(cmd, c, &wire.DrainRequest{Server: args[0]}); err != nil {
 				return suggestMachine(cmd.Context(), a, args[0], err)
 			}
@@ -40,6 +43,7 @@ machine stops them and deletes their data, so that it can join again.`,
 		},
 	}
 	a.DeclareFlags(cmd)
+	cli.DeclareYes(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -96,9 +96,11 @@ func (r *removal) planClients(s *status.Cluster, on []status.Placement) {
 		r.Servers = slices.Insert(r.Servers, at, removalStep{Name: string(c.ID), Role: lcfs.RoleClient.String(),
 			Action: actionRemove, description: fmt.Sprintf("%s, its identity for mounts, is shut out.", c.ID)})
 		if c.MadeVolume {
-			r.warn("The machine has the key that made the volume, and no other key lets machines in.")
-			r.advise("To use the key that made the volume again, give it to another machine with 'lcfs key recovery' and "+
+			r.warn("The machine has the key that made the volume. Only that key, or a copy of it, lets machines in.")
+			r.advise("If no other machine has the key that made the volume, give it to one with 'lcfs key recovery' and "+
 				"'lcfs key restore', or run 'lcfs mount --join - DIR' on %s with a new token.", r.Machine)
+			r.advise("If somebody else may read that key on %s, a new authority is not enough: copy the files to a new "+
+				"volume, because that key cannot be removed.", r.Machine)
 		}
 	}
 	for _, m := range s.Mounts {
