@@ -70,7 +70,7 @@ func TestDamagedLog(t *testing.T) {
 // channel gets what 'lcfs drain' says in the end. It tells of its progress only at a terminal.
 func (w *CheckedCluster) startDrain(server, dataDir string) (drained chan string) {
 	w.Helper()
-	cmd := w.Command("drain", server, "--data-dir", dataDir)
+	cmd := w.Command("drain", server, "--yes", "--data-dir", dataDir)
 	cmd.Args = []string{"script", "-qefc", strings.Join(cmd.Args, " "), "/dev/null"}
 	path, err := exec.LookPath(cmd.Args[0])
 	w.Must(err)
