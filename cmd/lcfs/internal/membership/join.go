@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/pkg/client"
@@ -51,6 +52,9 @@ func CheckClientToken(t pki.Token) error {
 // Enrol gets a certificate, and saves it in dir with the other files of a membership. It keeps a
 // key that is there.
 func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+	if err := refuseFullDisk(dir); err != nil { // before the token is used up
+		return nil, cli.Fail("keep a key in "+dir, cli.WithoutPath(err), "make room on that disk, and run this again")
+	}
 	m := &Membership{Dir: dir, Masters: t.Masters}
 	identity, reply, err := client.Network{}.Enrol(ctx, t, lcfs.RoleClient, "", "", "")
 	if err != nil {
@@ -74,6 +78,25 @@ func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 		err = identity.Save(m.Dir)
 	}
 	return m, cli.Fail("keep identity", err, "make the directory writable, then join with a new token")
+}
+
+// refuseFullDisk refuses a directory without room for a membership. The directory may be missing.
+func refuseFullDisk(dir string) error {
+	const room = 64 << 10
+	f, err := os.CreateTemp(dir, ".room-")
+	if parent := filepath.Dir(dir); errors.Is(err, os.ErrNotExist) && parent != dir {
+		return refuseFullDisk(parent)
+	}
+	if err == nil {
+		defer f.Close()
+		if err = os.Remove(f.Name()); err == nil {
+			_, err = f.Write(make([]byte, room))
+		}
+	}
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return err
+	}
+	return nil
 }
 
 // AdoptKeyDir makes dir a membership with the key of given. The key is a symbolic link, so that it
