@@ -40,7 +40,7 @@ func (h *home) guessNames(t *testing.T) {
 		{"project rm @/mnt/flims", "did you mean @/mnt/films?", 1},
 		{"info @/mnt/Docs/reprot", "did you mean @/mnt/docs/report?", 1}, {"backup @/no/such/file", "mkdir -p @/no/such", 1},
 		{"restore-files @/mnt/docs/reprot --from monday", "did you mean @/mnt/docs/report?", 1},
-		{"clone @/mnt/elsewhere @/mnt/docs", "the source comes first", 1}, {"set @/mnt/films replicas=2", "project set", 2},
+		{"clone @/mnt/docs2 @/mnt/docs", "the source comes first", 1}, {"set @/mnt/films replicas=2", "project set", 2},
 		{"restore @/mnt/docs/report", "lcfs restore-files", 1}, {"status json", "write --json", 1},
 	} {
 		if got := h.refused(t, c.status, strings.Fields(c.line)...); !strings.Contains(got, c.want) {
@@ -99,6 +99,9 @@ func (h *home) answerQuestions(t *testing.T) {
 				t.Errorf("lcfs %s, answered with %q: success is %v after %q", line, answer, ok, said)
 			}
 		}
+	}
+	if said, _ := h.runAndType(t, "server remove nonesuch", "n\n"); strings.Contains(said, question) {
+		t.Errorf("lcfs asks about a server that does not exist: %s", said)
 	}
 	for _, c := range [][2]string{{"set replicas=3", "now has replicas=3"}, {"set replicas=2 -y", "now has replicas=2"},
 		{"snapshot schedule daily=1", "now has daily=1"}, {"sync @/mnt", "is durable"}, {"backup @/backup", "is in the file"}} {

@@ -29,7 +29,7 @@ machine stops them and deletes their data, so that it can join again.`,
 				return err
 			}
 			defer done()
-			if err := cli.ConfirmRisk(cmd, args[0]+" leaves the cluster for good. A restart needs no drain."); err != nil {
+			if err := confirmRemoval(cmd, a, args[0], args[0]+" leaves the cluster for good. A restart needs no drain."); err != nil {
 				return err
 			}
 			if err := target.DrainServer(cmd, c, &wire.DrainRequest{Server: args[0]}); err != nil {

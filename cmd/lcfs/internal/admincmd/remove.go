@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,7 +44,7 @@ status' shows the names of servers, and with --json the client of each mount. Ru
 				return err
 			}
 			defer done()
-			if err := cli.ConfirmRisk(cmd, describeRemoval(args[0], force)); err != nil {
+			if err := confirmRemoval(cmd, a, args[0], describeRemoval(args[0], force)); err != nil {
 				return err
 			}
 			ctx, cancel := cli.WithPatience(cmd.Context())
@@ -87,6 +88,20 @@ func describeRemoval(name string, force bool) string {
 	return risk
 }
 
+// confirmRemoval asks before a server is taken out. A name that no server has gets its error first.
+func confirmRemoval(cmd *cobra.Command, a *target.Master, name, risk string) error {
+	if !cli.WillAsk(cmd) {
+		return nil
+	}
+	var s status.Cluster
+	b, err := a.Status(cmd.Context())
+	if err == nil && json.Unmarshal(b, &s) == nil && s.Leader() != "" && !strings.HasPrefix(name, "client-") &&
+		!slices.ContainsFunc(s.ListPlacements(), func(p status.Placement) bool { return string(p.ID) == name }) {
+		return nil // the leader refuses the name, or ends the removal of a server that has left
+	}
+	return cli.ConfirmRisk(cmd, risk)
+}
+
 // suggestMachine gives the error for an unknown server a remedy with the name that was meant.
 func suggestMachine(ctx context.Context, a *target.Master, name string, err error) error {
 	var f *cli.Failure
@@ -97,13 +112,18 @@ func suggestMachine(ctx context.Context, a *target.Master, name string, err erro
 	if b, e := a.Status(ctx); e != nil || json.Unmarshal(b, &s) != nil {
 		return err
 	}
+	var hosts []string
+	for _, p := range s.ListPlacements() {
+		hosts = append(hosts, p.Host)
+	}
 	on, _ := s.FindServersOn(name)
 	var ids []lcfs.ServerID
 	for _, p := range on {
 		ids = append(ids, p.ID)
 	}
 	if len(ids) > 0 {
-		f.Remedy = fmt.Sprintf("%s takes out that machine, with %s", cli.QuoteCommand("lcfs cluster remove", name),
+		f.Remedy = fmt.Sprintf("%s takes out that machine for good, with %s; a reboot needs no command",
+			cli.QuoteCommand("lcfs cluster remove", name),
 			status.JoinIDs(ids))
 	} else if !strings.HasPrefix(name, "client") {
 		var names []string
@@ -112,6 +132,9 @@ func suggestMachine(ctx context.Context, a *target.Master, name string, err erro
 		}
 		// no "did you mean": the name next to that of a removed server belongs to a healthy one
 		f.Remedy += " (the servers are " + strings.Join(names, ", ") + ")"
+		if slices.Sort(hosts); len(hosts) > 0 && hosts[0] != hosts[len(hosts)-1] {
+			f.Remedy += "; 'lcfs cluster remove' takes out one of the machines " + strings.Join(slices.Compact(hosts), ", ")
+		}
 	}
 	return f
 }

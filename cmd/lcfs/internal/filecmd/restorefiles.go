@@ -79,6 +79,10 @@ files first, open .snapshots in the directory that they are or were in.`,
   lcfs restore-files . --from before-the-upgrade --yes`,
 		Args: cli.ArgsBetween(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if i := slices.IndexFunc(args, isMissingWord); r.from == "" && len(args) == 2 && i >= 0 {
+				return cli.UsageError(cmd, "--from is missing: if %q is the snapshot or the time, write --from %s", args[i],
+					cli.QuoteForShell(args[i]))
+			}
 			if r.from == "" {
 				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time, as in --from latest, --from NAME or --from 2h")
 			}
@@ -103,6 +107,12 @@ files first, open .snapshots in the directory that they are or were in.`,
 	cmd.Flags().StringVar(&r.dir, "snapshots", ".snapshots", "name of the directory that has the snapshots")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
 	return cmd
+}
+
+// isMissingWord reports whether an argument has no slash, and names no file.
+func isMissingWord(arg string) bool {
+	_, err := os.Lstat(arg)
+	return err != nil && !strings.Contains(arg, "/")
 }
 
 // snapshotPath is a file or directory in a snapshot, located through a directory that still exists.

@@ -203,6 +203,8 @@ func describePhrases(best []phrase) string {
 		names = slices.Insert(names, 0, "'lcfs key invite'")
 	}
 	switch {
+	case slices.Equal(names, []string{"'lcfs cluster create'"}):
+		return "did you mean " + names[0] + "? Further machines run 'lcfs cluster join'"
 	case len(names) > 0:
 		return "did you mean " + strings.Join(slices.Compact(names), " or ") + "?"
 	case len(best) > 0:

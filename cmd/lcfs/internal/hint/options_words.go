@@ -127,7 +127,7 @@ var surplusAdvice = map[string]string{
 	"scrub":           "'lcfs scrub' reads all disks, and 'lcfs verify PATH' checks some files",
 	"format":          "no disk needs it: 'lcfs mount DIR' makes a volume, and 'lcfs cluster create --disk DIR' a cluster",
 	"restore":         aboutRestoring,
-	"backup":          "'lcfs backup FILE' saves the masters' metadata, and 'lcfs snapshot create' keeps the state of files",
+	"backup":          "'lcfs backup FILE' saves the masters' metadata, 'lcfs snapshot create' keeps the state of files, and cp -a or rsync copies them elsewhere",
 }
 
 // missingAdvice answers too few arguments, where another command may be meant.

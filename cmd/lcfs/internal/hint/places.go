@@ -60,7 +60,8 @@ func suggestPath(cmd *cobra.Command, path string, unmounted bool) string {
 	switch {
 	case name == "mount":
 		return "" // it says how to make the directory
-	case name == "clone" && meant == "" && path == args[0] && cli.NearestPath(args[1]) == filepath.Clean(args[1]):
+	case name == "clone" && path == args[0] && meant != filepath.Clean(path) &&
+		cli.NearestPath(args[1]) == filepath.Clean(args[1]):
 		return "the source comes first: " + cli.QuoteCommand("lcfs clone "+cli.QuoteForShell(args[1]), path)
 	case name == "restore-files" && strings.HasPrefix(cmd.Flag("from").Value.String(), "/"):
 		return "--from names the snapshot: " +

@@ -57,13 +57,13 @@ const (
 	aboutUndraining  = "interrupt 'lcfs drain', and the server stays; after its end, the machine has to join again"
 	aboutMaintenance = "for maintenance, just stop or reboot one machine at a time; 'lcfs drain' and 'lcfs cluster remove' take it out for good"
 	aboutStatus      = "'lcfs status' shows servers, mounts, space and health"
-	aboutQuotas      = "'lcfs project create DIR --quota SIZE' gives a quota; see also 'lcfs project set' and 'lcfs project list'"
+	aboutQuotas      = "'lcfs project create DIR --quota SIZE' gives a quota, 'lcfs project set DIR --quota SIZE' changes it, and 'lcfs project list' shows all"
 )
 
 // groupAdvice answers a word behind a group that is no command, and may be an argument.
 var groupAdvice = map[string]string{
 	"snapshot": "'lcfs snapshot create NAME' takes one",
-	"project":  "'lcfs project create DIR --quota SIZE' makes one",
+	"project":  "'lcfs project create DIR --quota SIZE' makes one, and 'lcfs project list' shows all",
 	"key":      "'lcfs key invite' lets a machine in",
 	"server":   "'lcfs status' lists the servers, and 'lcfs cluster join' adds a machine",
 	"cluster":  "'lcfs status' shows the cluster",
@@ -129,7 +129,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"coding|erasure|ec, coding|erasure|ec enable", "'lcfs set coding=on' turns erasure coding on"},
 	{"check", "'lcfs verify PATH' checks files, 'lcfs scrub' all disks, and 'lcfs status' shows the health"},
 	{"repair|heal|fix|resilver|rebuild", "the cluster repairs by itself: 'lcfs status' shows the progress, and 'lcfs scrub' finds damage"},
-	{"scrub start|status|cancel", "'lcfs scrub' alone starts a scrub, and shows its progress"},
+	{"scrub start|status|cancel", "'lcfs scrub' alone runs a scrub in the foreground, and Ctrl-C ends it; 'lcfs status' and 'lcfs events' show the damage that was found"},
 	{"gc|compact|trim|cleanup|clean|vacuum", "the cluster frees space by itself; 'lcfs snapshot list' shows what snapshots keep"},
 	{"passwd|password|passphrase, key|change passwd|password|passphrase", aboutPasswords},
 	{"key recover", "'lcfs key recovery' makes a copy of the key, and 'lcfs key restore FILE' puts it back"},

@@ -34,7 +34,7 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 				what, place, saved = "back up to "+args[0], filepath.Dir(args[0]), "the file "+args[0]
 				if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 					return cli.Fail(what, errors.New("it is a directory"),
-						"name a FILE for the masters' metadata; 'lcfs snapshot create' keeps the present state of your files")
+						"name a FILE for the masters' metadata; 'lcfs snapshot create' keeps the present state of your files, and cp -a or rsync copies them elsewhere")
 				}
 				store = func(write func(io.Writer) error) error { return cli.WithoutPath(disk.Rewrite(args[0], write)) }
 			}
