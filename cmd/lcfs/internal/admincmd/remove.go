@@ -125,6 +125,8 @@ func suggestMachine(ctx context.Context, a *target.Master, name string, err erro
 		f.Remedy = fmt.Sprintf("%s takes out that machine for good, with %s; a reboot needs no command",
 			cli.QuoteCommand("lcfs cluster remove", name),
 			status.JoinIDs(ids))
+	} else if slices.ContainsFunc(s.Mounts, func(m status.Mount) bool { return strings.EqualFold(m.Host, name) }) {
+		f.Remedy = "that machine only mounts: 'lcfs key remove LABEL' takes it out, and 'lcfs key list' has the labels"
 	} else if !strings.HasPrefix(name, "client") {
 		var names []string
 		for _, p := range s.ListPlacements() {

@@ -36,7 +36,7 @@ func explainArguments(f *cli.Failure, cmd *cobra.Command, line []string) {
 	case surplus && cmd.Flag("mount") != nil && slices.ContainsFunc(args, isDir):
 		f.Remedy = "write " + quoteUsage(cmd) + "; --mount PATH chooses among several volumes"
 	case !surplus && missingAdvice[name] != "":
-		f.Remedy = missingAdvice[name] + "; or, for example: " + example
+		f.Remedy = "for example: " + example + "; " + missingAdvice[name]
 	case example != "":
 		f.Remedy = "for example: " + example
 	}

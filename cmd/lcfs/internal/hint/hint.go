@@ -99,6 +99,8 @@ func Execute(ctx context.Context, root *cobra.Command, line []string) (*cobra.Co
 		explainMisreadArgument(f, cmd, line)
 		if cmd.HasAlias(cmd.CalledAs()) { // the help has the command under its own name
 			f.What += " (" + cmd.CommandPath() + ")"
+		} else if cli.NameOf(cmd) == "server drain" {
+			f.What += " (lcfs drain)"
 		}
 	}
 	return cmd, err

@@ -125,14 +125,15 @@ var surplusAdvice = map[string]string{
 	"snapshot create": "a snapshot has the whole volume: 'lcfs snapshot create NAME', with quotes around a name with spaces",
 	"events":          "choose the time with --since 2h, or add --follow",
 	"scrub":           "'lcfs scrub' reads all disks, and 'lcfs verify PATH' checks some files",
-	"format":          "no disk needs it: 'lcfs mount DIR' makes a volume, and 'lcfs cluster create --disk DIR' a cluster",
+	"format":          "no disk needs it: 'lcfs mount DIR' makes a volume, and 'lcfs cluster create --disk DIR' a cluster; " + aboutDisks,
 	"restore":         aboutRestoring,
 	"backup":          "'lcfs backup FILE' saves the masters' metadata, 'lcfs snapshot create' keeps the state of files, and cp -a or rsync copies them elsewhere",
 }
 
 // missingAdvice answers too few arguments, where another command may be meant.
 var missingAdvice = map[string]string{
-	"key create": "'lcfs key invite' lets another machine in",
-	"info":       aboutStatus,
-	"restore":    aboutRestoring,
+	"key create":     "'lcfs key invite' lets another machine in",
+	"cluster remove": aboutDestroying,
+	"info":           aboutStatus,
+	"restore":        aboutRestoring,
 }

@@ -50,13 +50,15 @@ var synonyms = map[string]string{
 const (
 	aboutRestoring   = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
 	aboutJoining     = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
-	aboutPasswords   = "a volume opens with this machine's key, not with a password; see 'lcfs key invite' and 'lcfs key recovery'"
+	aboutPasswords   = "a volume opens with this machine's key, not with a password; 'lcfs key invite' gives one, and 'lcfs key recovery' makes a copy with a new passphrase"
 	aboutRetention   = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
 	aboutLeaving     = "'lcfs cluster remove NAME' takes a machine out, and 'lcfs cluster leave' lets this one start over"
 	aboutBrowsing    = "each directory of a mount has its snapshots in .snapshots/NAME; 'lcfs clone' and cp copy from there"
 	aboutUndraining  = "interrupt 'lcfs drain', and the server stays; after its end, the machine has to join again"
 	aboutMaintenance = "for maintenance, just stop or reboot one machine at a time; 'lcfs drain' and 'lcfs cluster remove' take it out for good"
 	aboutStatus      = "'lcfs status' shows servers, mounts, space and health"
+	aboutDestroying  = "'lcfs cluster leave --force' on each machine destroys a whole cluster with its files: see docs/03-cluster.md"
+	aboutDisks       = "a further disk goes into the setting lcfs-chunkserver.disk: see docs/08-space.md"
 	aboutQuotas      = "'lcfs project create DIR --quota SIZE' gives a quota, 'lcfs project set DIR --quota SIZE' changes it, and 'lcfs project list' shows all"
 )
 
@@ -104,10 +106,11 @@ var foreignCommands = []struct{ phrases, advice string }{
 		"'lcfs mount DIR' makes a volume on this machine, and 'lcfs cluster create' a cluster of several"},
 	{"master init", "'lcfs cluster create' sets up the services, and 'lcfs master --init' runs a first master by hand"},
 	{"join|login, server add|create|join|probe, cluster add|invite|expand|grow", aboutJoining},
-	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe, volume remove, " +
-		"node|machine|host remove, server leave", aboutLeaving},
+	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe, volume remove", aboutDestroying},
+	{"node|machine|host remove, server leave", aboutLeaving},
 	{"server replace", "'lcfs cluster remove NAME' takes the old machine out, and 'lcfs cluster join' adds the new one"},
-	{"disk, disk add|remove|replace", "the disks of a server are the option --disk of 'lcfs chunkserver' and 'lcfs cluster join'"},
+	{"disk, disk add|remove|replace", "the disks of a server are the option --disk of 'lcfs chunkserver' and 'lcfs cluster join'; " + aboutDisks},
+	{"chunkserver add", aboutJoining + "; " + aboutDisks},
 	{"start|service|daemon, server|cluster start",
 		"systemctl starts and stops lcfs-master and lcfs-chunkserver, which run 'lcfs master' and 'lcfs chunkserver'; a mount has 'lcfs mount' and 'lcfs umount'"},
 	{"upgrade|update|remount, cluster|server upgrade, self update",

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -248,8 +247,7 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 	if err != nil {
 		return
 	}
-	_, err = os.Stat(filepath.Join(m.Dir, membership.KeyringFile))
-	if err != nil && !m.Keys.HasRoot() && t.VID != (lcfs.VolumeID{}) {
+	if !m.HasSeenOwnSlot() && !m.Keys.HasRoot() && t.VID != (lcfs.VolumeID{}) {
 		p.say("\nTo use the files here, run 'sudo lcfs key invite' on the machine that made the volume,\n" +
 			"and here: sudo lcfs mount --join - /mnt/team")
 		return
