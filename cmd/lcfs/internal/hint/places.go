@@ -70,7 +70,7 @@ func suggestPath(cmd *cobra.Command, path string, unmounted bool) string {
 		return "did you mean " + cli.QuoteForShell(meant) + "?"
 	case unmounted:
 		return suggestPathInMount(name, path)
-	case hasWord("backup clone create", cmd.Name()) && len(args) > 0 && path == args[len(args)-1]:
+	case name == "backup" && slices.Contains(args, path):
 		return suggestParent(path)
 	}
 	return ""

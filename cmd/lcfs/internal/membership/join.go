@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/pkg/client"
@@ -83,17 +84,15 @@ func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 // refuseFullDisk refuses a directory without room for a membership. The directory may be missing.
 func refuseFullDisk(dir string) error {
 	const room = 64 << 10
-	f, err := os.CreateTemp(dir, ".room-")
+	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600) // leaves no trace
 	if parent := filepath.Dir(dir); errors.Is(err, os.ErrNotExist) && parent != dir {
 		return refuseFullDisk(parent)
 	}
 	if err == nil {
 		defer f.Close()
-		if err = os.Remove(f.Name()); err == nil {
-			_, err = f.Write(make([]byte, room))
-		}
+		_, err = f.Write(make([]byte, room))
 	}
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return err
 	}
 	return nil
