@@ -81,12 +81,14 @@ func TestOnePlace(t *testing.T) {
 		both[i].Stderr = &said[i]
 		must(t, both[i].Start())
 	}
+	// The remedy depends on whether the other mount was there at the first check.
+	refusal := regexp.MustCompile("something is mounted there already; (unmount it first, or choose another directory|" +
+		"it is a volume of lcfs, so use it as it is, or unmount it first)")
 	fine := 0
 	for i, cmd := range both {
 		if cmd.Wait() == nil {
 			fine++
-		} else if !strings.Contains(said[i].String(),
-			"something is mounted there already; ") {
+		} else if !refusal.MatchString(said[i].String()) {
 			t.Error(said[i].String())
 		}
 	}
