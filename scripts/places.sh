@@ -144,8 +144,12 @@ apart() {
   nsenter --net="/run/netns/$net" "$@"
 }
 
-moosefs_start() {
+need_moosefs() {
   need mfsmaster=moosefs-master mfschunkserver=moosefs-chunkserver mfsmount=moosefs-client mfscli=moosefs-cli ip=iproute2
+}
+
+moosefs_start() {
+  need_moosefs
   local n servers=${2:-3}
   mkdir "$1/master"
   cp /var/lib/mfs/metadata.mfs.empty "$1/master/metadata.mfs"

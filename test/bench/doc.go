@@ -10,6 +10,11 @@
 // is another instance of lcfs and the third an earlier version; bench then says which rows got
 // slower.
 //
+//	bench -line 20ms,100Mbit [FLAG]… NAME=PROGRAM…
+//
+// With -line, bench starts the filesystems itself, and measures the rows of test/distance
+// (line.go). PROGRAM is the path of an lcfs, or moosefs. Without any, bench only checks its flags.
+//
 //	bench -report [-chart SVG] [-only REGEXP] FILE…
 //
 // With -report, bench measures nothing. It reads the JSON files of earlier runs (record.go), prints

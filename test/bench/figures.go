@@ -57,10 +57,18 @@ func (f *figures) computeRatios(places []place) {
 // results are all figures, in the order in which the rows were first run.
 type results struct {
 	Rates     []*figures `json:"rows"`
-	Processor []*figures `json:"processor_time"`
-	Switches  []*figures `json:"switches"`
+	Processor []*figures `json:"processor_time,omitempty"`
+	Switches  []*figures `json:"switches,omitempty"`
 	Versions  *versions  `json:"versions,omitempty"`
+
+	// Behind a line, Rates has times, and these replace Processor and Switches.
+	Line       string     `json:"line,omitempty"`
+	RoundTrips []*figures `json:"round_trips,omitempty"`
+	Bytes      []*figures `json:"bytes,omitempty"`
 }
+
+// countUnit is the unit of figures that need no decimals.
+const countUnit = "count"
 
 // addFigure adds a figure of one run.
 func addFigure(to *[]*figures, f figures, place string, value float64) {
@@ -74,7 +82,7 @@ func addFigure(to *[]*figures, f figures, place string, value float64) {
 }
 
 func (r *results) computeRatios(places []place) {
-	for _, f := range slices.Concat(r.Rates, r.Processor, r.Switches) {
+	for _, f := range slices.Concat(r.Rates, r.Processor, r.Switches, r.RoundTrips, r.Bytes) {
 		f.computeRatios(places)
 	}
 }
@@ -87,7 +95,12 @@ func (r *results) print(to io.Writer, places []place) error {
 		{"row", r.Rates},
 		{"processor time of the whole machine", r.Processor},
 		{"switches between threads", r.Switches},
+		{"sequential round trips", r.RoundTrips},
+		{"bytes in the busier direction", r.Bytes},
 	} {
+		if len(table.rows) == 0 {
+			continue
+		}
 		w := tabwriter.NewWriter(to, 0, 0, 3, ' ', tabwriter.AlignRight)
 		fmt.Fprint(w, table.title, "\tunit\t")
 		for _, p := range places {
@@ -119,7 +132,9 @@ func (r *results) print(to io.Writer, places []place) error {
 func (f *figures) print(w io.Writer, places []place) {
 	fmt.Fprintf(w, "%s\t%s\t", f.Row, f.Unit)
 	for _, p := range places {
-		if runs := f.Runs[p.name]; len(runs) > 0 {
+		if runs := f.Runs[p.name]; len(runs) > 0 && f.Unit == countUnit {
+			fmt.Fprintf(w, "%.0f", median(runs))
+		} else if len(runs) > 0 {
 			fmt.Fprintf(w, "%.*f", significantDecimals(median(runs)), median(runs))
 		}
 		fmt.Fprint(w, "\t")

@@ -20,6 +20,9 @@ type config struct {
 	cold, serverCommand string         // for the shell
 	file                string
 	versions            bool // the second place has the first one's twin, the third an earlier version
+
+	line, logs string
+	env        []string
 }
 
 func main() {
@@ -32,6 +35,10 @@ func main() {
 	flag.StringVar(&c.file, "json", "", "write all figures to this file")
 	flag.BoolVar(&c.versions, "versions", false,
 		"the second DIR is another instance of the first one's filesystem, the third an earlier version: say which rows got slower")
+	flag.StringVar(&c.line, "line", "", "measure behind this line, such as 20ms,100Mbit; each DIR is a program of lcfs, or moosefs")
+	flag.StringVar(&c.logs, "logs", "", "with -line: keep the logs in this directory")
+	flag.Func("env", "with -line: KEY=VALUE for the environment of servers and mounts",
+		func(v string) error { c.env = append(c.env, v); return nil })
 	report := flag.Bool("report", false, "measure nothing: read the FILEs that -json wrote, and print their Markdown table")
 	chart := flag.String("chart", "", "with -report: also draw the table as SVG, into this file")
 	only := flag.String("only", "", "with -report: only the rows whose names match this regular expression")
@@ -49,13 +56,20 @@ func main() {
 		}
 		places = append(places, place{name, dir})
 	}
-	if len(places) == 0 || *chart != "" || *only != "" || c.versions && len(places) < 3 {
+	if len(places) == 0 && (c.line == "" || flag.NArg() > 0) || *chart != "" || *only != "" || c.versions && len(places) < 3 {
 		fmt.Fprintln(os.Stderr, "usage: bench [flags] NAME=DIR NAME=DIR…, three or more with -versions; or bench -report [-chart SVG] [-only REGEXP] FILE…; see bench -h")
 		os.Exit(2)
 	}
 	var err error
 	c.rows, err = regexp.Compile(*rows)
 	exitOn(err)
+	if c.runs < 1 {
+		exitOn(fmt.Errorf("--runs %d measures nothing; give 1 or more", c.runs))
+	}
+	if c.line != "" {
+		exitOn(c.measureBehindLine(places))
+		return
+	}
 	exitOn(c.measure(places))
 }
 
@@ -94,6 +108,11 @@ func (c config) measure(places []place) error {
 		}
 	}
 	showProgress("\r\033[K")
+	return c.publishResults(all, places)
+}
+
+// publishResults prints the figures with their ratios, and writes the JSON file.
+func (c config) publishResults(all *results, places []place) error {
 	all.computeRatios(places)
 	if c.versions {
 		all.compareVersions(places)

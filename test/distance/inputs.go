@@ -1,0 +1,112 @@
+package distance
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// input is a directory at the top of the filesystem, in which rows work.
+type input struct {
+	name string // "" = each row gets its own directory, as it changes the content
+	fill action
+}
+
+var (
+	tree       = input{"tree", script(`tar -xf ~/tree.tar`)}
+	repository = input{"repository", script(`tar -xf ~/tree.tar; ` + commitLocally("tree") +
+		`; cp -r ~/tree/.git .; rm .git/index; git reset -q`)}
+	python = input{"python", script(`lib=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')
+		mkdir lib
+		tar -C "${lib%/*}" -ch --exclude={'config-*',test,sitecustomize.py} "${lib##*/}" | tar -C lib -x`)}
+	program   = input{"program", script(`cp ~/compile .`)}
+	dataset   = input{"dataset", writeDataset}
+	largeFile = input{"large", writeLargeFile}
+
+	empty        = input{"", script(`:`)}
+	smallTree    = input{"", script(`tar -xf ~/small.tar`)}
+	besideOrigin = input{"", script(`[ -d ~/small ] || ` + commitLocally("small"))}
+)
+
+// commitLocally returns a script that makes a repository ~/NAME out of ~/NAME.tar.
+func commitLocally(name string) string {
+	return fmt.Sprintf(`(mkdir ~/%s; cd ~/%[1]s; tar -xf ~/%[1]s.tar
+		git init -q --template=; git add -f .; git commit -qm all; git repack -adq)`, name)
+}
+
+// collectSources takes the trees and a program from Go's installation. With Go 1.26, tree.tar has
+// 2,152 files in 180 directories, and small.tar 315 files in 40.
+const collectSources = `
+tar -C "$1/src" --mode=u+w -cf tree.tar net go os encoding image math debug text html log sync regexp io database
+tar -C "$1/src" --mode=u+w -cf small.tar encoding text html log io
+ln -s "$2/compile"
+printf '%s\n' [user] name=x email=x@localhost [gc] auto=0 [core] checkStat=minimal >.gitconfig`
+
+// elsewhere is a directory in which no row measures.
+const elsewhere = "elsewhere"
+
+func (s *Site) writeInputs() error {
+	out, err := exec.Command("go", "env", "GOROOT", "GOTOOLDIR").Output()
+	if err != nil {
+		return fmt.Errorf("find Go's sources: %w", err)
+	}
+	if err := callTogether(
+		func() error { return s.runScript(s.dir, collectSources, strings.Split(string(out), "\n")...) },
+		func() error { return s.startMounts("inputs", s.first) },
+	); err != nil {
+		return err
+	}
+	for _, row := range s.config.Rows {
+		at := place{s, s.first, row.dirName()}
+		err := os.Mkdir(at.path("."), 0o755)
+		if errors.Is(err, os.ErrExist) {
+			continue
+		}
+		if err == nil {
+			err = errors.Join(row.input.fill(at), s.system.sync(s.first))
+		}
+		if err != nil {
+			return fmt.Errorf("write the input of %s: %w", row.Name, err)
+		}
+	}
+	return errors.Join(os.Mkdir(filepath.Join(s.first.dir, elsewhere), 0o755), s.stopMounts())
+}
+
+const samples, sampleSize = 2000, 16 << 10
+
+func samplePath(at place, i int) string { return at.path(fmt.Sprint(i/100, "/", i)) }
+
+func writeDataset(at place) error {
+	for i := range samples {
+		path := samplePath(at, i)
+		if i%100 == 0 {
+			if err := os.Mkdir(filepath.Dir(path), 0o755); err != nil {
+				return err
+			}
+		}
+		if err := os.WriteFile(path, randomBytes(sampleSize), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Site) largeFileMB() int { return cmp.Or(s.config.LargeFile, 200) }
+
+func writeLargeFile(at place) error {
+	block := randomBytes(1e6)
+	return useFile(at.path("file"), os.O_CREATE|os.O_WRONLY, func(f *os.File) error {
+		return errors.Join(repeat(at.site.largeFileMB(), func(int) error { _, err := f.Write(block); return err }), f.Sync())
+	})
+}
+
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // never fails
+	return b
+}
