@@ -26,7 +26,7 @@ var (
 // which need not be the first.
 type Chain struct {
 	d     *Data
-	conn  *wire.DataConn
+	conn  *serverConn
 	hops  []wire.Hop
 	keys  []replicaKey // nil in a chunkserver, which only forwards receipts
 	frame wire.Frame   // names the chunk
@@ -57,7 +57,7 @@ func (d *Data) Open(ctx context.Context, row *wire.ChunkRow) (*Chain, error) {
 	}
 	hops := wire.Hops{Tree: uint8(d.cfg.Tree)}
 	var keys []replicaKey
-	for _, r := range row.Replicas {
+	for _, r := range d.sortChain(row.Replicas) {
 		if r.State != uint32(meta.ReplicaWriting) {
 			continue
 		}
@@ -107,7 +107,7 @@ func (d *Data) Forward(ctx context.Context, chunk lcfs.ChunkID, salt uint32, hop
 
 // open sends OpOpen and waits for the answer. c.err is set if the answer is a refusal, and not
 // if the connection failed.
-func (c *Chain) open(ctx context.Context, conn *wire.DataConn, hops wire.Hops) error {
+func (c *Chain) open(ctx context.Context, conn *serverConn, hops wire.Hops) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	f := c.frame
 	f.Op, f.ID = wire.OpOpen, 1
@@ -134,8 +134,8 @@ func (c *Chain) open(ctx context.Context, conn *wire.DataConn, hops wire.Hops) e
 // maxReply limits the size of a reply on a chain's connection: receipts or a failure.
 const maxReply = 8 << 10
 
-func readSmallFrame(conn *wire.DataConn) (wire.Frame, []byte, error) {
-	f, err := conn.ReadFrame(silence)
+func readSmallFrame(conn *serverConn) (wire.Frame, []byte, error) {
+	f, err := conn.ReadFrame(silence + conn.allowance)
 	if err != nil {
 		return f, nil, err
 	}
@@ -143,7 +143,7 @@ func readSmallFrame(conn *wire.DataConn) (wire.Frame, []byte, error) {
 		return f, nil, lcfs.Errorf("receive", lcfs.Corrupt, "a reply of %d bytes", f.Length)
 	}
 	b := make([]byte, f.Length)
-	return f, b, conn.ReadPayload(b, silence)
+	return f, b, conn.ReadPayload(b, silence+conn.allowance)
 }
 
 // wrapError adds the chunk and a server to err. It blames the first server unless err names

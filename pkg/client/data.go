@@ -4,23 +4,20 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lcfs/pkg/buf"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
-	"lcfs/pkg/wire"
 )
 
 const (
 	silence     = 1750 * time.Millisecond // longest silence on an open chain; its server sends every 250 ms
-	dialTimeout = 2 * time.Second
-	newsTimeout = 2 * time.Second // the masters batch changes of the server list for a second
-	maxIdle     = 32              // connections kept per server
-	idleLife    = time.Minute
-	suspectFor  = 5 * time.Second // after a server failed or lost a hedged read
-	idleBuffers = 32 << 20        // bytes
+	newsTimeout = 2 * time.Second         // the masters batch changes of the server list for a second
+	suspectFor  = 5 * time.Second         // after a server failed or lost a hedged read
+	idleBuffers = 32 << 20                // bytes
 )
 
 // Config configures a Data.
@@ -35,6 +32,9 @@ type Config struct {
 	// Refused, if not nil, is called when a server lacks a shard that a chunk's row names. The read
 	// may still succeed, but a newer row saves the detour. Refused must not block.
 	Refused func(lcfs.ChunkID)
+	// ConnectEarly makes Data measure a few servers of its first list in the background, and keep
+	// connections to the far ones ready.
+	ConnectEarly bool
 }
 
 // Data is the client of all chunkservers. Data is safe for concurrent use.
@@ -44,30 +44,46 @@ type Data struct {
 	files     files
 	buffers   *buf.Pool // for shards to decode from
 
+	ctx     context.Context // of the probes; ends with Close
+	cancel  context.CancelFunc
+	probing sync.WaitGroup
+
+	near, far meter
+	roundTrip atomic.Int64 // of Line; changes under mu
+
 	mu       sync.Mutex
 	servers  map[lcfs.ServerID]*server // guarded by mu
 	suspects []*server                 // servers that the leader suspects; guarded by mu
 	ticket   pki.Common                // the common part of all tickets; guarded by mu
 	closed   bool                      // guarded by mu
 	changed  chan struct{}             // closed by the next SetServers; guarded by mu
+
+	sweep        *time.Timer // runs closeOldConns; nil without idle connections; guarded by mu
+	probes       int         // under way; guarded by mu
+	anyFar       bool        // a server has been far; guarded by mu
+	farthestRead time.Time   // when a read last set roundTrip; guarded by mu
 }
 
-// server is the client's state for one chunkserver. All fields are guarded by Data.mu.
+// server is the client's state for one chunkserver. Data.mu guards all fields but id.
 type server struct {
+	id      lcfs.ServerID
 	addr    string
 	zone    string
 	ticket  []byte
 	secret  [32]byte
 	suspect bool // listed in Data.suspects
-	idle    []idleConn
-	busy    int           // reads under way
-	usual   time.Duration // moving average of a read's duration
-	avoid   time.Time     // until then, reads prefer other servers
-}
 
-type idleConn struct {
-	conn  *wire.DataConn
-	since time.Time
+	idle        []*serverConn // the next to use is last
+	shared      []*pipeline   // that reads may join
+	probes      int           // under way
+	probeFailed time.Time
+
+	roundTrip time.Duration // 0 = unknown
+	measured  time.Time     // when roundTrip was
+	busy      int           // reads under way
+	usualWait time.Duration // moving average of the wait for a first byte, beyond the round trip
+	usualRead time.Duration // moving average of a read's duration
+	avoid     time.Time     // until then, reads prefer other servers
 }
 
 // NewData returns a Data without servers. SetServers adds them.
@@ -78,108 +94,51 @@ func NewData(cfg Config) *Data {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	ctx, cancel := context.WithCancel(context.Background())
 	return &Data{cfg: cfg, reporting: make(chan struct{}, maxReporting), servers: map[lcfs.ServerID]*server{},
-		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}, buffers: buf.New(idleBuffers)}
+		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}, buffers: buf.New(idleBuffers),
+		ctx: ctx, cancel: cancel}
 }
 
 // Close closes the idle connections. A connection in use is closed when its user releases it.
 func (d *Data) Close() {
 	d.files.close()
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.closed = true
 	for _, s := range d.servers {
-		s.closeIdleConns()
+		s.dropConns()
 	}
+	if d.sweep != nil {
+		d.sweep.Stop()
+	}
+	d.mu.Unlock()
+	d.cancel()
+	d.probing.Wait()
 }
 
-func (s *server) closeIdleConns() {
-	for _, c := range s.idle {
-		c.conn.Close()
-	}
-	s.idle = nil
-}
-
-// awaitAndLockServer returns a server with d.mu held, or nil with d.mu free. It waits a little for
-// an unknown server: a chunk's row may name the server before the server list does.
-func (d *Data) awaitAndLockServer(ctx context.Context, id lcfs.ServerID) *server {
+// awaitAndLockServer returns a server with d.mu held, or an error with d.mu free. It waits a little
+// for an unknown server: a chunk's row may name the server before the server list does.
+func (d *Data) awaitAndLockServer(ctx context.Context, id lcfs.ServerID) (*server, error) {
 	var late <-chan time.Time
 	for {
 		d.mu.Lock()
 		if s := d.servers[id]; s != nil && !d.closed {
-			return s
+			return s, nil
 		}
-		changed, closed := d.changed, d.closed
+		changed := d.changed
 		d.mu.Unlock()
-		if closed {
-			return nil
-		}
 		if late == nil {
 			late = time.After(newsTimeout)
 		}
 		select {
 		case <-changed:
+			continue
 		case <-late:
-			return nil
 		case <-ctx.Done():
-			return nil
+		case <-d.ctx.Done():
 		}
+		return nil, &lcfs.Error{Op: "connect", Kind: lcfs.Unavailable, Server: id, Err: errUnknownServer}
 	}
-}
-
-// acquireConn returns a connection to a server for one user. It reuses an idle connection unless
-// fresh is set. Errors name the server. Kind: Unavailable, or the kind of the server's refusal.
-func (d *Data) acquireConn(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wire.DataConn, reused bool,
-	err error) {
-	fail := func(kind lcfs.Kind, err error) (*wire.DataConn, bool, error) {
-		return nil, false, &lcfs.Error{Op: "connect", Kind: kind, Server: id, Err: err}
-	}
-	s := d.awaitAndLockServer(ctx, id)
-	if s == nil {
-		return fail(lcfs.Unavailable, errUnknownServer)
-	}
-	for !fresh && len(s.idle) > 0 {
-		last := s.idle[len(s.idle)-1]
-		s.idle = s.idle[:len(s.idle)-1]
-		if time.Since(last.since) < idleLife {
-			d.mu.Unlock()
-			return last.conn, true, nil
-		}
-		last.conn.Close()
-	}
-	addr, ticket, secret := s.addr, s.ticket, s.secret
-	d.mu.Unlock()
-
-	dial, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	conn, err := d.cfg.Network.Dial(dial, addr)
-	if err != nil {
-		if d.cfg.DialFailed != nil {
-			d.cfg.DialFailed(id)
-		}
-		return fail(lcfs.Unavailable, err)
-	}
-	defer context.AfterFunc(dial, func() { conn.Close() })()
-	if c, err = wire.ConnectData(conn, d.cfg.CID, ticket, secret); err != nil {
-		return fail(lcfs.KindOf(err), err)
-	}
-	return c, false, nil
-}
-
-// releaseConn returns a connection to the idle pool. No request may be under way on it.
-func (d *Data) releaseConn(id lcfs.ServerID, c *wire.DataConn) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	s := d.servers[id]
-	if s == nil || d.closed || len(s.idle) >= maxIdle {
-		c.Close()
-		return
-	}
-	if len(s.idle) > 0 && time.Since(s.idle[0].since) > idleLife {
-		s.idle[0].conn.Close()
-		s.idle = s.idle[1:]
-	}
-	s.idle = append(s.idle, idleConn{c, time.Now()})
 }
 
 // deprioritizeServer makes reads prefer other servers for a while.

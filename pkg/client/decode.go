@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
@@ -81,8 +80,8 @@ func (p *piece) read(ctx context.Context, dst []byte) error {
 	if first.from == nil || first.cost >= costSuspect {
 		return p.readInParallel(ctx, dst)
 	}
-	direct := func(ctx context.Context, dst []byte) error {
-		return p.set.read(ctx, first.from, p.shard, p.within, dst)
+	direct := func(ctx context.Context, w *watch) error {
+		return p.set.readWatched(ctx, first.from, p.shard, p.within, dst, w)
 	}
 	p.failed = append(p.failed, first.from) // collect runs only if the source fails or is late
 	var both bool
@@ -90,7 +89,7 @@ func (p *piece) read(ctx context.Context, dst []byte) error {
 	if p.hedge {
 		both, err = p.set.d.runHedged(ctx, first.from.Server, dst, direct, p.readInParallel)
 	} else {
-		err = direct(ctx, dst)
+		err = direct(ctx, nil)
 	}
 	if err != nil && !both {
 		return p.readInParallel(ctx, dst)
@@ -164,7 +163,7 @@ func (p *piece) readInParallel(ctx context.Context, dst []byte) error {
 			p.got[s-1] = []byte{} // the last data shard ends before the range
 		}
 	}
-	ended := make(chan *pieceRequest)
+	ended, late := make(chan *pieceRequest), make(chan *pieceRequest)
 	for {
 		requests, ok := p.planRequests()
 		if !ok {
@@ -180,32 +179,33 @@ func (p *piece) readInParallel(ctx context.Context, dst []byte) error {
 			}
 			q.bytes = set.d.buffers.Get(set.bytesInShard(q.shard, p.within, p.size))
 			p.pending, buffers = append(p.pending, &q), append(buffers, q.bytes)
-			running.Go(func() {
-				q.err = set.read(ctx, q.from, q.shard, p.within, q.bytes)
-				select {
-				case ended <- &q:
-				case <-ctx.Done():
-				}
-			})
+			running.Go(func() { p.runRequest(ctx, &q, ended, late) })
 		}
-		if err := p.awaitRequest(ctx, ended); err != nil {
+		if err := p.awaitRequest(ctx, ended, late); err != nil {
 			return err
 		}
 	}
 }
 
-// awaitRequest waits until a pending request ends or is late.
-func (p *piece) awaitRequest(ctx context.Context, ended <-chan *pieceRequest) error {
-	var delay time.Duration
-	for _, q := range p.pending {
-		if p.hedge && !q.late {
-			delay = max(delay, p.set.d.hedgeDelay(q.from.Server))
+// runRequest runs one request, and reports when it is late and when it has ended.
+func (p *piece) runRequest(ctx context.Context, q *pieceRequest, ended, late chan<- *pieceRequest) {
+	report := func(to chan<- *pieceRequest) {
+		select {
+		case to <- q:
+		case <-ctx.Done():
 		}
 	}
-	var late <-chan time.Time
-	if delay > 0 {
-		late = time.After(delay)
+	var w *watch
+	if p.hedge {
+		w = p.set.d.startWatch(q.from.Server, func() { report(late) })
+		defer w.stop()
 	}
+	q.err = p.set.readWatched(ctx, q.from, q.shard, p.within, q.bytes, w)
+	report(ended)
+}
+
+// awaitRequest waits until a pending request ends or is late.
+func (p *piece) awaitRequest(ctx context.Context, ended, late <-chan *pieceRequest) error {
 	select {
 	case q := <-ended:
 		p.pending = slices.DeleteFunc(p.pending, func(o *pieceRequest) bool { return o == q })
@@ -214,10 +214,8 @@ func (p *piece) awaitRequest(ctx context.Context, ended <-chan *pieceRequest) er
 		} else {
 			p.got[q.shard-1] = q.bytes
 		}
-	case <-late:
-		for _, q := range p.pending {
-			q.late = true
-		}
+	case q := <-late:
+		q.late = true
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -4,9 +4,9 @@
 //
 // # Data plane
 //
-// A data connection has one user at a time, and Data keeps the idle connections. So no request
-// queues for a connection, a slow chunk delays no other chunk, and chains of servers cannot
-// deadlock. Reads run in the caller's goroutine. A Chain has one goroutine, which receives the
+// A chain has a connection to itself, so chains of servers cannot deadlock. So has each read from a
+// near server, so a slow chunk delays no other. Data keeps idle connections for a minute
+// (conns.go). Reads run in the caller's goroutine. A Chain has one goroutine, which receives the
 // first server's replies and ends with Close or with the connection.
 //
 // A chunkserver on this machine passes descriptors of its replicas' files over a Unix socket
@@ -18,6 +18,25 @@
 // through a commit that carries them. A chain detects a dead server by a broken connection or by
 // silence: a server sends a frame on each open chain every quarter of a second. Each server watches
 // the next one in the same way, so the error names the server that fell silent.
+//
+// # Distance
+//
+// A server's round trip is the least one that the kernel has seen on recent connections (line.go).
+// From 2 ms on, the server is far. A server behind a TCP proxy seems as near as the proxy. Reads
+// and chains begin at the nearest replica, and equally near replicas share the reads (rank.go).
+// Probes measure the servers that get no reads. Each probe has a goroutine, which Close ends.
+//
+// A new connection costs two round trips. So Data keeps a spare connection to each far server in
+// use, and reads from that server share connections (pipeline.go). Every version of the server
+// answers the requests of a connection in order. Small reads never queue behind large ones. A read
+// that fails or is cancelled closes its connection; each other read on it is sent once more, alone.
+//
+// # Hedged reads
+//
+// A read's duration says little, as it depends on the line and on all other reads. So a watch looks
+// at the bytes that arrive on the read's connection (hedge.go). Read asks a second replica if the
+// connection is silent, or if an unusually old read gets a small part of its share of the rate.
+// While other connections fill the line, the watch waits longer: the likely cause is a lost packet.
 //
 // # Shards
 //
@@ -38,5 +57,6 @@
 // Search asks the next one but lets the connection attempt go on, and each late answer lengthens
 // the timeout. Search gives up quickly only on a machine that accepts no connection.
 //
-// The only lock held over network I/O is that of DataConn, which keeps frames whole.
+// Two locks are held over network I/O: that of DataConn keeps frames whole, and pipeline.sending
+// keeps requests in order.
 package client

@@ -130,8 +130,8 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 func (d *Data) shareFile(r Replica) *os.File {
 	ctx, cancel := context.WithTimeout(context.Background(), fileTimeout)
 	defer cancel()
-	s := d.awaitAndLockServer(ctx, r.Server)
-	if s == nil {
+	s, err := d.awaitAndLockServer(ctx, r.Server)
+	if err != nil {
 		return nil
 	}
 	addr, ticket, secret := s.addr, s.ticket, s.secret
@@ -150,7 +150,7 @@ func (d *Data) shareFile(r Replica) *os.File {
 	}
 	defer conn.Close()
 	ask := wire.Frame{Op: wire.OpFile, Chunk: r.Chunk, Salt: r.Salt}
-	if _, _, err = roundTrip(conn, ask, r.Capability, nil, fileTimeout); err != nil {
+	if exchangeFrames(conn, ask, r.Capability, fileTimeout) != nil {
 		return nil
 	}
 	f := conn.Descriptor()

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"syscall"
 	"time"
@@ -49,4 +50,24 @@ func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		})
 	}}
 	return d.DialContext(ctx, "tcp", addr)
+}
+
+// leastRoundTrip returns the least round trip that the kernel has seen on a TCP connection in the
+// last minutes, or 0. Neither a busy processor nor a slow disk lengthens it.
+func leastRoundTrip(conn net.Conn) (trip time.Duration) {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return 0
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return 0
+	}
+	_ = raw.Control(func(fd uintptr) { // a closed connection has no round trip
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil && info.Min_rtt != math.MaxUint32 {
+			trip = time.Duration(info.Min_rtt) * time.Microsecond
+		}
+	})
+	return trip
 }

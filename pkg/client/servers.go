@@ -3,6 +3,7 @@ package client
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -20,11 +21,15 @@ func (d *Data) SetServers(list *wire.Servers) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	first := len(d.servers) == 0
 	d.applyServersChange(change)
 	if known := list.GetKnown(); known != nil {
 		d.setSecrets(known.Ticket, list.Secrets, change.Servers)
 	} else {
 		d.ticket = pki.Common{}
+	}
+	if first && d.cfg.ConnectEarly {
+		d.connectEarly()
 	}
 	close(d.changed)
 	d.changed = make(chan struct{})
@@ -49,11 +54,12 @@ func (d *Data) applyServersChange(c *wire.ServersChange) {
 		}
 		s := d.servers[id]
 		if s == nil {
-			s = &server{}
+			s = &server{id: id}
 			d.servers[id] = s
 		}
 		if s.addr != in.Addr {
-			s.closeIdleConns()
+			s.dropConns()
+			s.roundTrip, s.measured = 0, time.Time{}
 		}
 		s.addr, s.zone = in.Addr, in.Zone
 		if len(in.Secret) == len(s.secret) { // only older masters send a ticket for each server
@@ -63,7 +69,7 @@ func (d *Data) applyServersChange(c *wire.ServersChange) {
 	}
 	for id := range gone {
 		if s := d.servers[id]; s != nil {
-			s.closeIdleConns()
+			s.dropConns()
 			delete(d.servers, id)
 		}
 	}

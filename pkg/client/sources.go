@@ -45,8 +45,9 @@ type sourceSet struct {
 	d       *Data
 	chunk   lcfs.ChunkID
 	length  uint32
-	code    erasure.Code // 1+0 for a chunk without shards
-	sources []*source    // the cheapest first
+	code    erasure.Code    // 1+0 for a chunk without shards
+	entries []*wire.Replica // of the row
+	sources []*source       // the cheapest first
 
 	mu       sync.Mutex
 	failures []error   // the first few; guarded by mu
@@ -54,7 +55,8 @@ type sourceSet struct {
 }
 
 func (d *Data) newSourceSet(h seal.Header, row *wire.ChunkRow) *sourceSet {
-	set := &sourceSet{d: d, chunk: h.Chunk, length: row.Length, code: row.Code.Erasure(row.Length)}
+	set := &sourceSet{d: d, chunk: h.Chunk, length: row.Length, code: row.Code.Erasure(row.Length),
+		entries: row.Replicas}
 	if !set.code.Valid() {
 		set.code = erasure.Code{Data: 1}
 	}
@@ -84,7 +86,7 @@ func (set *sourceSet) sortByCost() {
 	set.d.mu.Lock()
 	for _, from := range set.sources {
 		if from.cost = 0; from.local == nil {
-			from.cost = 1 + set.d.replicaCost(from.entry, now)
+			from.cost = 1 + set.d.replicaCost(from.entry, set.entries, now)
 		}
 		if from.entry.GetShard() != uint32(erasure.Whole) {
 			from.cost++
@@ -105,6 +107,12 @@ func (set *sourceSet) bytesInShard(s erasure.Shard, within uint32, n int) int {
 
 // read asks one source for bytes at an offset in a shard, and notes a failure.
 func (set *sourceSet) read(ctx context.Context, from *source, s erasure.Shard, within uint32, dst []byte) error {
+	return set.readWatched(ctx, from, s, within, dst, nil)
+}
+
+// readWatched is read under a watch, which may be nil.
+func (set *sourceSet) readWatched(ctx context.Context, from *source, s erasure.Shard, within uint32, dst []byte,
+	w *watch) error {
 	off, _ := set.code.Range(set.length, s)
 	form, start := erasure.Form{Code: set.code, Shard: s}, time.Now()
 	var err error
@@ -114,9 +122,9 @@ func (set *sourceSet) read(ctx context.Context, from *source, s erasure.Shard, w
 	case from.local != nil:
 		return from.local.ReadAt(dst, off+within)
 	case parity:
-		err = set.d.ReadParity(ctx, from.Replica, form, within, dst)
+		err = set.d.readBytes(ctx, from.Replica, wire.Frame{Op: wire.OpReadParity, Offset: within, Form: form}, dst, w)
 	default:
-		err = set.d.ReadReplica(ctx, from.Replica, off+within, dst)
+		err = set.d.readBytes(ctx, from.Replica, wire.Frame{Op: wire.OpRead, Offset: off + within}, dst, w)
 	}
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -133,7 +141,7 @@ func (set *sourceSet) read(ctx context.Context, from *source, s erasure.Shard, w
 // asked again: it may have broken the connection because of one unreadable leaf.
 func (set *sourceSet) noteFailure(from *source, err error, start time.Time) {
 	kind := lcfs.KindOf(err)
-	if kind == lcfs.Unavailable && time.Since(start) > hedgeAfter {
+	if kind == lcfs.Unavailable && time.Since(start) > hedgeAfter+lossAllowance(set.d.Line().RoundTrip) {
 		from.silent.Store(true)
 	}
 	set.mu.Lock()

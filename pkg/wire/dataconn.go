@@ -46,6 +46,9 @@ type DataConn struct {
 	// Known, if not nil, is called on the server's side when the first frame has authenticated the
 	// peer. An error ends the connection. Set it before the first frame.
 	Known func() error
+	// Progress, if not nil, is called by the reading goroutine whenever n bytes of a frame have
+	// arrived. Set it while no goroutine reads.
+	Progress func(n int)
 
 	accepted bool // this is the server's side
 	roots    bool // the server knows OpAppendRoot
@@ -255,7 +258,9 @@ func (c *DataConn) readFull(p []byte, silence time.Duration) (n int, err error) 
 			_ = c.conn.SetReadDeadline(time.Now().Add(secondChance))
 			k, err = c.in.Read(p[n:])
 		}
-		n += k
+		if n += k; c.Progress != nil {
+			c.Progress(k)
+		}
 		if err != nil && n < len(p) {
 			return n, err
 		}
