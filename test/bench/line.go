@@ -81,7 +81,8 @@ func (c config) measureSites(ctx context.Context, n int, config distance.Config,
 			}
 			fmt.Fprintf(os.Stderr, "run %d  %-11s %-44s %v\n", n, name, row.Name, result)
 			addFigure(&all.Rates, figures{Row: row.Name, Unit: "s", Less: true}, name, result.Time.Seconds())
-			addFigure(&all.RoundTrips, figures{Row: row.Name, Unit: countUnit, Less: true}, name, float64(result.RoundTrips))
+			addFigure(&all.RoundTrips, figures{Row: row.Name, Unit: countUnit, Less: true}, name,
+				float64(result.RoundTrips))
 			addFigure(&all.Bytes, figures{Row: row.Name, Unit: "MB", Less: true}, name, result.MB())
 		}
 	}

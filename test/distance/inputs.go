@@ -101,7 +101,8 @@ func (s *Site) largeFileMB() int { return cmp.Or(s.config.LargeFile, 200) }
 func writeLargeFile(at place) error {
 	block := randomBytes(1e6)
 	return useFile(at.path("file"), os.O_CREATE|os.O_WRONLY, func(f *os.File) error {
-		return errors.Join(repeat(at.site.largeFileMB(), func(int) error { _, err := f.Write(block); return err }), f.Sync())
+		err := repeat(at.site.largeFileMB(), func(int) error { _, err := f.Write(block); return err })
+		return errors.Join(err, f.Sync())
 	})
 }
 
