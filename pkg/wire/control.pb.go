@@ -1733,11 +1733,12 @@ type Welcome struct {
 	Keyring       []byte                 `protobuf:"bytes,3,opt,name=keyring,proto3" json:"keyring,omitempty"` // empty: the volume is not formatted yet
 	Cid           []byte                 `protobuf:"bytes,4,opt,name=cid,proto3" json:"cid,omitempty"`
 	Masters       []string               `protobuf:"bytes,5,rep,name=masters,proto3" json:"masters,omitempty"`
-	Replicas      uint32                 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"` // wanted
-	Lease         bool                   `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`       // the lease of the hello still stands
-	Slept         bool                   `protobuf:"varint,8,opt,name=slept,proto3" json:"slept,omitempty"`       // the session was silent for long: its read leases on directories have ended
-	Members       bool                   `protobuf:"varint,9,opt,name=members,proto3" json:"members,omitempty"`   // this master sends new keyrings to mounts, and ends the sessions of removed members
-	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`         // token with which the mount may open a lane for this stream; empty: it may not
+	Replicas      uint32                 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`      // wanted
+	Lease         bool                   `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`            // the lease of the hello still stands
+	Slept         bool                   `protobuf:"varint,8,opt,name=slept,proto3" json:"slept,omitempty"`            // the session was silent for long: its read leases on directories have ended
+	Members       bool                   `protobuf:"varint,9,opt,name=members,proto3" json:"members,omitempty"`        // this master sends new keyrings to mounts, and ends the sessions of removed members
+	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`              // token with which the mount may open a lane for this stream; empty: it may not
+	Prefetches    bool                   `protobuf:"varint,11,opt,name=prefetches,proto3" json:"prefetches,omitempty"` // this master knows Get.if_free, Get.unused and Get.upgrade
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1840,6 +1841,13 @@ func (x *Welcome) GetLane() []byte {
 		return x.Lane
 	}
 	return nil
+}
+
+func (x *Welcome) GetPrefetches() bool {
+	if x != nil {
+		return x.Prefetches
+	}
+	return false
 }
 
 type KeepAlive struct {
@@ -2131,7 +2139,13 @@ type Get struct {
 	Turn        bool         `protobuf:"varint,11,opt,name=turn,proto3" json:"turn,omitempty"`         // with `alone`: other mounts want to change `inodes`, too; answer at this mount's turn
 	// No program waits for the rows. The leader refuses the request with Kind Busy rather than end a
 	// session for it. Older masters ignore this.
-	Upkeep        bool `protobuf:"varint,12,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
+	Upkeep bool `protobuf:"varint,12,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
+	// The next three need Welcome.prefetches. With `if_free`, the leader recalls no lease and waits for
+	// none: it answers under leases of this mount, or refuses with Kind Busy.
+	IfFree bool `protobuf:"varint,13,opt,name=if_free,json=ifFree,proto3" json:"if_free,omitempty"`
+	// A Get with one of these two lists of directories asks for no rows.
+	Unused        []uint64 `protobuf:"varint,14,rep,packed,name=unused,proto3" json:"unused,omitempty"`   // recall this mount's leases
+	Upgrade       []uint64 `protobuf:"varint,15,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"` // turn this mount's read leases into write leases, where few others read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2250,6 +2264,27 @@ func (x *Get) GetUpkeep() bool {
 	return false
 }
 
+func (x *Get) GetIfFree() bool {
+	if x != nil {
+		return x.IfFree
+	}
+	return false
+}
+
+func (x *Get) GetUnused() []uint64 {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
+func (x *Get) GetUpgrade() []uint64 {
+	if x != nil {
+		return x.Upgrade
+	}
+	return nil
+}
+
 type Name struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Parent        uint64                 `protobuf:"varint,1,opt,name=parent,proto3" json:"parent,omitempty"`
@@ -2305,11 +2340,14 @@ func (x *Name) GetName() []byte {
 // List asks for the sealed names > after, in order, at most 4,096; with `inodes`, also for their
 // inodes' records.
 type List struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
-	After         []byte                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	Inodes        bool                   `protobuf:"varint,4,opt,name=inodes,proto3" json:"inodes,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Ino    uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
+	After  []byte                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	Limit  uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Inodes bool                   `protobuf:"varint,4,opt,name=inodes,proto3" json:"inodes,omitempty"`
+	// Older masters and snapshots ignore the next two.
+	Subdirs       bool `protobuf:"varint,5,opt,name=subdirs,proto3" json:"subdirs,omitempty"` // with `inodes`: also read leases on the free subdirectories, and their records
+	Whole         bool `protobuf:"varint,6,opt,name=whole,proto3" json:"whole,omitempty"`     // if there are more names than `limit`, Rows.count in place of names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2368,6 +2406,20 @@ func (x *List) GetLimit() uint32 {
 func (x *List) GetInodes() bool {
 	if x != nil {
 		return x.Inodes
+	}
+	return false
+}
+
+func (x *List) GetSubdirs() bool {
+	if x != nil {
+		return x.Subdirs
+	}
+	return false
+}
+
+func (x *List) GetWhole() bool {
+	if x != nil {
+		return x.Whole
 	}
 	return false
 }
@@ -2441,7 +2493,9 @@ type Rows struct {
 	Windows       [][]byte               `protobuf:"bytes,4,rep,name=windows,proto3" json:"windows,omitempty"`   // meta.Window
 	Xattrs        [][]byte               `protobuf:"bytes,5,rep,name=xattrs,proto3" json:"xattrs,omitempty"`     // meta.Xattr
 	Chunks        []*ChunkRow            `protobuf:"bytes,6,rep,name=chunks,proto3" json:"chunks,omitempty"`
-	More          bool                   `protobuf:"varint,7,opt,name=more,proto3" json:"more,omitempty"` // the listing goes on behind its last dentry, or the window behind its last extent
+	More          bool                   `protobuf:"varint,7,opt,name=more,proto3" json:"more,omitempty"`     // the listing goes on behind its last dentry, or the window behind its last extent
+	Grants        uint64                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"` // the leader read the rows after it had sent this many Grants on the stream
+	Count         uint32                 `protobuf:"varint,9,opt,name=count,proto3" json:"count,omitempty"`   // for List.whole: the number of names, counted up to 4,096
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2523,6 +2577,20 @@ func (x *Rows) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *Rows) GetGrants() uint64 {
+	if x != nil {
+		return x.Grants
+	}
+	return 0
+}
+
+func (x *Rows) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
 }
 
 type FileRow struct {
@@ -10502,7 +10570,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xeb\x01\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\"\x8b\x02\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -10514,7 +10582,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
 	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
 	"\x04lane\x18\n" +
-	" \x01(\fR\x04lane\"\xd2\x02\n" +
+	" \x01(\fR\x04lane\x12\x1e\n" +
+	"\n" +
+	"prefetches\x18\v \x01(\bR\n" +
+	"prefetches\"\xd2\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -10540,7 +10611,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1f\n" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
-	"probeRound\"\xec\x02\n" +
+	"probeRound\"\xb7\x03\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -10554,19 +10625,24 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bsnapshot\x18\n" +
 	" \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04turn\x18\v \x01(\bR\x04turn\x12\x16\n" +
-	"\x06upkeep\x18\f \x01(\bR\x06upkeep\"2\n" +
+	"\x06upkeep\x18\f \x01(\bR\x06upkeep\x12\x17\n" +
+	"\aif_free\x18\r \x01(\bR\x06ifFree\x12\x16\n" +
+	"\x06unused\x18\x0e \x03(\x04R\x06unused\x12\x18\n" +
+	"\aupgrade\x18\x0f \x03(\x04R\aupgrade\"2\n" +
 	"\x04Name\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\x04R\x06parent\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\fR\x04name\"\\\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\"\x8c\x01\n" +
 	"\x04List\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\fR\x05after\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x16\n" +
-	"\x06inodes\x18\x04 \x01(\bR\x06inodes\"G\n" +
+	"\x06inodes\x18\x04 \x01(\bR\x06inodes\x12\x18\n" +
+	"\asubdirs\x18\x05 \x01(\bR\asubdirs\x12\x14\n" +
+	"\x05whole\x18\x06 \x01(\bR\x05whole\"G\n" +
 	"\tWindowRef\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\x03R\x04from\"\xd7\x01\n" +
+	"\x04from\x18\x03 \x01(\x03R\x04from\"\x85\x02\n" +
 	"\x04Rows\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\fR\x06inodes\x12\x1a\n" +
 	"\bdentries\x18\x02 \x03(\fR\bdentries\x12*\n" +
@@ -10574,7 +10650,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\awindows\x18\x04 \x03(\fR\awindows\x12\x16\n" +
 	"\x06xattrs\x18\x05 \x03(\fR\x06xattrs\x12)\n" +
 	"\x06chunks\x18\x06 \x03(\v2\x11.lcfs.v1.ChunkRowR\x06chunks\x12\x12\n" +
-	"\x04more\x18\a \x01(\bR\x04more\"-\n" +
+	"\x04more\x18\a \x01(\bR\x04more\x12\x16\n" +
+	"\x06grants\x18\b \x01(\x04R\x06grants\x12\x14\n" +
+	"\x05count\x18\t \x01(\rR\x05count\"-\n" +
 	"\aFileRow\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03row\x18\x02 \x01(\fR\x03row\"\x87\x02\n" +

@@ -58,6 +58,7 @@ type Node struct {
 	told     uint64     // the masters have had this version or a later one; 0: they never had the inode
 	toldAt   uint64     // a record read after this moment has at least version told
 	checked  uint64     // the record was current at some moment after this one
+	grants   uint64     // the record was current after the leader had sent this many grants
 	kept     uint64     // names has all changes that this mount has made since this moment
 	content  contentHistory
 	names    map[string]entry
@@ -212,14 +213,14 @@ func (c *cache) installInodes(rows *wire.Rows, at uint64, own *Node) error {
 		if err != nil {
 			return err
 		}
-		if err := c.installInode(rec, at, own); err != nil {
+		if err := c.installInode(rec, at, rows.Grants, own); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
+func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error {
 	if err := c.refuseContradiction(&rec, at, own); err != nil {
 		return err
 	}
@@ -234,9 +235,13 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	if err != nil {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
+	if at < c.forgotAt { // see below
+		grants = 0
+	}
 	if n != nil && !n.gone && n.Rec.V == rec.V {
 		n.Rec.Nlink, n.Rec.Atime, n.Rec.Quota = rec.Nlink, rec.Atime, rec.Quota
 		n.checked = max(n.checked, at)
+		n.grants = max(n.grants, grants)
 		if n.loose {
 			n.wide = n.isLargeDir()
 			n.names, n.entries, n.complete, n.loose, n.kept = map[string]entry{}, 0, false, false, at
@@ -268,7 +273,7 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
 	delete(c.savedWindows, rec.Ino)
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		content: c.contentHistoryAfter(n, &rec), wide: n.isLargeDir(), vast: n.vast}
+		grants: grants, content: c.contentHistoryAfter(n, &rec), wide: n.isLargeDir(), vast: n.vast}
 	n.setRecord(rec)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false

@@ -65,6 +65,9 @@ type Config struct {
 	Rooms    *quota.Rooms  // nil: only the masters check quotas and borders
 	Log      *slog.Logger
 	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
+	// RoundTrip and Grants are the methods of the session; nil: they return 0.
+	RoundTrip func() time.Duration
+	Grants    func() uint64
 	// nil except in tests. The fault point names.current makes reads trust old cached records. A
 	// process can die at journal.recorded, journal.built and journal.answered.
 	Fault *fault.Set
@@ -76,6 +79,7 @@ type DB struct {
 	readOnly     bool
 	fault        *fault.Set
 	rooms        *quota.Rooms
+	countGrants  func() uint64
 	sessionEnded chan struct{} // signals that a session has ended
 
 	kernelHolds *shares.Pool
@@ -96,14 +100,20 @@ type inoRange struct {
 
 // New returns a DB in through mode. The caller starts Run in a goroutine.
 func New(cfg Config, m Master) *DB {
+	if cfg.RoundTrip == nil {
+		cfg.RoundTrip = func() time.Duration { return 0 }
+	}
+	if cfg.Grants == nil {
+		cfg.Grants = func() uint64 { return 0 }
+	}
 	c := newCache(cfg.Ring, cfg.Root, newLimits(cfg), m.ObserveTime, m.Restart)
 	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
-		dirsToPrefetch: make(chan lcfs.Ino, 1)}
+		dirsToPrefetch: make(chan lcfs.Ino, 1), roundTrip: cfg.RoundTrip}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, sessionEnded: make(chan struct{}, 1), cache: c,
-		journal: j, fetch: f, rooms: cfg.Rooms, kernelHolds: shares.NewPool(MaxKernelHolds)}
+		journal: j, fetch: f, rooms: cfg.Rooms, countGrants: cfg.Grants, kernelHolds: shares.NewPool(MaxKernelHolds)}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and

@@ -3,6 +3,7 @@ package metadata
 import (
 	"context"
 	"slices"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -21,7 +22,11 @@ type fetcher struct {
 	journal        *journal      // sends an inode's pending changes before more of its rows are read
 	chunks         chunkCache    // guarded by DB.mu
 	dirsToPrefetch chan lcfs.Ino // directories whose next inodes should be prefetched
+	roundTrip      func() time.Duration
 }
+
+// isFar reports whether a request costs enough waiting that guesses pay. It takes no lock.
+func (f *fetcher) isFar() bool { return f.roundTrip() > 0 }
 
 type upkeepKey struct{}
 
@@ -43,6 +48,13 @@ func (f *fetcher) getRows(ctx context.Context, g *wire.Get) (*wire.Rows, uint64,
 	rows, err := f.master.Get(ctx, g)
 	f.cache.newBytes.Add(int64(answerBytes(g, rows)))
 	return rows, at, err
+}
+
+// getIfFree is getRows for a prefetch, which never recalls a lease and never waits for one. Kind
+// Busy: this mount can get no lease on some of the rows. Kind Unsupported: the leader is too old.
+func (f *fetcher) getIfFree(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
+	g.IfFree = true
+	return f.getRows(ctx, g)
 }
 
 func (f *fetcher) fetchInodes(ctx context.Context, inos ...lcfs.Ino) error {

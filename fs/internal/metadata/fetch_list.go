@@ -98,7 +98,7 @@ func (f *fetcher) fetchListingPage(ctx context.Context, n *Node, ino lcfs.Ino, l
 	if err != nil {
 		return nil, false, err
 	}
-	own := &wire.Rows{}
+	own := &wire.Rows{Grants: rows.Grants}
 	if i := slices.IndexFunc(rows.Inodes, func(row []byte) bool { return inoOf(row) == ino }); i >= 0 {
 		own.Inodes = rows.Inodes[i : i+1]
 	}
@@ -111,7 +111,7 @@ func (f *fetcher) fetchListingPage(ctx context.Context, n *Node, ino lcfs.Ino, l
 		}
 		f.cache.mu.Unlock() // let other operations run
 		f.cache.mu.Lock()
-		err = f.cache.installInodes(&wire.Rows{Inodes: part}, at, nil)
+		err = f.cache.installInodes(&wire.Rows{Inodes: part, Grants: rows.Grants}, at, nil)
 	}
 	return rows, ok, err
 }

@@ -26,6 +26,7 @@ const (
 type lease struct {
 	write  bool
 	since  uint64    // moment of the grant: records read earlier are not trusted
+	number uint64    // of the grant, see Node.grants; 0: the lease came with none
 	began  time.Time // time of the grant; a directory that this mount created inherits it
 	kernel time.Time // when the kernel's cache will have expired
 }
@@ -58,6 +59,12 @@ func (ls *leases) leaseCovering(n *Node) *lease {
 	return ls.held[n.Rec.Home()]
 }
 
+// vouchesFor reports whether the record of n, which l covers, was read after the grant: the mount
+// asked for it after the grant had arrived, or the leader says so.
+func (l *lease) vouchesFor(n *Node) bool {
+	return n.checked >= l.since || l.number != 0 && n.grants >= l.number
+}
+
 // hasWriteLease reports whether a write lease covers n: no other mount may read or change n.
 func (ls *leases) hasWriteLease(n *Node) bool {
 	l := ls.leaseCovering(n)
@@ -86,7 +93,7 @@ func (ls *leases) grantKernelCacheTime(n *Node) time.Duration {
 }
 
 // grant records leases that were granted at moment at.
-func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
+func (ls *leases) grant(dirs []lcfs.Ino, write bool, at, number uint64) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
 		clear(ls.held)
 		clear(ls.returning)
@@ -97,6 +104,7 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 		l := ls.held[ino]
 		if l == nil {
 			l = &lease{since: at, began: now}
+			l.number = number
 			ls.held[ino] = l
 		}
 		l.write = write
@@ -213,7 +221,7 @@ func (v *DB) Alone() bool {
 func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.leases.grant(dirs, write, v.advanceClock())
+	v.leases.grant(dirs, write, v.advanceClock(), v.countGrants())
 }
 
 // Recall ends leases on directories. Two kinds can be returned at once: read leases under which the

@@ -138,7 +138,7 @@ func (tx *Tx) isCurrent(n *Node) bool {
 		return n != nil
 	}
 	if l := tx.v.leases.leaseCovering(n); l != nil {
-		return n.checked >= l.since
+		return l.vouchesFor(n)
 	}
 	return n.checked >= tx.floor
 }

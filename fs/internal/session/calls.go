@@ -22,6 +22,7 @@ type call struct {
 	up   *wire.Up
 	seq  uint64                  // 0 unless it is a command
 	done func(*wire.Down, error) // nil if the request gets no answer
+	sent time.Duration           // when it was last sent
 	over bool                    // the caller has stopped waiting
 }
 
@@ -42,18 +43,19 @@ type calls struct {
 	flush  func()        // Session.Send
 	number atomic.Uint64 // of the last request for a lock
 
-	mu     sync.Mutex // guards the fields below, and the marked fields of Session and stream
-	sid    lcfs.SessionID
-	seq    uint64                 // of the last command
-	open   map[uint64]openCommand // commands without a result, by number
-	queue  []*call                // to be sent, in order
-	full   bool                   // the head of the queue must wait for earlier results
-	asked  map[uint64]*call       // sent on the present stream and not answered, by id
-	lastID uint64                 // of the last message
-	barred error                  // why the masters no longer serve this mount; nil: they do
-	fenced bool                   // the session is over, the next has not begun
-	closed bool
-	record handover.Record // see inherit.go
+	mu         sync.Mutex // guards the fields below, and the marked fields of Session and stream
+	sid        lcfs.SessionID
+	seq        uint64                 // of the last command
+	open       map[uint64]openCommand // commands without a result, by number
+	queue      []*call                // to be sent, in order
+	full       bool                   // the head of the queue must wait for earlier results
+	asked      map[uint64]*call       // sent on the present stream and not answered, by id
+	lastID     uint64                 // of the last message
+	barred     error                  // why the masters no longer serve this mount; nil: they do
+	fenced     bool                   // the session is over, the next has not begun
+	closed     bool
+	prefetches bool            // the leader of the present stream knows Get.if_free
+	record     handover.Record // see inherit.go
 }
 
 // ID returns the id of the present session.
@@ -223,7 +225,11 @@ func (cs *calls) dequeue() *wire.Up {
 		if c.over {
 			continue
 		}
-		c.up.Id = cs.newID()
+		if c.up.GetGet().GetIfFree() && !cs.prefetches { // an older leader would recall leases
+			go c.done(nil, lcfs.Errorf("prefetch", lcfs.Unsupported, "the leader runs an older release"))
+			continue
+		}
+		c.up.Id, c.sent = cs.newID(), cs.clock()
 		if c.done != nil {
 			cs.asked[c.up.Id] = c
 		}

@@ -157,7 +157,9 @@ type Session struct {
 		at      int64
 		changes uint32
 	}
-	lostPages atomic.Int64 // the time of the last call of LostPages
+	trip      atomic.Int64  // see RoundTrip
+	grants    atomic.Uint64 // see Grants
+	lostPages atomic.Int64  // the time of the last call of LostPages
 
 	takeoverOf lcfs.SessionID // the session that reports Config.Takeover
 }

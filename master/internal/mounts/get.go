@@ -36,6 +36,7 @@ type rowCollector struct {
 	named  map[lcfs.ChunkID]bool
 	dirs   dirSet        // the directories whose leases cover the rows read
 	alone  bool          // no other session has a lease
+	leased dirSet        // listed subdirectories that the session's own leases cover
 	beside []meta.Dentry // listed names whose inodes are still to be added
 }
 
@@ -46,9 +47,14 @@ func newRowCollector(alone bool) *rowCollector {
 // answerGet answers an admitted Get, at once or after other sessions have returned the conflicting
 // leases.
 func (t *mountStream) answerGet(id uint64, g *wire.Get) {
-	if max(len(g.Inodes), len(g.Names), len(g.Windows), len(g.Xattrs), len(g.Chunks), len(g.WindowLists)) > MaxAsked {
+	if max(len(g.Inodes), len(g.Names), len(g.Windows), len(g.Xattrs), len(g.Chunks), len(g.WindowLists),
+		len(g.Unused), len(g.Upgrade)) > MaxAsked {
 		t.sendError(id, lcfs.Errorf("get", lcfs.Limit, "at most %d of a kind", MaxAsked))
 		t.finishRequest()
+		return
+	}
+	if len(g.Unused)+len(g.Upgrade) > 0 {
+		t.answerLeaseWishes(id, g)
 		return
 	}
 	began := time.Now()
@@ -131,7 +137,9 @@ func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan 
 	for {
 		access, gate := t.beginGetAccess(g, dirs.list)
 		if access == nil {
-			if gate == nil {
+			if g.IfFree {
+				t.sendError(id, errNotFree)
+			} else if gate == nil {
 				t.sendError(id, errLeased)
 			}
 			return gate
@@ -170,6 +178,8 @@ func (t *mountStream) readRows(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino)
 		}
 		t.all.mu.Unlock()
 	}
+	t.prepareListing(a, g.List)
+	a.rows.Grants = t.grants.Load()
 	t.term.View(func(v *state.View) {
 		a.v = v
 		a.addRequested(g)
@@ -203,7 +213,7 @@ func (a *rowCollector) addRequested(g *wire.Get) {
 			a.addInode(d.Ino)
 		}
 	}
-	if g.List != nil {
+	if g.List != nil && a.rows.Count == 0 {
 		a.addListing(g.List)
 	}
 	for _, w := range g.Windows {
@@ -241,7 +251,9 @@ func (a *rowCollector) addInode(ino lcfs.Ino) {
 	a.inodes[ino] = true
 	if n, ok := a.v.Inode(ino); ok {
 		a.rows.Inodes = append(a.rows.Inodes, n.Append(nil))
-		a.dirs.add(n.Home())
+		if !a.alone && !a.leased.has[n.Home()] {
+			a.dirs.add(n.Home())
+		}
 	}
 }
 
@@ -283,13 +295,13 @@ func (a *rowCollector) addNames(l *wire.List, names []meta.Dentry, more bool) {
 const besideAtOnce = 256
 
 // addListedInodes adds the next batch of the inodes from a directory listing. It skips inodes that
-// another directory's lease covers: the mount may not need them, and another session may hold that
-// lease. The inodes may be newer than the listing.
+// the lease of another session may cover, because the mount may not need them.
+// The inodes may be newer than the listing.
 func (a *rowCollector) addListedInodes(v *state.View) {
 	part := a.beside[:min(len(a.beside), besideAtOnce)]
 	a.v, a.beside = v, a.beside[len(part):]
 	for i := range part {
-		if n, ok := v.Inode(part[i].Ino); ok && (a.alone || n.Home() == part[i].Parent) {
+		if n, ok := v.Inode(part[i].Ino); ok && (a.alone || n.Home() == part[i].Parent || a.leased.has[n.Home()]) {
 			a.addInode(n.Ino)
 		}
 	}

@@ -21,8 +21,10 @@ func (all *Mounts) sendLeaseActions(actions []sessions.Action) {
 		case t == nil:
 		case a.Kind == sessions.Grant && a.Number != 0: // a number marks the lease on the whole volume
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number}}})
+			t.grants.Add(1)
 		case a.Kind == sessions.Grant:
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Dirs: inosToWire(a.Dirs), Write: a.Write}}})
+			t.grants.Add(1)
 		case a.Kind == sessions.Recall && a.Number != 0:
 			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Number: a.Number}}})
 		case a.Kind == sessions.Recall:
@@ -125,11 +127,14 @@ func leaseDirsOf(c *meta.Commit) []lcfs.Ino {
 
 // beginGetAccess begins the access of a Get, see sessions.Table.BeginAccess. If it returns no
 // access, the caller tries again when gate is closed. gate is nil if upkeep would have to wait for
-// a silent mount.
+// a silent mount, or a prefetch for any mount.
 func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	now, table := time.Now(), t.all.table
+	if g.IfFree {
+		return t.beginFreeAccess(now, dirs), nil
+	}
 	begin := table.BeginAccess
 	if g.Upkeep {
 		if slices.ContainsFunc(dirs, func(dir lcfs.Ino) bool { return table.Sleeps(now, dir) }) {
@@ -138,6 +143,9 @@ func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sess
 		begin = table.BeginPatientAccess
 	}
 	access, actions := begin(now, t.sid, g.Alone, dirs)
+	if access != nil {
+		actions = append(actions, table.GiveLeases(now, access, t.all.opens.Elsewhere)...)
+	}
 	t.all.sendLeaseActions(actions)
 	return access, t.all.gate
 }

@@ -1,0 +1,143 @@
+package sessions
+
+import (
+	"slices"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+// A far mount asks for leases that its programs will probably need. Such a guess must cost other
+// mounts little: it recalls no write lease, begins no dispute, and ends no session.
+
+// fewReaders is the most other readers of a directory whose leases UpgradeLeases recalls.
+const fewReaders = 4
+
+// GiveLeases gives the gifts of EndAccess while the access is under way. The mount can then trust
+// the rows that the leader reads afterwards.
+func (t *Table) GiveLeases(now time.Time, v *Access, open func(lcfs.Ino, lcfs.SessionID) bool) []Action {
+	if v.alone || !t.acceptsGifts(now, v.sid) {
+		return nil
+	}
+	var given []lcfs.Ino
+	for _, ino := range v.dirs {
+		if t.canGrantLease(now, ino, v) && (!v.write || t.mayGetWriteLease(t.sessions[v.sid]) && !open(ino, v.sid)) {
+			t.grantLease(ino, v.sid, v.write)
+			given = append(given, ino)
+		}
+	}
+	if len(given) == 0 {
+		return nil
+	}
+	return []Action{{Kind: Grant, SID: v.sid, Dirs: given, Write: v.write}}
+}
+
+// acceptsGifts reports whether a session may get leases on directories. A silent session gets none:
+// its sleep note must list all that it has.
+func (t *Table) acceptsGifts(now time.Time, sid lcfs.SessionID) bool {
+	s := t.sessions[sid]
+	return s != nil && s.gifts && now.Sub(s.heard) < SilentLimit && t.alone == lcfs.SessionID{}
+}
+
+// OfferLeases gives an admitted session read leases on those of dirs that no other session changes
+// or has lately wanted. It recalls nothing. leased lists the dirs that the session's leases cover
+// now.
+func (t *Table) OfferLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) (leased []lcfs.Ino, _ []Action) {
+	if t.alone == sid {
+		return dirs, nil
+	}
+	if !t.acceptsGifts(now, sid) {
+		return nil, nil
+	}
+	s := t.sessions[sid]
+	var given []lcfs.Ino
+	for _, ino := range dirs {
+		if _, has := s.leases[ino]; !has && len(s.leases) < maxLeases && t.isFreeToRead(now, sid, ino) {
+			t.grantLease(ino, sid, false)
+			given = append(given, ino)
+		}
+		if s.keepsLease(ino) {
+			leased = append(leased, ino)
+		}
+	}
+	if len(given) == 0 {
+		return leased, nil
+	}
+	return leased, []Action{{Kind: Grant, SID: sid, Dirs: given}}
+}
+
+func (t *Table) isFreeToRead(now time.Time, sid lcfs.SessionID, ino lcfs.Ino) bool {
+	if !t.Settled() || ino == lcfs.WholeVolume || t.isContested(now, sid, ino) {
+		return false
+	}
+	if t.dirs[ino] == nil {
+		t.dirs[ino] = &directory{}
+		defer t.forgetDirIfUnused(ino)
+	}
+	return t.canGrantLease(now, ino, &Access{sid: sid})
+}
+
+// isContested reports whether another session than sid has lately caused a recall in a directory.
+func (t *Table) isContested(now time.Time, sid lcfs.SessionID, ino lcfs.Ino) bool {
+	d, ok := t.disputes.lastAbout(now, ino)
+	return ok && d.but != sid
+}
+
+// keepsLease reports whether the session has a lease on a directory that is not recalled.
+func (s *session) keepsLease(ino lcfs.Ino) bool {
+	_, has := s.leases[ino]
+	_, recalled := s.recalled[ino]
+	return has && !recalled
+}
+
+// UpgradeLeases turns read leases of an admitted session into write leases, where only a few other
+// sessions read. It recalls their leases, and returns these directories as waiting; the caller may
+// try them again after each change of the table. open is as for EndAccess.
+func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino,
+	open func(lcfs.Ino, lcfs.SessionID) bool) (waiting []lcfs.Ino, actions []Action) {
+	if !t.Settled() || !t.acceptsGifts(now, sid) || !t.mayGetWriteLease(t.sessions[sid]) {
+		return nil, nil
+	}
+	free := &Access{sid: sid, write: true}
+	for _, ino := range dirs {
+		if !t.sessions[sid].keepsLease(ino) || t.isContested(now, sid, ino) || open(ino, sid) {
+			continue
+		}
+		holders := t.dirs[ino].holders
+		if len(holders) == 1 {
+			free.dirs = append(free.dirs, ino)
+		} else if t.canRecallCheaply(now, holders) {
+			waiting = append(waiting, ino)
+			for i := range holders {
+				if h := &holders[i]; h.sid != sid && !h.recalled {
+					actions = t.recallLease(actions, now, ino, h, true)
+				}
+			}
+		}
+	}
+	return waiting, append(actions, t.GiveLeases(now, free, open)...)
+}
+
+// canRecallCheaply reports whether the readers of a directory are few and awake, and keep their
+// sessions if they fall asleep before they return their leases.
+func (t *Table) canRecallCheaply(now time.Time, readers []leaseHolder) bool {
+	return len(readers) <= 1+fewReaders && t.Notes && !slices.ContainsFunc(readers, func(h leaseHolder) bool {
+		return t.Silent(now, h.sid) || !t.sessions[h.sid].forgets
+	})
+}
+
+// RecallUnused recalls leases that their holder does not need. A mount cannot return a lease
+// unasked: the return could cross the grant of a write lease, and end that one.
+func (t *Table) RecallUnused(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) (actions []Action) {
+	if !t.acceptsGifts(now, sid) {
+		return nil
+	}
+	for _, ino := range dirs {
+		if t.sessions[sid].keepsLease(ino) {
+			holders := t.dirs[ino].holders
+			own := slices.IndexFunc(holders, func(h leaseHolder) bool { return h.sid == sid })
+			actions = t.recallLease(actions, now, ino, &holders[own], true)
+		}
+	}
+	return actions
+}
