@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -19,6 +19,7 @@ const (
 	perDoubling = 22.0 // length of the bar for a ratio of 2
 	ratioWidth  = 54.0 // room for the text of a ratio
 	runeWidth   = 6.4  // a generous mean: the viewer chooses the font
+	boldFactor  = 1.1
 	minWidth    = 420.0
 )
 
@@ -35,32 +36,44 @@ text{fill:#e6edf3}.note,.axis{fill:#9ea7b3}.page{fill:#0d1117}.stripe{fill:#1a20
 
 const chartLegend = "Bars: the speed of lcfs as a multiple of the peer's, on a logarithmic scale. Above 1×, lcfs is faster."
 
-// canvas collects the elements of a chart, column by column from the left.
-type canvas struct {
-	strings.Builder
-	rows []string
-	x    float64 // left edge of the next column
+// lineRowTitles explains the short names of rows behind a line.
+var lineRowTitles = map[string]string{
+	"python":                 "Python imports 8 packages",
+	"epoch":                  "read 2,000 small files",
+	"epoch, after a remount": "read 2,000 small files after a remount",
 }
 
-// drawChart draws the report as SVG. Each set-up has a column with its figures, and for each peer a
-// column of bars. The null filesystem appears only beside a set-up that has no other peer.
-func (r *report) drawChart() string {
-	c := &canvas{rows: r.rows, x: margin}
-	for i, row := range r.rows {
-		c.drawText("", "start", c.x, rowTop(i), row)
-	}
-	c.x += textWidth(r.rows...) + gap
-	for _, s := range r.setups {
-		c.drawText("title", "start", c.x, firstRow-2*rowHeight-4, "lcfs, "+s.title)
-		c.drawFigures(s)
-		for _, peer := range s.peers {
-			if peer != nullLabel || len(s.peers) == 1 {
-				c.drawBars(s, peer)
-			}
+// canvas collects the elements of a chart: a panel for each report from the top, and its columns
+// from the left.
+type canvas struct {
+	strings.Builder
+	rows []string // of the current panel
+	top  float64  // of the current panel
+	x    float64  // left edge of the next column
+}
+
+// drawChart draws the reports as SVG.
+func drawChart(reports []*report) string {
+	c, width, notes := &canvas{}, minWidth, []string{chartLegend}
+	var stripes []float64
+	for _, r := range reports {
+		heading, where := "", ""
+		if r.line != "" {
+			heading, where = "Behind a line of "+r.line, "Simulated line: "
+		} else if len(reports) > 1 {
+			heading, where = "On loopback", "Loopback: "
 		}
+		c.drawPanel(r, heading)
+		for i := 0; i < len(r.rows); i += 2 {
+			stripes = append(stripes, c.rowTop(i))
+		}
+		for _, method := range r.describeMethods() {
+			notes = append(notes, where+method)
+		}
+		width, c.top = max(width, c.x-gap+margin), c.rowTop(len(r.rows))
 	}
-	width, y := max(c.x-gap+margin, minWidth), rowTop(len(r.rows))+rowHeight/2
-	for _, note := range append([]string{chartLegend}, r.describeMethods()...) {
+	y := c.top + rowHeight/2
+	for _, note := range notes {
 		for _, line := range wrapText(note, width-2*margin) {
 			c.drawText("note", "start", margin, y, line)
 			y += rowHeight
@@ -72,21 +85,55 @@ func (r *report) drawChart() string {
 	fmt.Fprintf(svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%.0f" height="%.0f" viewBox="0 0 %.0[1]f %.0[2]f" role="img">`+
 		"\n<title>The speed of lcfs beside its peers</title>\n%s", width, height, chartStyle)
 	svg.drawRect("page", 0, 0, width, height)
-	for i := 0; i < len(r.rows); i += 2 {
-		svg.drawRect("stripe", margin/2, rowTop(i), width-margin, rowHeight)
+	for _, y := range stripes {
+		svg.drawRect("stripe", margin/2, y, width-margin, rowHeight)
 	}
 	return svg.String() + c.String() + "</svg>\n"
 }
 
-// drawFigures adds a column with the medians of a set-up.
-func (c *canvas) drawFigures(s *setup) {
+// drawPanel draws a report. Each set-up has a column with its figures, and for each peer a column
+// of bars. The null filesystem appears only beside a set-up that has no other peer.
+func (c *canvas) drawPanel(r *report, heading string) {
+	c.rows = r.rows
+	c.drawText("title", "start", margin, c.rowTop(-2)-4, heading)
+	width := textWidth(heading) * boldFactor
+	for i, row := range r.rows {
+		if r.line != "" {
+			row = cmp.Or(lineRowTitles[row], row)
+		}
+		c.drawText("", "start", margin, c.rowTop(i), row)
+		width = max(width, textWidth(row))
+	}
+	c.x = margin + width + gap
+	for _, s := range r.setups {
+		if r.line == "" {
+			c.drawColumn("lcfs, "+s.title, "", func(row string) string { return s.rows[row].formatMedian(s.place) })
+		} else {
+			for _, l := range append([]label{{s.place, "lcfs"}}, s.peers...) {
+				c.drawColumn(l.title, "time", func(row string) string { return s.rows[row].formatMedian(l.place) })
+				c.drawColumn("", "round trips",
+					func(row string) string { return findRow(s.roundTrips, row).formatMedian(l.place) })
+			}
+		}
+		for _, peer := range s.peers {
+			if peer != nullLabel || len(s.peers) == 1 {
+				c.drawBars(s, peer)
+			}
+		}
+	}
+}
+
+// drawColumn adds a column with a figure for each row.
+func (c *canvas) drawColumn(title, note string, format func(row string) string) {
 	var figures []string
 	for _, row := range c.rows {
-		figures = append(figures, s.formatMedian(row))
+		figures = append(figures, format(row))
 	}
-	c.x += textWidth(append(slices.Clone(figures), "lcfs, "+s.title)...)
+	c.x += max(textWidth(figures...), textWidth(title, note))
+	c.drawText("title", "end", c.x, c.rowTop(-2)-4, title)
+	c.drawText("note", "end", c.x, c.rowTop(-1)-4, note)
 	for i, figure := range figures {
-		c.drawText("", "end", c.x, rowTop(i), figure)
+		c.drawText("", "end", c.x, c.rowTop(i), figure)
 	}
 	c.x += gap
 }
@@ -102,30 +149,30 @@ func (c *canvas) drawBars(s *setup, peer label) {
 		}
 	}
 	axis := c.x + left
-	c.drawText("note", "middle", axis, firstRow-rowHeight-4, title)
+	c.drawText("note", "middle", axis, c.rowTop(-1)-4, title)
 	for i, row := range c.rows {
 		r, ok := s.ratioToPeer(row, peer)
 		if !ok {
 			continue
 		}
 		text := fmt.Sprintf("%.2f×", r.Median)
-		length, y := barLength(r), rowTop(i)+(rowHeight-barHeight)/2
+		length, y := barLength(r), c.rowTop(i)+(rowHeight-barHeight)/2
 		if length >= 0 {
 			c.drawRect("ahead", axis, y, length, barHeight)
-			c.drawText("", "end", axis-4, rowTop(i), text)
+			c.drawText("", "end", axis-4, c.rowTop(i), text)
 		} else {
 			c.drawRect("behind", axis+length, y, -length, barHeight)
-			c.drawText("", "start", axis+4, rowTop(i), text)
+			c.drawText("", "start", axis+4, c.rowTop(i), text)
 		}
 	}
-	c.drawRect("axis", axis-0.5, firstRow, 1, rowTop(len(c.rows))-firstRow)
+	c.drawRect("axis", axis-0.5, c.rowTop(0), 1, float64(len(c.rows))*rowHeight)
 	c.x = axis + right + gap
 }
 
 // barLength is negative for a ratio below 1.
 func barLength(r ratio) float64 { return math.Log2(r.Median) * perDoubling }
 
-func rowTop(i int) float64 { return firstRow + float64(i)*rowHeight }
+func (c *canvas) rowTop(i int) float64 { return c.top + firstRow + float64(i)*rowHeight }
 
 func (c *canvas) drawRect(class string, x, y, width, height float64) {
 	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`+"\n", class, x, y, width, height)

@@ -63,12 +63,16 @@ func lastLine(program string, args ...string) string {
 }
 
 func (r *results) write(file string) error {
+	m := thisMachine()
+	if r.Line != "" {
+		m.Filesystem = "tmpfs" // of each site
+	}
 	b, err := json.MarshalIndent(record{
 		Time:    time.Now().UTC().Truncate(time.Second),
 		Commit:  lastLine("git", "describe", "--always", "--dirty"),
 		Release: version.Release,
 		CPUs:    runtime.NumCPU(),
-		Machine: thisMachine(),
+		Machine: m,
 		results: *r,
 	}, "", "  ")
 	if err != nil {

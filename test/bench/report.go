@@ -23,8 +23,9 @@ var (
 	nullLabel = label{"nullfs", "null"}
 )
 
-// report has the rates of several records side by side.
+// report has the rates of several records side by side. Each line has its own report.
 type report struct {
+	line   string   // "" = loopback
 	rows   []string // names, in the order of their first measurement
 	setups []*setup
 }
@@ -35,6 +36,8 @@ type setup struct {
 	peers  []label
 	rows   map[string]*figures
 	method string
+	// behind a line
+	roundTrips, bytes []*figures
 }
 
 // writeReport prints the Markdown table of the records in files, for the rows that match only. It
@@ -44,35 +47,48 @@ func writeReport(to io.Writer, files []string, only, chart string) error {
 	if err != nil {
 		return err
 	}
-	r := &report{}
+	var reports []*report
 	for _, file := range files {
 		records, err := readRecords(file)
 		if err != nil {
 			return err
 		}
 		for _, record := range records {
-			r.add(record, wanted)
+			i := slices.IndexFunc(reports, func(r *report) bool { return r.line == record.Line })
+			if i < 0 {
+				i, reports = len(reports), append(reports, &report{line: record.Line})
+			}
+			reports[i].add(record, wanted)
 		}
 	}
-	if len(r.rows) == 0 {
+	reports = slices.DeleteFunc(reports, func(r *report) bool { return len(r.rows) == 0 })
+	if len(reports) == 0 {
 		return fmt.Errorf("report on %s: no row of alone or lcfs matches %q; name other rows or files",
 			strings.Join(files, ", "), only)
 	}
 	if chart != "" {
-		if err := os.WriteFile(chart, []byte(r.drawChart()), 0o644); err != nil {
+		if err := os.WriteFile(chart, []byte(drawChart(reports)), 0o644); err != nil {
 			return err
 		}
 	}
-	_, err = io.WriteString(to, r.formatMarkdown())
+	var tables []string
+	for _, r := range reports {
+		tables = append(tables, r.formatMarkdown())
+	}
+	_, err = io.WriteString(to, strings.Join(tables, "\n"))
 	return err
 }
 
-// add adds the wanted rows of a record.
+// add adds the wanted rows of a record. A row behind a line also matches as "line: ROW".
 func (r *report) add(record *record, wanted *regexp.Regexp) {
 	for _, l := range setupLabels {
 		s, runs := &setup{label: l, rows: map[string]*figures{}}, 0
+		s.roundTrips, s.bytes = record.RoundTrips, record.Bytes
 		for _, f := range record.Rates {
-			if f == nil || len(f.Runs[l.place]) == 0 || !wanted.MatchString(f.Row) {
+			if f == nil || len(f.Runs[l.place]) == 0 {
+				continue
+			}
+			if !wanted.MatchString(f.Row) && (r.line == "" || !wanted.MatchString("line: "+f.Row)) {
 				continue
 			}
 			s.rows[f.Row], runs = f, len(f.Runs[l.place])
@@ -102,15 +118,17 @@ func (s *setup) ratioToPeer(row string, peer label) (r ratio, ok bool) {
 	return r, r.Median > 0
 }
 
-// formatMedian returns the set-up's median in a row with its unit, or "" if the row was not
-// measured.
-func (s *setup) formatMedian(row string) string {
-	f := s.rows[row]
-	if f == nil {
+// formatMedian returns a place's median in a row with its unit, or "" if it was not measured.
+func (f *figures) formatMedian(place string) string {
+	if f == nil || len(f.Runs[place]) == 0 {
 		return ""
 	}
 	unit, _, _ := strings.Cut(f.Unit, ",") // without ", less is better"
+	v := median(f.Runs[place])
+	decimals := significantDecimals(v)
 	switch unit {
+	case countUnit:
+		unit, decimals = "", 0
 	case "op/s", "files/s", "names/s":
 		unit = "/s"
 	case "a minute":
@@ -118,12 +136,29 @@ func (s *setup) formatMedian(row string) string {
 	default:
 		unit = " " + unit
 	}
-	v := median(f.Runs[s.place])
-	number := fmt.Sprintf("%.*f", significantDecimals(v), v)
-	for i := len(number) - 3; i > 0 && significantDecimals(v) == 0; i -= 3 {
+	number := fmt.Sprintf("%.*f", decimals, v)
+	for i := len(number) - 3; i > 0 && decimals == 0; i -= 3 {
 		number = number[:i] + "," + number[i:]
 	}
 	return number + unit
+}
+
+func findRow(among []*figures, row string) *figures {
+	if i := slices.IndexFunc(among, func(f *figures) bool { return f != nil && f.Row == row }); i >= 0 {
+		return among[i]
+	}
+	return nil
+}
+
+// formatCell returns the medians of a place in a row: the rate, or the time, round trips and bytes.
+func (s *setup) formatCell(row, place string) string {
+	var medians []string
+	for _, f := range []*figures{s.rows[row], findRow(s.roundTrips, row), findRow(s.bytes, row)} {
+		if text := f.formatMedian(place); text != "" {
+			medians = append(medians, text)
+		}
+	}
+	return cmp.Or(strings.Join(medians, " · "), "–")
 }
 
 // describeMethod says how a record was measured, as far as the record knows.
@@ -177,11 +212,14 @@ func (r *report) formatMarkdown() string {
 		}
 		out.WriteString("|\n")
 	}
-	titles := []string{""}
+	titles := []string{r.line}
 	for _, s := range r.setups {
 		titles = append(titles, s.title)
 		for _, peer := range s.peers {
 			titles = append(titles, peer.title)
+			if r.line != "" {
+				titles = append(titles, "ratio of times")
+			}
 		}
 	}
 	line(titles)
@@ -189,8 +227,11 @@ func (r *report) formatMarkdown() string {
 	for _, row := range r.rows {
 		cells := []string{row}
 		for _, s := range r.setups {
-			cells = append(cells, cmp.Or(s.formatMedian(row), "–"))
+			cells = append(cells, s.formatCell(row, s.place))
 			for _, peer := range s.peers {
+				if r.line != "" {
+					cells = append(cells, s.formatCell(row, peer.place))
+				}
 				if ratio, ok := s.ratioToPeer(row, peer); ok {
 					cells = append(cells, ratio.String())
 				} else {

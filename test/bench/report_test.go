@@ -110,6 +110,31 @@ func TestChart(t *testing.T) {
 	}
 }
 
+// TestReportOfLine has a row of one name on loopback and behind a line.
+func TestReportOfLine(t *testing.T) {
+	const records = twoRecords + `
+{"time": "2026-01-04T00:00:00Z", "commit": "def5678", "cpus": 4, "line": "20 ms, 100 Mbit/s",
+ "rows": [{"row": "stat", "unit": "s", "runs": {"lcfs": [0.5], "moosefs": [40]},
+   "ratios": {"moosefs": {"median": 80, "least": 80, "most": 80}}}],
+ "round_trips": [null, {"row": "stat", "unit": "count", "runs": {"lcfs": [7], "moosefs": [2000]}}],
+ "bytes": [{"row": "stat", "unit": "MB", "runs": {"lcfs": [0.9], "moosefs": [0.2]}}]}`
+	const want = `| 20 ms, 100 Mbit/s | cluster | MooseFS | ratio of times |
+| --- | --- | --- | --- |
+| stat | 0.50 s · 7 · 0.90 MB | 40.00 s · 2,000 · 0.20 MB | 80.00 |
+
+One run at def5678 on 2026-01-04; 4 cores.
+`
+	if got, _, err := reportOn(t, records, "line: stat"); err != nil || got != want {
+		t.Errorf("%v\n%s\nwant\n%s", err, got, want)
+	}
+	_, chart, err := reportOn(t, records, "^stat$")
+	for _, text := range []string{"On loopback", "1,234,567/s", "Behind a line of 20 ms, 100 Mbit/s", "2,000", "80.00×"} {
+		if !strings.Contains(string(chart), ">"+text+"<") {
+			t.Errorf("%v; %q is not in\n%s", err, text, chart)
+		}
+	}
+}
+
 func TestReportRefuses(t *testing.T) {
 	for _, c := range []struct{ figures, only, want string }{
 		{"", "", "finished scripts/bench --json"},
