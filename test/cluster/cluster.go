@@ -26,6 +26,8 @@ type Config struct {
 	Faults bool // the test will call Arm
 	// Programs has, by the name of a process, the program that it runs in place of bin/lcfs.
 	Programs map[string]string
+	// Address is the servers' IP address, which no other cluster may have; "" = one of loopback.
+	Address string
 }
 
 // Cluster is a running cluster. Its methods may be used by several goroutines.
@@ -139,6 +141,12 @@ func Start(config Config) (*Cluster, error) {
 	}
 	for name, program := range config.Programs {
 		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")), c.SetProgram(name, program)); err != nil {
+			return c, err
+		}
+	}
+	if config.Address != "" {
+		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")),
+			os.WriteFile(filepath.Join(dir, "run", "ip"), []byte(config.Address), 0o644)); err != nil {
 			return c, err
 		}
 	}

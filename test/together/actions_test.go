@@ -18,6 +18,8 @@ var actions = []action{
 	{"mount again", 1, false, (*rig).mountAgain},
 	{"use up a share of locks", 1, false, (*rig).useUpLocks},
 	{"run a Go program", 2, false, (*rig).runGoProgram},
+	{"change a prefetched tree", 3, false, (*rig).changePrefetchedTree},
+	{"share a directory and a log", 3, false, (*rig).shareDirectory},
 
 	{"store an archive", 2, false, (*rig).storeArchive},
 	{"await shards", 1, true, (*rig).awaitShards},

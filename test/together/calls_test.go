@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lcfs/test/harness/line"
 )
 
 // The programs make their system calls in a child process. The test's process starts commands all
@@ -28,6 +30,14 @@ func TestMain(m *testing.M) {
 		}
 		server.ServeConn(pipes{os.Stdin, os.Stdout})
 		return
+	}
+	if why := line.Unavailable(); why != "" {
+		fmt.Println("skipped:", why)
+		return
+	}
+	var err error
+	if site, err = line.IsolateProcess("10.88.0.1"); err != nil {
+		panic(err)
 	}
 	os.Exit(m.Run())
 }
@@ -98,6 +108,16 @@ func (c *Calls) Sync(a Args, _ *Sum) error {
 	kept, _ := c.open.LoadAndDelete(a.Path)
 	f := kept.(*os.File)
 	return errors.Join(f.Sync(), f.Close())
+}
+
+// Append adds to the end of a file, which may be new.
+func (*Calls) Append(a Args, _ *Sum) error {
+	f, err := os.OpenFile(a.Path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(a.Data)
+	return errors.Join(err, f.Close())
 }
 
 // Copy makes a file that shares its bytes with another, by copy_file_range.

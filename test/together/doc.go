@@ -1,5 +1,7 @@
 // Package together tests all features at once, in a cluster of real processes: three masters, four
-// chunkservers and two mounts.
+// chunkservers and two mounts. The second mount is far, and for every third seed the first one,
+// too: it lies behind a delay line, has no local chunkserver, and so prefetches and keeps a disk
+// cache (distance_test.go).
 //
 // Programs write, sync, rename, copy, remove and read files in and outside projects
 // (programs_test.go). A model has the exact content of each file and snapshot (model_test.go). Most

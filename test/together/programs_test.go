@@ -91,7 +91,7 @@ func (p *program) step() error {
 		return err
 	}
 	if path := p.choosePath(p.chooseArea()); p.r.now().files[path] != nil {
-		uses := []func(string) error{p.read, p.read, p.read, p.truncate, p.rename, p.copy, p.remove}
+		uses := []func(string) error{p.read, p.read, p.read, p.walk, p.truncate, p.rename, p.copy, p.remove}
 		if err := uses[p.random.IntN(len(uses))](path); err != nil {
 			return err
 		}
@@ -179,6 +179,16 @@ func (p *program) read(path string) error {
 		return errors.New(at + " has other bytes than were written")
 	}
 	return err
+}
+
+// walk lists an area, and reads the program's directory there. A far mount then prefetches the
+// directories in which the other programs write.
+func (p *program) walk(path string) error {
+	mount, area := p.chooseMount(), areaOf(path)
+	if _, err := os.ReadDir(filepath.Join(mount, area)); err != nil {
+		return err
+	}
+	return compareTree(mount, p.dir(area), p.r.now().files)
 }
 
 func (p *program) truncate(path string) error {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/harness/line"
 )
 
 // useUpLocks takes all locks that one user may have in a project. The next worker and the next
@@ -25,6 +27,8 @@ func (r *rig) useUpLocks() {
 		defer greedy.Close()
 		defer other.Close()
 		defer remote.Close()
+		r.line.SetShape(line.Shape{}) // each lock may take a round trip
+		defer r.line.SetShape(farShape)
 		off := int64(0)
 		for ; lock(greedy, off) == nil; off += 2 {
 		}

@@ -17,6 +17,7 @@ import (
 
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
+	"lcfs/test/harness/line"
 	"lcfs/test/heal"
 )
 
@@ -59,6 +60,7 @@ type rig struct {
 	seed  uint64
 	began time.Time
 	calls *rpc.Client
+	line  *line.Line // to the far machine
 
 	steps    sync.RWMutex // a program reads during each step; taken before mu
 	programs []*program
@@ -86,7 +88,7 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
 		Replicas: leastReplicas,
-		Data:     data})
+		Data:     data, Address: site.Address, Programs: r.makeFarMachine(t, data)})
 	r.owner = &program{r: r, random: rand.New(rand.NewPCG(r.seed, programs+1)), mounts: r.Mounts[:1]}
 	r.model = model{files: tree{}, replicas: leastReplicas, snapshots: map[string]snapshot{},
 		projects: map[string]project{areas[1]: {replicas: chunkservers}, areas[2]: {unsnapped: true}}}

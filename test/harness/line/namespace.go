@@ -58,10 +58,31 @@ func NewNamespace(address string) (*Namespace, error) {
 		return nil, fmt.Errorf("make a network namespace: %w", err)
 	}
 	n := &Namespace{Address: address, Path: fmt.Sprintf("/proc/%d/ns/net", keeper.Process.Pid), stopKeeper: stop}
-	if err := n.configure("link set lo up", "address add "+address+"/32 dev lo"); err != nil {
+	if err := n.addAddresses(); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
+}
+
+// IsolateProcess moves this process and its future children into a new namespace. The first call
+// does not return: it runs the program again from its beginning, so call it early in TestMain.
+// Close leaves this namespace alone.
+func IsolateProcess(address string) (*Namespace, error) {
+	const variable = "DELAY_LINE_ISOLATED"
+	pid := fmt.Sprint(os.Getpid())
+	if os.Getenv(variable) == pid {
+		n := &Namespace{Address: address, Path: "/proc/" + pid + "/ns/net", stopKeeper: func() error { return nil }}
+		return n, n.addAddresses()
+	}
+	runtime.LockOSThread()
+	if err := errors.Join(os.Setenv(variable, pid), unix.Unshare(unix.CLONE_NEWNET)); err != nil {
+		return nil, fmt.Errorf("make a network namespace: %w", err)
+	}
+	return nil, unix.Exec("/proc/self/exe", os.Args, os.Environ())
+}
+
+func (n *Namespace) addAddresses() error {
+	return n.configure("link set lo up", "address add "+n.Address+"/32 dev lo")
 }
 
 // startTethered starts a process that ends with its input. An interrupt does not reach the process.
