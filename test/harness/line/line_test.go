@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -125,7 +126,12 @@ func TestCloseKillsProcesses(t *testing.T) {
 // BenchmarkRoundTrip shows how exact a line of 0.5 ms is on this machine.
 func BenchmarkRoundTrip(b *testing.B) {
 	_, exchange := connect(b, Shape{RoundTrip: 500 * time.Microsecond})
+	var took []time.Duration
 	for b.Loop() {
+		began := time.Now()
 		exchange()
+		took = append(took, time.Since(began))
 	}
+	slices.Sort(took)
+	b.ReportMetric(float64(took[len(took)/2]), "median-ns")
 }

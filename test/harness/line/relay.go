@@ -21,6 +21,9 @@ const (
 	stateFD
 )
 
+// wakeUpTime is about how late a sleep ends. The relay sleeps that much less, and then polls.
+const wakeUpTime = 40 * time.Microsecond
+
 func init() {
 	if os.Args[0] != relayName {
 		return
@@ -48,7 +51,7 @@ func relayPackets() error {
 		wait := time.Hour
 		for _, q := range queues {
 			if len(q.packets) > 0 {
-				wait = min(wait, max(0, time.Until(q.packets[0].due)))
+				wait = min(wait, max(0, time.Until(q.packets[0].due)-wakeUpTime))
 			}
 		}
 		timeout := unix.NsecToTimespec(int64(wait))
