@@ -179,8 +179,8 @@ var plants = []plant{
 	{"a mount keeps its leases when its session ends", "fs/internal/metadata/db.go",
 		"v.leases.endAll()", "if !PLANTED { v.leases.endAll() }"},
 	{"a mount goes on alone when another has come", "fs/internal/metadata/leases.go",
-		"delete(ls.held, ino)\n\t\tls.wanted",
-		"if ino != lcfs.WholeVolume || !PLANTED { delete(ls.held, ino) }\nls.wanted"},
+		"delete(ls.held, ino)\n\t\tif !l.spare",
+		"if ino != lcfs.WholeVolume || !PLANTED { delete(ls.held, ino) }\nif !l.spare"},
 }
 
 const sessions = "master/internal/sessions/"

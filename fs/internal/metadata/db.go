@@ -111,18 +111,21 @@ func New(cfg Config, m Master) *DB {
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
-		dirsToPrefetch: make(chan lcfs.Ino, 1), roundTrip: cfg.RoundTrip}
+		dirsToPrefetch: make(chan lcfs.Ino, 1), roundTrip: cfg.RoundTrip, trees: newTreePrefetch(),
+		spares: spareLeases{wake: make(chan struct{}, 1)}}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, sessionEnded: make(chan struct{}, 1), cache: c,
 		journal: j, fetch: f, rooms: cfg.Rooms, countGrants: cfg.Grants, kernelHolds: shares.NewPool(MaxKernelHolds)}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and
-// prefetches inodes, until ctx ends.
+// prefetches inodes and trees, until ctx ends.
 func (v *DB) Run(ctx context.Context) error {
 	var looking sync.WaitGroup
 	defer looking.Wait()
 	looking.Go(func() { v.runOpenRechecks(ctx) })
 	looking.Go(func() { v.fetch.runInodePrefetch(ctx) })
+	looking.Go(func() { v.fetch.runTreePrefetch(ctx) })
+	looking.Go(func() { v.fetch.returnUnusedLeases(ctx) })
 	return v.journal.run(ctx)
 }
 

@@ -23,6 +23,8 @@ type fetcher struct {
 	chunks         chunkCache    // guarded by DB.mu
 	dirsToPrefetch chan lcfs.Ino // directories whose next inodes should be prefetched
 	roundTrip      func() time.Duration
+	trees          treePrefetch
+	spares         spareLeases
 }
 
 // isFar reports whether a request costs enough waiting that guesses pay. It takes no lock.

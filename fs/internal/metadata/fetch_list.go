@@ -21,6 +21,9 @@ const installedAtOnce = 100
 // without the digest. Each name is still verified by its tag. Names created or removed meanwhile
 // may or may not appear, as POSIX allows.
 func (f *fetcher) fetchListing(ctx context.Context, ino lcfs.Ino) error {
+	if joined, err := f.joinPrefetch(ctx, ino); joined {
+		return err
+	}
 	return f.readWhenIdle(ctx, ino, func(n *Node) error {
 		for try := 1; ; try++ {
 			done, err := f.fetchListingOnce(ctx, n, ino, try == 3)
@@ -41,7 +44,8 @@ func (f *fetcher) fetchListingOnce(ctx context.Context, n *Node, ino lcfs.Ino, a
 	all, most := map[string]entry{}, f.cache.maxNames/2
 	for more := true; more; {
 		page := uint32(min(pageSize, most+1))
-		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true})
+		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true,
+			Subdirs: f.isFar()})
 		if err != nil || !ok {
 			return true, err
 		}
@@ -69,10 +73,15 @@ func (f *fetcher) fetchListingOnce(ctx context.Context, n *Node, ino lcfs.Ino, a
 		return false, digestMismatchError(ino)
 	}
 	if f.cache.nodes[ino] == n {
-		n.names, n.entries, n.complete, n.loose = all, len(all), true, changed
-		n.vast, n.sieve = false, nil
+		n.setAllNames(all)
+		n.loose = changed
 	}
 	return true, nil
+}
+
+// setAllNames makes a directory complete.
+func (n *Node) setAllNames(all map[string]entry) {
+	n.names, n.entries, n.complete, n.vast, n.sieve = all, len(all), true, false, nil
 }
 
 func digestMismatchError(ino lcfs.Ino) error {
@@ -104,16 +113,23 @@ func (f *fetcher) fetchListingPage(ctx context.Context, n *Node, ino lcfs.Ino, l
 	}
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
-	ok, err := f.cache.refreshNode(n, ino, own, at)
-	for part := range slices.Chunk(rows.Inodes, installedAtOnce) {
-		if err != nil || !ok {
-			return nil, false, err
-		}
-		f.cache.mu.Unlock() // let other operations run
-		f.cache.mu.Lock()
-		err = f.cache.installInodes(&wire.Rows{Inodes: part, Grants: rows.Grants}, at, nil)
+	if ok, err := f.cache.refreshNode(n, ino, own, at); err != nil || !ok {
+		return nil, false, err
 	}
-	return rows, ok, err
+	return rows, true, f.cache.installManyInodes(rows, at)
+}
+
+// installManyInodes is installInodes for a long answer. mu is held, but other operations run in
+// between.
+func (c *cache) installManyInodes(rows *wire.Rows, at uint64) error {
+	for part := range slices.Chunk(rows.Inodes, installedAtOnce) {
+		c.mu.Unlock()
+		c.mu.Lock()
+		if err := c.installInodes(&wire.Rows{Inodes: part, Grants: rows.Grants}, at, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func inoOf(row []byte) lcfs.Ino {

@@ -32,6 +32,9 @@ type lookup struct {
 // fetchNames reads a directory, some of its names and their inodes. It retries an inconsistent
 // answer once before it returns an error.
 func (f *fetcher) fetchNames(ctx context.Context, dir lcfs.Ino, names ...string) error {
+	if joined, err := f.joinPrefetch(ctx, dir); joined {
+		return err
+	}
 	err := f.fetchNamesOnce(ctx, dir, names)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
 		err = f.fetchNamesOnce(ctx, dir, names)
@@ -92,7 +95,10 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 		}
 	}
 	if !n.complete && !n.wide {
-		q.list, q.whole = &wire.List{Ino: uint64(dir), Limit: maxWhole}, true
+		q.list, q.whole = f.firstNamesToFetch(n), true
+	}
+	if q.list != nil {
+		q.list.Subdirs = q.list.Inodes && f.isFar()
 	}
 	return q
 }
@@ -158,7 +164,7 @@ func (f *fetcher) cacheNames(q *lookup, version, at uint64) error {
 		return badAnswerError(q.dir, errors.New("names are missing or are not those that were written"))
 	}
 	f.journal.evictNames(n)
-	if q.list != nil && !q.whole && f.cache.leases.hasAnyLease(n) {
+	if q.list.GetInodes() && (!q.whole || q.more) && f.cache.leases.hasAnyLease(n) {
 		n.cachePrefetchedNames(q)
 	}
 	if n.wide && !n.complete {

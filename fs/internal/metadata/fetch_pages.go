@@ -85,6 +85,7 @@ func (w *DirCursor) Behind(at uint64) []Entry {
 func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	read := false
 	return v.View(ctx, func(tx *Tx) error {
+		v.fetch.enterDir(dir, true)
 		n, err := tx.Dir(dir)
 		p := v.promises.lastInDir(dir, tx.begin)
 		switch {
@@ -171,7 +172,7 @@ func (f *fetcher) cachePage(n *Node, page map[string]entry, all bool) {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	if all {
-		n.names, n.entries, n.complete, n.vast, n.sieve = page, len(page), true, false, nil
+		n.setAllNames(page)
 		return
 	}
 	if !f.cache.leases.hasAnyLease(n) {

@@ -1,6 +1,10 @@
 package metadata
 
-import "errors"
+import (
+	"errors"
+
+	"lcfs/pkg/wire"
+)
 
 // A master could omit a name from its answers, or report the inode that a name had before a rename.
 // The digest in the directory's record reveals both, but only with all names at hand. So the first
@@ -10,6 +14,19 @@ import "errors"
 // maxWhole is the largest number of names that a lookup fetches in this way. In a larger directory
 // the mount trusts single names until a program lists the directory.
 const maxWhole = 64
+
+// maxWholeFar replaces maxWhole if a round trip costs more than these names.
+const maxWholeFar = 256
+
+// firstNamesToFetch returns the listing for a lookup in a directory that may be small. Under a
+// lease, a far mount's first such lookup also brings the records. mu is held.
+func (f *fetcher) firstNamesToFetch(dir *Node) *wire.List {
+	l := &wire.List{Ino: uint64(dir.Rec.Ino), Limit: maxWhole}
+	if worth := f.namesPerTrip(); worth >= maxWhole && dir.ahead.names <= 1 && f.cache.leases.hasAnyLease(dir) {
+		l.Limit, l.Inodes = uint32(min(worth, maxWholeFar, max(maxWhole, f.horizon()))), true
+	}
+	return l
+}
 
 func (q *lookup) decryptWholeDir(rows [][]byte) error {
 	q.prefetched = make(map[string]entry, len(rows))

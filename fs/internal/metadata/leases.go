@@ -25,6 +25,8 @@ const (
 // lcfs.WholeVolume covers everything; a mount that holds it holds no other lease.
 type lease struct {
 	write  bool
+	used   bool      // an operation has used an inode that it covers
+	spare  bool      // the mount itself has asked for the recall; see spareLeases
 	since  uint64    // moment of the grant: records read earlier are not trusted
 	number uint64    // of the grant, see Node.grants; 0: the lease came with none
 	began  time.Time // time of the grant; a directory that this mount created inherits it
@@ -79,9 +81,11 @@ func (ls *leases) hasAnyLease(n *Node) bool { return ls.leaseCovering(n) != nil 
 // noted time has a margin.
 func (ls *leases) grantKernelCacheTime(n *Node) time.Duration {
 	l, now := ls.leaseCovering(n), time.Now()
-	switch {
-	case l == nil:
+	if l == nil {
 		return 0
+	}
+	l.used = true
+	switch {
 	case l == ls.held[lcfs.WholeVolume]:
 		l.kernel = now.Add(volumeTrust + 2*dirTrust)
 		return volumeTrust
@@ -150,7 +154,9 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 			continue
 		}
 		delete(ls.held, ino)
-		ls.wanted = time.Now()
+		if !l.spare {
+			ls.wanted = time.Now()
+		}
 		kernel := time.Until(l.kernel)
 		r.Kernel = max(r.Kernel, kernel)
 		switch {
@@ -222,6 +228,12 @@ func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.leases.grant(dirs, write, v.advanceClock(), v.countGrants())
+	if !write && v.fetch.isFar() {
+		for _, dir := range dirs {
+			l := v.leases.held[dir]
+			v.fetch.spares.watchLease(dir, l, &l.used)
+		}
+	}
 }
 
 // Recall ends leases on directories. Two kinds can be returned at once: read leases under which the
@@ -230,6 +242,11 @@ func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returning {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	for _, dir := range dirs {
+		if l := v.leases.held[dir]; l != nil && l.spare {
+			v.fetch.forgetListing(dir)
+		}
+	}
 	r, free := v.leases.recall(dirs)
 	if len(free) > 0 {
 		done(inodeList(free), v.opens.coveredByLeases(free))

@@ -194,6 +194,7 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 	if p := v.promises.findByName(tx, parent, name); p != nil {
 		return nil, nil, p.restartTxWhenOver(tx)
 	}
+	v.fetch.enterDir(parent, false)
 	ask := func(ctx context.Context) error { return v.fetch.fetchNames(ctx, parent, name) }
 	if d := v.nodes[parent]; d != nil && !d.gone && v.changeToAwait(d) == nil && (d.loose || !tx.isCurrent(d)) {
 		return nil, nil, tx.requestFetch(ask) // one request for the directory, the name and the inode

@@ -27,6 +27,9 @@ func (tx *Tx) Edit(n *Node) *meta.Inode {
 	tx.v.journal.draft.addNode(n)
 	if n.batch != tx.b {
 		n.batch = tx.b
+		if !tx.bytes {
+			tx.v.fetch.noteChange(n)
+		}
 		tx.b.touched = append(tx.b.touched, n)
 	}
 	return &n.Rec

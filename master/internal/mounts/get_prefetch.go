@@ -20,10 +20,12 @@ var errNotFree = lcfs.Errorf("prefetch", lcfs.Busy, "another mount changes the d
 func (t *mountStream) beginFreeAccess(now time.Time, dirs []lcfs.Ino) *sessions.Access {
 	leased, grants := t.all.table.OfferLeases(now, t.sid, dirs)
 	t.all.sendLeaseActions(grants)
-	if len(leased) < len(dirs) {
+	if alone := t.all.table.Writer(lcfs.WholeVolume); len(leased) < len(dirs) ||
+		alone != t.sid && alone != (lcfs.SessionID{}) {
 		return nil
 	}
-	access, _ := t.all.table.BeginPatientAccess(now, t.sid, false, dirs) // no lease conflicts
+	access, actions := t.all.table.BeginPatientAccess(now, t.sid, false, dirs)
+	t.all.sendLeaseActions(actions)
 	return access
 }
 
@@ -68,7 +70,7 @@ func (t *mountStream) answerLeaseWishes(id uint64, g *wire.Get) {
 		t.out.push(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &wire.Rows{}}})
 		t.finishRequest()
 	}
-	if len(g.Upgrade) == 0 || t.readOnly || !t.upgrading.CompareAndSwap(false, true) {
+	if len(g.Upgrade) == 0 || !t.mayWrite() || !t.upgrading.CompareAndSwap(false, true) {
 		answer()
 		return
 	}
