@@ -29,6 +29,8 @@ type serverConn struct {
 	socket    net.Conn
 	allowance time.Duration // see lossAllowance
 	idleSince time.Time
+
+	outOfOrder uint32 // as a watch saw it last; guarded by Data.mu
 }
 
 // acquireConn returns a connection to a server for one user. It reuses an idle connection unless
@@ -68,12 +70,12 @@ func (d *Data) connect(ctx context.Context, s *server, wanted func(time.Duration
 	start := time.Now()
 	socket, err := d.cfg.Network.Dial(ctx, addr)
 	if err != nil {
-		if d.cfg.DialFailed != nil {
+		if d.cfg.DialFailed != nil && d.ctx.Err() == nil {
 			d.cfg.DialFailed(s.id)
 		}
 		return nil, &lcfs.Error{Op: "connect", Kind: lcfs.Unavailable, Server: s.id, Err: err}
 	}
-	trip = cmp.Or(leastRoundTrip(socket), time.Since(start))
+	trip = cmp.Or(readTCPState(socket).leastTrip, time.Since(start))
 	d.mu.Lock()
 	d.noteRoundTrip(s, trip, time.Now())
 	trip = s.roundTrip

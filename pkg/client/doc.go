@@ -29,7 +29,9 @@
 // A new connection costs two round trips. So Data keeps a spare connection to each far server in
 // use, and reads from that server share connections (pipeline.go). Every version of the server
 // answers the requests of a connection in order. Small reads never queue behind large ones. A read
-// that fails or is cancelled closes its connection; each other read on it is sent once more, alone.
+// that fails or is cancelled closes its connection; each other read on it is sent again. So a disk
+// that hangs delays the reads behind it: until their hedge, or for 10 s if they have no other
+// source.
 //
 // # Hedged reads
 //

@@ -35,6 +35,9 @@ type rig struct {
 	servers []*fake // in the order of the row
 	list    []*wire.Server
 	refused atomic.Int32
+
+	rate atomic.Int64  // bytes per second of the line that all servers share; 0 = no limit
+	line chan struct{} // held while a packet is on the line
 }
 
 // fake is a chunkserver with one replica. It also serves as a Local.
@@ -47,7 +50,9 @@ type fake struct {
 	down, hangs atomic.Bool
 	unreadable  int // an offset in bytes, if not 0
 
-	reads, accused atomic.Int32
+	trip, pause atomic.Int64 // nanoseconds: the round trip, and a pause after each packet
+
+	reads, accused, dials, conns, chains atomic.Int32
 }
 
 // newRig returns a chunk whose last data shard lacks almost two leaves, with a server for each
@@ -55,6 +60,7 @@ type fake struct {
 func newRig(t *testing.T, code erasure.Code, held ...erasure.Shard) *rig {
 	k := int(code.Data)
 	r := &rig{t: t, code: code, chunk: make([]byte, (k*max(k, 3)-2)*leaf+1000)}
+	r.line = make(chan struct{}, 1)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(r.chunk)
 	tree := merkle.NewTree(merkle.BLAKE3)
 	_, _ = tree.Write(r.chunk)
@@ -63,7 +69,10 @@ func newRig(t *testing.T, code erasure.Code, held ...erasure.Shard) *rig {
 	r.row = &wire.ChunkRow{Id: 7, Header: h.Append(nil), Length: uint32(len(r.chunk)), Root: root[:],
 		Code: &wire.Code{Data: uint32(code.Data), Parity: uint32(code.Parity)}}
 	r.Data = NewData(Config{Network: Network{Dialer: r.dial}, Refused: func(lcfs.ChunkID) { r.refused.Add(1) }})
-	t.Cleanup(r.Close)
+	t.Cleanup(func() {
+		r.Close()
+		time.Sleep(time.Minute) // the servers' pauses end
+	})
 	for s := erasure.Shard(1); len(held) == 0 && s <= code.Shards(); s++ {
 		r.addServer(s)
 	}
@@ -127,24 +136,43 @@ func (r *rig) dial(_ context.Context, addr string) (net.Conn, error) {
 	if _, err := fmt.Sscanf(addr, "cs-%d", &i); err != nil || r.servers[i].down.Load() {
 		return nil, syscall.ECONNREFUSED
 	}
+	f := r.servers[i]
+	f.dials.Add(1)
+	time.Sleep(time.Duration(f.trip.Load()))
 	near, far := net.Pipe()
-	go r.servers[i].serve(pipeEnd{far})
+	go f.serve(serverEnd{pipeEnd{far}, f})
 	return pipeEnd{near}, nil
 }
 
+// serve answers in order, each request a round trip after it was sent.
 func (f *fake) serve(conn net.Conn) {
 	defer conn.Close()
+	f.conns.Add(1)
+	defer f.conns.Add(-1)
+	time.Sleep(time.Duration(f.trip.Load()))
 	c, err := wire.AcceptData(conn, lcfs.ClusterID{}, f.keys, time.Now())
+	answers := make(chan func(), maxQueued)
+	defer close(answers)
+	go func() {
+		for send := range answers {
+			send()
+		}
+	}()
 	for err == nil {
 		var q wire.Frame
 		if q, err = c.ReadFrame(0); err != nil || c.ReadPayload(make([]byte, q.Length), 0) != nil || f.down.Load() {
 			return
 		}
-		if q.Op != wire.OpLeaves {
+		if q.Op == wire.OpOpen {
+			f.chains.Add(1)
+		} else if q.Op != wire.OpLeaves && q.Count > 0 {
 			f.reads.Add(1)
 		}
-		if !f.hangs.Load() {
-			err = c.WriteFrame(f.answer(q))
+		if due := time.Now().Add(time.Duration(f.trip.Load())); !f.hangs.Load() {
+			answers <- func() {
+				time.Sleep(time.Until(due))
+				_ = c.WriteFrame(f.answer(q))
+			}
 		}
 	}
 }
@@ -271,4 +299,27 @@ func (c pipeEnd) Write(b []byte) (int, error) {
 		return 0, nil
 	}
 	return c.Conn.Write(b)
+}
+
+// serverEnd sends payloads over the rig's line.
+type serverEnd struct {
+	net.Conn
+	f *fake
+}
+
+func (c serverEnd) Write(b []byte) (n int, err error) {
+	const packet = 8 << 10
+	r := c.f.rig
+	if r.rate.Load() == 0 || len(b) < packet {
+		return c.Conn.Write(b)
+	}
+	for k := 0; n < len(b) && err == nil; n += k {
+		k = min(packet, len(b)-n)
+		r.line <- struct{}{}
+		time.Sleep(time.Duration(k) * time.Second / time.Duration(r.rate.Load()))
+		<-r.line
+		k, err = c.Conn.Write(b[n : n+k])
+		time.Sleep(time.Duration(c.f.pause.Load()))
+	}
+	return n, err
 }

@@ -17,9 +17,10 @@ const (
 	setupTrips     = 3 // round trips until a new connection brings the first byte
 	slowStartTrips = 8 // further round trips until it has its rate
 
-	leastProgress  = 1 << 10 // bytes between two checks; fewer count as silence
-	fullLineChecks = 4       // on a full line, a healthy connection may stall for so many checks
-	trickleFactor  = 16      // a connection trickles if its share of the rate is this many times higher
+	packetSize     = 1200            // bytes; fewer between two checks count as silence
+	firstWindow    = 10 * packetSize // bytes that TCP sends in its first round trip
+	fullLineChecks = 4               // on a full line, a healthy connection may stall for so many checks
+	trickleFactor  = 16              // a connection trickles below its share of the rate, divided by this
 
 	// Bytes per second that a line is expected to carry at least. The measured rate is not enough,
 	// as it may be that of a server that trickles.
@@ -51,6 +52,7 @@ type progress struct {
 	meter    *meter
 	all      int64 // bytes that the meter has counted
 
+	trip     time.Duration
 	patience time.Duration // until the next check
 	slow     time.Duration // from this age on, a trickle makes the read late
 }
@@ -82,20 +84,34 @@ func (w *watch) stop() (late bool) {
 }
 
 func (w *watch) measureProgress() progress {
+	p := progress{at: time.Now(), pipeline: w.pipeline.Load()}
 	var trip, wait, read time.Duration
 	w.d.mu.Lock()
 	if s := w.d.servers[w.server]; s != nil {
 		trip, wait, read = w.d.expectedRoundTrip(s), s.usualWait, s.usualRead
 	}
+	if p.meter = w.d.meterAt(trip); p.pipeline != nil && p.pipeline.isConnected() {
+		trip = max(trip, min(p.pipeline.askKernel(), trip+lossAllowance(trip)/setupTrips))
+	}
 	w.d.mu.Unlock()
-	p := progress{at: time.Now(), pipeline: w.pipeline.Load(), meter: w.d.meterAt(trip)}
-	p.patience = setupTrips*trip + max(hedgeAfter, hedgeFactor*wait)
+	p.trip, p.patience = trip, setupTrips*trip+max(hedgeAfter, hedgeFactor*wait)
 	p.slow = p.patience + max(slowStartTrips*trip, hedgeFactor*read)
 	if p.pipeline != nil {
 		p.own, p.meter = p.pipeline.received.Load(), p.pipeline.meter
 	}
 	p.all = p.meter.received.Load()
 	return p
+}
+
+// askKernel returns the connection's recent round trip. It also counts the packets that wait behind
+// a lost one as received: they show that the server sends. Data.mu is held.
+func (p *pipeline) askKernel() (recentTrip time.Duration) {
+	state := readTCPState(p.conn.socket)
+	if state.outOfOrder > p.conn.outOfOrder {
+		p.received.Add(int64(state.outOfOrder-p.conn.outOfOrder) * packetSize)
+	}
+	p.conn.outOfOrder = state.outOfOrder
+	return state.recentTrip
 }
 
 func (w *watch) check() {
@@ -136,12 +152,16 @@ func (w *watch) judgeProgress(now progress) (late bool) {
 	}
 	bytesAt := func(rate int64) int64 { return int64(float64(rate) * now.at.Sub(w.last.at).Seconds()) }
 	share := bytesAt(max(rate, least)) / max(now.meter.streams.Load(), 1)
-	if trickles := own < share/trickleFactor && now.at.Sub(w.start) >= now.slow; own >= leastProgress && !trickles {
+	enough := share / trickleFactor
+	if now.trip > 0 { // a second connection would begin no faster
+		enough = min(enough, bytesAt(int64(firstWindow*time.Second/now.trip)))
+	}
+	if own >= packetSize && (own >= enough || now.at.Sub(w.start) < now.slow) {
 		w.stalls = 0
 		return false
 	}
 	w.stalls++
-	full := all-own >= max(bytesAt(rate)/4, bytesAt(least)/trickleFactor)
+	full := rate > 0 && all-own >= max(bytesAt(rate)/4, bytesAt(least)/trickleFactor)
 	return !full || w.stalls >= fullLineChecks
 }
 

@@ -18,8 +18,8 @@ const (
 type Line struct {
 	// RoundTrip is the least recent round trip, without the time in queues and on disks.
 	RoundTrip time.Duration
-	// Rate is the highest recent rate of all reads together, in bytes per second. It is a lower
-	// bound: with 2 × Rate × RoundTrip in flight, Rate doubles until the line is full.
+	// Rate is the highest recent rate of all reads together, in bytes per second. It begins
+	// low: with 2 × Rate × RoundTrip in flight, Rate doubles until the line is full.
 	Rate int64
 }
 
@@ -52,13 +52,26 @@ func (d *Data) meterAt(trip time.Duration) *meter {
 	return &d.near
 }
 
-// noteRate records that all reads together received n bytes while one read took its time. Only a
-// read that waited for the line can end a period, so neither small reads nor pauses lower the rate.
-func (m *meter) noteRate(n int64, took, trip time.Duration, now time.Time) {
+// reading is the state of a meter at one time.
+type reading struct {
+	at       time.Time
+	received int64
+}
+
+func (m *meter) read() reading { return reading{time.Now(), m.received.Load()} }
+
+// noteRate takes a sample from the readings at which one read was sent, got its header and ended.
+// Only a read that waited for the line can end a period, so neither small reads nor pauses lower
+// the rate. Data.mu is held.
+func (m *meter) noteRate(sent, header, end reading, trip time.Duration) {
+	n, took, now := end.received-sent.received, end.at.Sub(sent.at), end.at
 	if took <= 0 {
 		return
 	}
 	rate, sample := m.rate.Load(), int64(float64(n)/took.Seconds())
+	if took >= trip*3/2 { // reads that begin together leave the line idle for a round trip
+		sample = max(sample, int64(float64(end.received-header.received)/(took-trip).Seconds()))
+	}
 	if n >= fullSample && took >= 2*trip && now.Sub(m.period) >= ratePeriod {
 		rate, m.highest, m.period = m.highest, 0, now
 	}

@@ -52,22 +52,31 @@ func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// leastRoundTrip returns the least round trip that the kernel has seen on a TCP connection in the
-// last minutes, or 0. Neither a busy processor nor a slow disk lengthens it.
-func leastRoundTrip(conn net.Conn) (trip time.Duration) {
+// tcpState is the kernel's view of a connection. Neither a busy processor nor a slow disk changes
+// its least round trip.
+type tcpState struct {
+	leastTrip  time.Duration // of the last minutes
+	recentTrip time.Duration // with the time in queues
+	outOfOrder uint32        // packets so far that have arrived behind a lost one
+}
+
+// readTCPState returns zeros if conn is closed or is no TCP connection.
+func readTCPState(conn net.Conn) (s tcpState) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
-		return 0
+		return s
 	}
 	raw, err := tcp.SyscallConn()
 	if err != nil {
-		return 0
+		return s
 	}
-	_ = raw.Control(func(fd uintptr) { // a closed connection has no round trip
+	_ = raw.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil && info.Min_rtt != math.MaxUint32 {
-			trip = time.Duration(info.Min_rtt) * time.Microsecond
+			s.leastTrip = time.Duration(info.Min_rtt) * time.Microsecond
+			s.recentTrip = time.Duration(max(info.Rtt, info.Rcv_rtt)) * time.Microsecond
+			s.outOfOrder = info.Rcv_ooopack
 		}
 	})
-	return trip
+	return s
 }

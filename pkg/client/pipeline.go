@@ -20,7 +20,7 @@ const (
 
 	// Large reads have basePipelines to a far server, and one more for each ratePerPipeline.
 	// More connections would only take packets from one another.
-	basePipelines   = 4
+	basePipelines   = 2
 	ratePerPipeline = 8 << 20 // bytes per second
 )
 
@@ -35,6 +35,8 @@ type request struct {
 	answer  wire.Frame
 	payload []byte
 	waited  time.Duration // for the answer's header, after all earlier answers
+
+	sent, header reading // of the pipeline's meter
 }
 
 func (q *request) isRead() bool { return q.frame.Op == wire.OpRead || q.frame.Op == wire.OpReadParity }
@@ -43,13 +45,14 @@ func (q *request) isRead() bool { return q.frame.Op == wire.OpRead || q.frame.Op
 // and each caller receives its own answer. A request that fails or is cancelled breaks the
 // pipeline.
 type pipeline struct {
-	server   *server
-	meter    *meter
-	shared   bool // further reads may join
-	large    bool // of its reads
-	received atomic.Int64
-	broken   atomic.Bool
-	late     atomic.Bool // a watch has found it late, so no read joins
+	server    *server
+	meter     *meter
+	shared    bool // further reads may join
+	large     bool // of its reads
+	received  atomic.Int64
+	broken    atomic.Bool
+	cancelled atomic.Bool // a caller has broken it, not the server
+	late      atomic.Bool // a watch has found it late, so no read joins
 
 	connected chan struct{} // closed when conn or err is set; nil if conn was idle
 	conn      *serverConn
@@ -63,12 +66,12 @@ type pipeline struct {
 	lastDone chan struct{} // closed when the last request has ended; guarded by sending
 }
 
-// runRequest sends a request and receives the answer. It tries once more, alone on a new
-// connection, if the failure may be that of an idle connection, of an ended session or of another
-// request. Errors name the server.
+// runRequest sends a request and receives the answer. It tries again if the failure may be that of
+// an idle connection, of an ended session or of another request; the last try is alone on a new
+// connection. Errors name the server.
 func (d *Data) runRequest(ctx context.Context, q *request) error {
 	q.frame.Chunk, q.frame.Salt = q.Chunk, q.Salt
-	for fresh := false; ; fresh = true {
+	for first, fresh := true, false; ; first = false {
 		p, dials, err := d.joinPipeline(ctx, q, fresh)
 		if err != nil {
 			return err
@@ -77,13 +80,13 @@ func (d *Data) runRequest(ctx context.Context, q *request) error {
 			p.setConn(d.connect(ctx, p.server, nil))
 			close(p.connected)
 		}
-		start, before := time.Now(), p.meter.received.Load()
 		err = p.exchange(ctx, q)
 		ended := err == nil && !dials && q.answer.Kind == lcfs.Unauthenticated
 		if ended {
 			p.abort()
 		}
-		d.leavePipeline(p, q, err == nil && q.answer.Op == wire.OpData, start, before)
+		d.leavePipeline(p, q, err == nil && q.answer.Op == wire.OpData)
+		fresh = !first || !p.cancelled.Load() // the neighbours of a cancelled read must not all dial
 		switch {
 		case ended && ctx.Err() == nil:
 			continue
@@ -143,7 +146,7 @@ func (d *Data) joinPipeline(ctx context.Context, q *request, fresh bool) (p *pip
 }
 
 // choosePipeline returns the pipeline that a read should join, or nil if the read should begin a
-// new one. A small read queues rather than wait for a handshake. Data.mu is held.
+// new one. A read queues rather than wait for a handshake. Data.mu is held.
 func (s *server) choosePipeline(large bool, rate int64) (shortest *pipeline) {
 	var count int64
 	for _, p := range s.shared {
@@ -153,7 +156,7 @@ func (s *server) choosePipeline(large bool, rate int64) (shortest *pipeline) {
 			}
 		}
 	}
-	if large && count < basePipelines+rate/ratePerPipeline || !large && len(s.idle) > 0 {
+	if len(s.idle) > 0 && (!large || count < basePipelines+rate/ratePerPipeline) {
 		return nil
 	}
 	return shortest
@@ -167,6 +170,19 @@ func (p *pipeline) setConn(c *serverConn, err error) {
 	c.Progress = func(n int) {
 		p.received.Add(int64(n))
 		p.meter.received.Add(int64(n))
+	}
+}
+
+// isConnected reports whether conn may be used.
+func (p *pipeline) isConnected() bool {
+	if p.connected == nil {
+		return true
+	}
+	select {
+	case <-p.connected:
+		return p.err == nil
+	default:
+		return false
 	}
 }
 
@@ -188,7 +204,10 @@ func (p *pipeline) exchange(ctx context.Context, q *request) error {
 	if p.err != nil {
 		return p.err
 	}
-	stop := context.AfterFunc(ctx, p.abort)
+	stop := context.AfterFunc(ctx, func() {
+		p.cancelled.Store(true)
+		p.abort()
+	})
 	p.sending.Lock()
 	earlier := p.lastDone
 	if p.shared {
@@ -196,7 +215,7 @@ func (p *pipeline) exchange(ctx context.Context, q *request) error {
 		defer close(p.lastDone)
 	}
 	p.lastID++
-	q.frame.ID = p.lastID
+	q.frame.ID, q.sent = p.lastID, p.meter.read()
 	err := p.conn.WriteFrame(q.frame, q.Capability)
 	p.sending.Unlock()
 	if err == nil && earlier != nil {
@@ -205,7 +224,7 @@ func (p *pipeline) exchange(ctx context.Context, q *request) error {
 		}
 	}
 	if err == nil {
-		err = q.receiveAnswer(p.conn.DataConn)
+		err = q.receiveAnswer(p.conn.DataConn, p.meter)
 	}
 	if !stop() || err != nil {
 		p.abort()
@@ -215,13 +234,14 @@ func (p *pipeline) exchange(ctx context.Context, q *request) error {
 
 // receiveAnswer reads the next frame, which must answer q. After an error the connection is
 // unusable.
-func (q *request) receiveAnswer(conn *wire.DataConn) error {
+func (q *request) receiveAnswer(conn *wire.DataConn, m *meter) error {
 	start := time.Now()
 	a, err := conn.ReadFrame(q.quiet)
 	if err != nil {
 		return err
 	}
-	q.answer, q.waited = a, time.Since(start)
+	q.answer, q.header = a, m.read()
+	q.waited = q.header.at.Sub(start)
 	limit := uint32(maxReply)
 	if q.frame.Op == wire.OpLeaves {
 		limit = 1 + 32*(lcfs.MaxChunkSize/lcfs.LeafSize)
@@ -239,22 +259,21 @@ func (q *request) receiveAnswer(conn *wire.DataConn) error {
 	return conn.ReadPayload(q.payload, q.quiet)
 }
 
-// leavePipeline ends a request that was sent at start, when the meter stood at before. The last
-// request of a pipeline releases the connection.
-func (d *Data) leavePipeline(p *pipeline, q *request, gotBytes bool, start time.Time, before int64) {
-	s, received, now := p.server, p.meter.received.Load()-before, time.Now()
+// leavePipeline ends a request. The last request of a pipeline releases the connection.
+func (d *Data) leavePipeline(p *pipeline, q *request, gotBytes bool) {
+	s, end := p.server, p.meter.read()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if q.isRead() {
 		s.busy--
 	}
 	if gotBytes {
-		if s.isFar() || now.Sub(s.measured) >= roundTripLife {
-			d.noteRoundTrip(s, leastRoundTrip(p.conn.socket), now)
+		if s.isFar() || end.at.Sub(s.measured) >= roundTripLife {
+			d.noteRoundTrip(s, readTCPState(p.conn.socket).leastTrip, end.at)
 		}
-		d.noteSource(s, now)
-		s.noteDurations(q.waited, now.Sub(start))
-		p.meter.noteRate(received, now.Sub(start), s.roundTrip, now)
+		d.noteSource(s, end.at)
+		s.noteDurations(q.waited, end.at.Sub(q.sent.at))
+		p.meter.noteRate(q.sent, q.header, end, s.roundTrip)
 	}
 	p.bytes -= len(q.dst)
 	if p.requests--; p.requests > 0 {
@@ -275,5 +294,5 @@ func exchangeFrames(conn *wire.DataConn, f wire.Frame, capability []byte, quiet 
 	if err := conn.WriteFrame(f, capability); err != nil {
 		return err
 	}
-	return (&request{frame: f, quiet: quiet}).receiveAnswer(conn)
+	return (&request{frame: f, quiet: quiet}).receiveAnswer(conn, new(meter))
 }

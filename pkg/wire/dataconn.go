@@ -310,6 +310,10 @@ func (c *DataConn) encodeHeader(f Frame, signed []byte) {
 	c.buf = f.Append(c.buf[:0])
 	c.buf = c.outMAC.Sum(c.buf, c.outN, c.buf, signed)
 	c.outN++
+	c.renewPatience()
+}
+
+func (c *DataConn) renewPatience() {
 	if c.Patience > 0 {
 		_ = c.conn.SetWriteDeadline(time.Now().Add(c.Patience))
 	}
@@ -347,6 +351,7 @@ func (c *DataConn) sendFile(file *os.File, off int64, n int) error {
 	// The file must not be closed while it is sent, and the callback returns false to
 	// wait until the peer has read.
 	step := func(to uintptr) (done bool) {
+		before := n
 		err := in.Control(func(from uintptr) {
 			for done = false; failure == nil && !done; done = n == 0 {
 				var k int
@@ -364,7 +369,9 @@ func (c *DataConn) sendFile(file *os.File, off int64, n int) error {
 			}
 		})
 		if failure == unix.EAGAIN {
-			failure = nil
+			if failure = nil; n < before { // on a slow line, the whole frame may take longer
+				c.renewPatience()
+			}
 			return false
 		}
 		if failure == nil {
