@@ -33,12 +33,12 @@
 //
 //	session ── metadata ── ops ── fusefs ── kernel
 //	   └───────── filedata ─┘
-//	                 └── chunkio ── chunkservers
+//	                 └── chunkio ── diskcache ── chunkservers
 //
 // Open starts all parts except fusefs. Close flushes the volume and stops the parts; no goroutine
-// outlives Close. The doc.go of each part describes its goroutines and locks. This package holds
-// the code that joins the parts, and the steps that must finish before the mount returns a lease
-// (volume_leases.go).
+// outlives Close, but for calls to the cache's disk. The doc.go of each part describes its
+// goroutines and locks. This package holds the code that joins the parts, and the steps that must
+// finish before the mount returns a lease (volume_leases.go).
 //
 // Resume starts all parts from the records that a dead process has left in shared memory
 // (resume.go, and package handover).

@@ -1,6 +1,8 @@
 package fs
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,9 +19,10 @@ type Metrics struct {
 	waiting                       *prometheus.Desc
 	takeovers, takenOver, crashed *prometheus.Desc
 
-	mu     sync.Mutex
-	mounts map[*Volume]bool
-	gone   tally.Sum // totals of mounts that have ended
+	mu         sync.Mutex
+	mounts     map[*Volume]bool
+	gone       tally.Sum // totals of mounts that have ended
+	goneCaches cacheSum
 	// the takeover by this process; of several mounts, the oldest has the highest count
 	takeover handover.Reason
 }
@@ -47,6 +50,9 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 		m.crashed} {
 		ch <- d
 	}
+	for _, c := range cacheMetrics {
+		ch <- c.desc
+	}
 }
 
 // Collect sums up all mounts.
@@ -65,8 +71,9 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 			waiting += srv.WaitingBytes()
 		}
 	}
-	takeover := m.takeover
+	takeover, caches, mounts := m.takeover, m.goneCaches, slices.Collect(maps.Keys(m.mounts))
 	m.mu.Unlock()
+	caches.collect(mounts, ch)
 	m.tally.Collect(&sum, ch)
 	m.collectTakeover(&takeover, ch)
 	for d, n := range map[*prometheus.Desc]float64{m.connected: connected, m.unwritten: float64(unwritten),
@@ -107,6 +114,7 @@ func (m *Metrics) noteEnded(v *Volume) {
 	defer m.mu.Unlock()
 	if m.mounts[v] {
 		m.gone.Add(v.tally.Sum())
+		m.goneCaches.addCounts(v)
 		delete(m.mounts, v)
 	}
 }

@@ -48,6 +48,7 @@ type Config struct {
 	NoSnapshots bool           // nothing leads into a snapshot; see ErrNoSnapshots
 	MemoryLimit int64          // bytes for file data; metadata takes half as much again; 0 = 256 MiB for each
 	Network     client.Network // zero = TCP
+	Cache       CacheConfig    // zero = no disk cache
 	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
 	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap
@@ -103,6 +104,7 @@ type Volume struct {
 	shared   *handover.Memory // nil without Config.Holder
 	session  *session.Session
 	servers  *client.Data
+	cache    *cacheSwitch
 	prober   *reach.Prober
 	chunks   masterChunks
 	db       *metadata.DB
@@ -170,7 +172,7 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 
 // connectVolume starts a session that ends with this process, and nothing else.
 func connectVolume(ctx context.Context, cfg Config) (*Volume, error) {
-	cfg.Holder = nil
+	cfg.Holder, cfg.Cache = nil, CacheConfig{}
 	v := newVolume(cfg, nil)
 	return v, v.connect(ctx)
 }
@@ -186,6 +188,7 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
 		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.db.DoubtChunk(id) }})
+	v.cache = newCacheSwitch(&cfg, v.servers)
 	return v
 }
 
@@ -199,6 +202,7 @@ func (v *Volume) connect(ctx context.Context) (err error) {
 	if v.session, err = session.Open(ctx, v.sessionConfig()); err != nil {
 		v.prober.Close()
 		v.servers.Close()
+		v.cache.close()
 		v.endHandover()
 		return errors.Join(v.refusalReason(), err)
 	}
@@ -257,7 +261,8 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			v.snapshots},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,
-			Servers: dataPlane{v.servers}, Keys: ring.Keys, BlockSize: p.BlockSize, Tree: p.Tree, Log: v.cfg.Log,
+			Servers: cachedPlane{dataPlane{v.servers}, v.cache},
+			Keys:    ring.Keys, BlockSize: p.BlockSize, Tree: p.Tree, Log: v.cfg.Log,
 			Fault: v.cfg.Fault,
 		},
 		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.salvager.AddLostBytes, Log: v.cfg.Log, Now: v.session.Now,
@@ -402,6 +407,7 @@ func (v *Volume) shutDown(ctx context.Context) error {
 	}
 	v.prober.Close()
 	v.servers.Close()
+	v.cache.close()
 	v.endHandover()
 	return err
 }
@@ -437,7 +443,10 @@ func (v *Volume) ID() lcfs.VolumeID { return v.Keyring().VID() }
 func (v *Volume) Masters() []string { return v.session.Masters() }
 
 // Servers updates the list of chunkservers. The session calls it; programs should not.
-func (v *Volume) Servers(list *wire.Servers) { v.servers.SetServers(list) }
+func (v *Volume) Servers(list *wire.Servers) {
+	v.servers.SetServers(list)
+	v.cache.noteServers(list)
+}
 
 // Compact starts the compaction that the masters ask for. The session calls it; programs should
 // not.

@@ -2,8 +2,10 @@ package fs
 
 import (
 	"context"
+	"sync/atomic"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/diskcache"
 	"lcfs/fs/internal/session"
 	"lcfs/internal/handover"
 	"lcfs/pkg/client"
@@ -22,6 +24,67 @@ func (d dataPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain,
 		return nil, err
 	}
 	return c, nil
+}
+
+// describeRead returns the arguments of Read in the form that the disk cache takes.
+func (d dataPlane) describeRead(ctx context.Context, row *wire.ChunkRow, off uint32, dst []byte,
+	accept func([]byte) error) diskcache.Read {
+	return diskcache.Read{Name: diskcache.NameOf(row.Header), Off: off, Dst: dst, Accept: accept,
+		Fetch: func(off uint32, dst []byte, accept func([]byte) error) error {
+			return d.Read(ctx, row, off, dst, accept)
+		}}
+}
+
+// cachedPlane puts the disk cache in front of the chunkservers. Code that asks whether the servers
+// have some bytes must use dataPlane.
+type cachedPlane struct {
+	dataPlane
+	cache *cacheSwitch
+}
+
+func (d cachedPlane) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []byte,
+	accept func([]byte) error) error {
+	if c := d.cache.current.Load(); c != nil {
+		return c.Read(ctx, d.describeRead(ctx, row, off, dst, accept))
+	}
+	return d.dataPlane.Read(ctx, row, off, dst, accept)
+}
+
+func (d cachedPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain, error) {
+	chain, err := d.dataPlane.Open(ctx, row)
+	if c := d.cache.current.Load(); err == nil && c != nil {
+		return &cachedChain{Chain: chain, cache: c, name: diskcache.NameOf(row.Header)}, nil
+	}
+	return chain, err
+}
+
+// cachedChain stores the mount's own writes in the disk cache.
+type cachedChain struct {
+	chunkio.Chain
+	cache  *diskcache.Cache
+	name   diskcache.Name
+	synced atomic.Uint32 // the replicas have these very bytes up to here
+}
+
+func (c *cachedChain) AppendHashed(off uint32, p []byte, root lcfs.Hash) error {
+	err := c.Chain.AppendHashed(off, p, root)
+	if err == nil {
+		c.cache.Store(c.name, off, p)
+	}
+	return err
+}
+
+func (c *cachedChain) Sync(ctx context.Context, upTo uint32, root lcfs.Hash) ([][]byte, error) {
+	receipts, err := c.Chain.Sync(ctx, upTo, root)
+	if err == nil && upTo > c.synced.Load() {
+		c.synced.Store(upTo)
+	}
+	return receipts, err
+}
+
+func (c *cachedChain) Close() {
+	c.Chain.Close()
+	c.cache.Truncate(c.name, c.synced.Load())
 }
 
 // masterChunks opens and closes chunks at the masters.

@@ -33,6 +33,9 @@ func main() {
 	if filepath.Base(os.Args[0]) == mountcmd.GeneratorName {
 		os.Exit(cli.Report(os.Stderr, mountcmd.RunGenerator(newRootCommand, os.Args[1:])))
 	}
+	if os.Args[0] == mountcmd.CacheHelperName {
+		os.Exit(cli.Report(os.Stderr, mountcmd.RunCacheHelper()))
+	}
 	exit := mountcmd.TranslateHelperArgs()
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup
@@ -60,7 +63,7 @@ Without a cluster, 'lcfs mount' starts one of its own:
 
 The options of mounts and servers can also stand in a configuration file (/etc/lcfs/lcfs.toml, or
 ~/.config/lcfs/lcfs.toml) as KEY = VALUE, or in the environment as LCFS_KEY, with _ for -. Other commands take data-dir,
-state-dir and master from there. An option on the command line overrides both.`
+state-dir, cache-dir and master from there. An option on the command line overrides both.`
 	c.Version = cli.Version() // for --version
 	c.SetVersionTemplate("lcfs {{.Version}}\n")
 	c.SilenceErrors, c.SilenceUsage, c.CompletionOptions.HiddenDefaultCmd = true, true, true

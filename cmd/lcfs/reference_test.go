@@ -111,7 +111,8 @@ func formatSection(c *cobra.Command) string {
 }
 
 func formatOptions(flags *pflag.FlagSet) (rows string) {
-	rootsOwn := strings.NewReplacer(settings.DefaultDataDir(), "/var/lib/lcfs", settings.ConfigDir(), "/etc/lcfs")
+	rootsOwn := strings.NewReplacer(settings.DefaultDataDir(), "/var/lib/lcfs", settings.ConfigDir(), "/etc/lcfs",
+		settings.DefaultCacheDir(), "/var/cache/lcfs")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
 			return

@@ -1,6 +1,11 @@
 package ownaddr
 
-import "net"
+import (
+	"net"
+	"os"
+	"slices"
+	"strings"
+)
 
 const loopback = "127.0.0.1"
 
@@ -38,4 +43,31 @@ func sourceAddressFor(peer string) (host string, ok bool) {
 	defer conn.Close()
 	host, _, err = net.SplitHostPort(conn.LocalAddr().String())
 	return host, err == nil
+}
+
+// IsAmong reports whether one of the peers (HOST:PORT) has an address or the name of this machine.
+// It asks no name server.
+func IsAmong(peers []string) bool {
+	own := map[string]bool{"localhost": true}
+	if name, err := os.Hostname(); err == nil {
+		own[shortenName(name)] = true
+	}
+	all, _ := net.InterfaceAddrs()
+	for _, addr := range all {
+		if n, ok := addr.(*net.IPNet); ok {
+			own[n.IP.String()] = true
+		}
+	}
+	return slices.ContainsFunc(peers, func(peer string) bool {
+		host, _, _ := net.SplitHostPort(peer)
+		if ip := net.ParseIP(host); ip != nil {
+			return ip.IsLoopback() || own[ip.String()]
+		}
+		return own[shortenName(host)]
+	})
+}
+
+func shortenName(host string) string {
+	name, _, _ := strings.Cut(strings.ToLower(host), ".")
+	return name
 }

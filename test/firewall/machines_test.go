@@ -166,7 +166,8 @@ func (c *machines) Dir(name string) string { return filepath.Join(c.dir, name) }
 // Command prepares a command on machine n. The command is killed with the test's process.
 func (c *machines) Command(n int, args ...string) *exec.Cmd {
 	cmd := exec.Command("nsenter", append([]string{"--target", fmt.Sprint(c.holders[n]), "--net", "--uts"}, args...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin", "HOME=" + c.dir, "LCFS_CONFIG=" + c.Dir("lcfs.toml")}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin", "HOME=" + c.dir, "LCFS_CONFIG=" + c.Dir("lcfs.toml"),
+		"LCFS_CACHE_SIZE=0"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }

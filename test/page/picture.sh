@@ -29,7 +29,7 @@ export LCFS_CONFIG=$PWD/lcfs.toml
 declare -A holder
 
 # on MACHINE COMMAND... runs a command on a machine, in that machine's directory.
-on() { nsenter --target "${holder[$1]}" --net --uts --mount --wd env LCFS_STATE_DIR="$PWD/$1/keys" "${@:2}"; }
+on() { nsenter --target "${holder[$1]}" --net --uts --mount --wd env LCFS_CACHE_SIZE=0 LCFS_STATE_DIR="$PWD/$1/keys" "${@:2}"; }
 
 administer() { on alder lcfs "$@" --data-dir master; }
 

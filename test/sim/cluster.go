@@ -39,6 +39,7 @@ type cluster struct {
 
 	client *pki.Identity
 	keys   *keys.Identity
+	cache  fs.CacheConfig // of all mounts
 }
 
 var bg = context.Background()
@@ -137,7 +138,7 @@ func (c *cluster) newProcess(role string, i, net int, life func(*process) run) *
 func (c *cluster) volumeConfig(h *host) fs.Config {
 	start := time.Now()
 	cfg := fs.Config{Identity: c.client, Keys: c.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
-		Network: h.clientNetwork(), Clock: func() time.Duration { return time.Since(start) }}
+		Network: h.clientNetwork(), Clock: func() time.Duration { return time.Since(start) }, Cache: c.cache}
 	if c.remains != "" {
 		cfg.Remains = filepath.Join(c.remains, h.name)
 	}

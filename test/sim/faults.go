@@ -21,6 +21,7 @@ func (s *simulation) injectFaults(ctx context.Context) {
 		if s.coding != nil {
 			s.coding.injectCodingFaults(ctx, victim)
 		}
+		s.damageCache()
 		switch n := s.rnd.IntN(100); {
 		case n < 20:
 			s.crashAndRestart(ctx, victim)

@@ -65,6 +65,7 @@ func simulateSeed(t *testing.T, seed uint64) {
 		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), replicas+1+rnd.IntN(2), replicas)
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
+		c.useCaches(seed)
 		s := newSimulation(c, seed, 2)
 		for range 3 {
 			s.runRound(100)
@@ -105,6 +106,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), servers, replicas, zones...)
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(2*longest, func() { panic("it does not come to an end") }).Stop()
+		c.useCaches(seed)
 		s := newCoding(newSimulation(c, seed, 2))
 		s.addToTrace("%d masters, %d chunkservers, zones %v, %d replicas", len(c.masters), servers, zones, replicas)
 		s.convertFirstChunk()

@@ -75,6 +75,21 @@ func (c *Client) FilesIn(ctx context.Context, q Request, chunks []lcfs.ChunkID) 
 	return fetch[[]string](ctx, c, "files-in", q)
 }
 
+// Warm is fs.Volume.Warm for q.Paths. q.ID names the call for WarmProgress.
+func (c *Client) Warm(ctx context.Context, q Request) (fs.WarmReport, error) {
+	return fetch[fs.WarmReport](ctx, c, "warm", q)
+}
+
+// WarmProgress returns the progress of a running Warm, or zeros.
+func (c *Client) WarmProgress(ctx context.Context, id string) (fs.WarmReport, error) {
+	return fetch[fs.WarmReport](ctx, c, "warm-progress", Request{ID: id})
+}
+
+// CacheStatus is fs.Volume.CacheStatus.
+func (c *Client) CacheStatus(ctx context.Context, point string) (fs.CacheStatus, error) {
+	return fetch[fs.CacheStatus](ctx, c, "cache-status", Request{Mount: point})
+}
+
 // SalvagedDirs is fs.Volume.Salvaged.
 func (c *Client) SalvagedDirs(ctx context.Context, q Request) ([]string, error) {
 	return fetch[[]string](ctx, c, "salvaged", q)

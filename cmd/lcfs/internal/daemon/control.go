@@ -61,8 +61,9 @@ type Request struct {
 	// umount, the caller may also have unmounted by itself.
 	Again bool `json:"again,omitempty"`
 
-	ID     string  `json:"id,omitempty"` // ID and Binary are for replace
-	Binary *Binary `json:"binary,omitempty"`
+	ID     string   `json:"id,omitempty"`     // for replace and warm
+	Binary *Binary  `json:"binary,omitempty"` // for replace
+	Paths  [][]byte `json:"paths,omitempty"`  // for warm; as bytes, because a name need not be UTF-8
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
@@ -90,7 +91,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	on := func(name string, do func(context.Context, Request) (any, error)) {
 		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) {
 			var q Request
-			if err := json.NewDecoder(io.LimitReader(r.Body, 1<<20)).Decode(&q); err != nil {
+			if err := json.NewDecoder(io.LimitReader(r.Body, 16<<20)).Decode(&q); err != nil {
 				http.Error(w, err.Error(), http.StatusBadRequest)
 				return
 			}
@@ -111,6 +112,8 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.holdMount(ctx, q) })
 	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.releaseMount(q.Mount) })
+	on("warm", s.warmPaths)
+	on("warm-progress", s.reportWarming)
 	for name, call := range calls {
 		on(name, func(ctx context.Context, q Request) (any, error) {
 			m, err := s.liveMountAt(q.Mount)
@@ -173,6 +176,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"files-in": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.FilesIn(ctx, q.Path, q.Chunks)
 	},
+	"cache-status": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.CacheStatus(ctx), nil },
 
 	"project-list":   listProjects,
 	"project-create": createProject,

@@ -92,6 +92,8 @@ type Server struct {
 	// both create the volume. A replacement holds it, too.
 	attaching sync.Mutex
 
+	warming sync.Map // the fs.WarmReport of each running request, by Request.ID
+
 	mu     sync.Mutex
 	life   life
 	mounts map[int]*mount // the mounts that were shown and are not over, by life's number

@@ -110,6 +110,9 @@ func (o *mountOptions) check(cmd *cobra.Command) error {
 			return cli.UsageError(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
 		}
 	}
+	if err := o.checkCache(cmd); err != nil {
+		return err
+	}
 	if o.Replicas < 1 || o.Replicas > lcfs.MaxReplicas {
 		return cli.UsageError(cmd, "--replicas cannot be %d: want 1 to %d", o.Replicas, lcfs.MaxReplicas)
 	}

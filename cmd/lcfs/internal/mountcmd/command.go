@@ -21,6 +21,7 @@ type mountOptions struct {
 	ifNew     bool // join only if this machine has not joined yet
 	keysFrom  string
 	memory    string
+	cacheSize string
 	snapshots string // on or off; see parseSnapshots
 	blank     string // "--join" or "--master" if that flag was empty, as with an unset shell variable
 
@@ -54,6 +55,10 @@ To get into a cluster's volume, run 'lcfs key invite' on the machine that made i
 Without options, the command mounts the first of these: the volume whose invitation was pasted for this MOUNTPOINT, this
 machine's local volume, the volume of its cluster, or a new local volume. A local volume needs no servers, and keeps its
 data in --data-dir. Give --data-dir to choose a local volume, or --master to choose among several clusters.
+
+The mount keeps the encrypted data that it reads and writes in a disk cache, also for later mounts. With
+--cache-size auto, the cache takes 10 GiB, but at most a tenth of the free space, and is off if a chunkserver runs on this
+machine. See 'lcfs warm' and 'lcfs cache'.
 
 With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
 still takes snapshots, and other mounts show them.

@@ -28,6 +28,8 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
 	f.StringVar(&o.Zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
+	f.StringVar(&o.cacheSize, "cache-size", "auto", "limit of the disk cache, such as 20G; 0 turns it off")
+	settings.DeclareCacheDir(cmd, &o.cacheDir)
 	f.IntVar(&o.Replicas, "replicas", lcfs.DefaultReplicas,
 		"copies of each chunk, for a new local volume")
 	f.BoolVar(&o.Show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")

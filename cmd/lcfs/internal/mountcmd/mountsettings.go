@@ -31,10 +31,12 @@ type mountSettings struct {
 	// machine's cluster, not of an option.
 	identityDir string
 	dataDir     string // a successor has it only for a cluster of the mount's own
+	cacheDir    string // "" = no disk cache
 
 	Masters     []string          `json:"masters,omitempty"`
 	Zone        string            `json:"zone,omitempty"`
 	MemoryLimit int64             `json:"memory_limit,omitempty"` // bytes; 0 = no limit
+	CacheSize   int64             `json:"cache_size,omitempty"`   // as fs.CacheConfig.Size
 	Show        daemon.Showing    `json:"show"`
 	Given       map[string]string `json:"given,omitempty"` // settings that came with -o, as they were written
 	Metrics     string            `json:"metrics,omitempty"`
@@ -54,12 +56,13 @@ type encodedSettings struct {
 	IdentityDir []byte `json:"identity_dir"`
 	DataDir     []byte `json:"data_dir,omitempty"`
 	StateDir    []byte `json:"state_dir,omitempty"`
+	CacheDir    []byte `json:"cache_dir,omitempty"`
 	mountSettings
 }
 
 func (s *mountSettings) encode() (json.RawMessage, error) {
 	return json.Marshal(encodedSettings{Point: []byte(s.point), IdentityDir: []byte(s.identityDir),
-		DataDir: []byte(s.dataDir), StateDir: []byte(s.stateDir), mountSettings: *s})
+		DataDir: []byte(s.dataDir), StateDir: []byte(s.stateDir), CacheDir: []byte(s.cacheDir), mountSettings: *s})
 }
 
 func decodeSettings(r io.Reader) (mountSettings, error) {
@@ -67,7 +70,7 @@ func decodeSettings(r io.Reader) (mountSettings, error) {
 	err := json.NewDecoder(r).Decode(&e)
 	s := e.mountSettings
 	s.point, s.identityDir, s.dataDir = string(e.Point), string(e.IdentityDir), string(e.DataDir)
-	s.stateDir = cmp.Or(string(e.StateDir), filepath.Dir(s.identityDir))
+	s.stateDir, s.cacheDir = cmp.Or(string(e.StateDir), filepath.Dir(s.identityDir)), string(e.CacheDir)
 	return s, cli.Fail("read the settings of the mount", err, "")
 }
 

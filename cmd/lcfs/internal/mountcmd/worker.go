@@ -369,6 +369,7 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: m.Keys,
 			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
 			Host: host, Zone: w.Zone, MemoryLimit: w.MemoryLimit / 2, LookFor: cli.Patience,
+			Cache:   fs.CacheConfig{Dir: w.cacheDir, Size: w.CacheSize, Helper: makeCacheHelperCommand},
 			Metrics: w.counters, Log: w.log, Fault: w.faults},
 		Made: func() {
 			w.say("This volume is new. Its key is in %s\nWithout that file nobody can read the data: keep it, and keep a copy elsewhere,\nwhich 'lcfs key recovery' prints.", m.Dir)

@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
+	volume "lcfs/fs"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -48,7 +50,7 @@ func clusterLeaveCommand(newRoot func() *cobra.Command) *cobra.Command {
 		Keys: []string{}, Kept: []string{}, Settings: []string{}}}
 	cmd := &cobra.Command{
 		Use: "leave", Short: "Delete the cluster's data from this machine, so that it can start over",
-		Long: `Stops this machine's master and chunkserver, and deletes their data. Afterwards the machine can join
+		Long: `Stops this machine's master and chunkserver, and deletes their data and your disk cache. Afterwards the machine can join
 or create a cluster. Unmount first, and take the machine out with 'lcfs cluster remove NAME' on a master: the command
 refuses unless the masters say that the machine is out.
 
@@ -125,7 +127,7 @@ func (d *departure) leaveCluster(ctx context.Context) error {
 		}
 	}()
 	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseMembers, d.refuseMounts,
-		d.confirmPlan, d.stopServers, d.moveKeys, d.eraseDirs, d.resetSettings} {
+		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.resetSettings} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -192,6 +194,26 @@ func (d *departure) stopServers(ctx context.Context) error {
 func (d *departure) hasServer(role lcfs.Role) bool {
 	return d.machine.force && !d.spared[role] ||
 		slices.ContainsFunc(d.dirs, func(dir *host.ServerDir) bool { return dir.Role == role })
+}
+
+// clearCache deletes the cached files, which the key would still open. A cache that cannot be
+// cleared does not keep the machine in the cluster.
+func (d *departure) clearCache(context.Context) error {
+	if len(d.keyDirs) == 0 {
+		return nil
+	}
+	mount, err := settings.OfService(d.machine.cmd, "mount")
+	if err != nil {
+		return err
+	}
+	dir, err := settings.ExpandHome(cmp.Or(os.Getenv("LCFS_CACHE_DIR"), mount("cache-dir")))
+	if err == nil {
+		_, err = volume.ClearCache(dir)
+	}
+	if err != nil {
+		d.note("The disk cache stays (%v): run 'lcfs cache clear'.", err)
+	}
+	return nil
 }
 
 // moveKeys moves each membership into a directory of its own, which can serve as a --state-dir.

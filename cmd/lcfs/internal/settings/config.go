@@ -30,7 +30,7 @@ var CommandLineOnly = map[string]bool{
 var services = []string{"mount", "master", "chunkserver", "csi"}
 
 // sharedSettings mean the same for every command.
-var sharedSettings = []string{"data-dir", "state-dir", "master", "verbose"}
+var sharedSettings = []string{"data-dir", "state-dir", "cache-dir", "master", "verbose"}
 
 // ownSettings lists the further settings of commands that are no services.
 var ownSettings = map[string][]string{

@@ -30,6 +30,14 @@ func DefaultDataDir() string {
 // DefaultStateDir returns the default of --state-dir.
 func DefaultStateDir() string { return filepath.Join(ConfigDir(), "keys") }
 
+// DefaultCacheDir returns the default of --cache-dir.
+func DefaultCacheDir() string {
+	if cli.IsRoot() {
+		return "/var/cache/lcfs"
+	}
+	return userDir("XDG_CACHE_HOME", ".cache")
+}
+
 // LogDir returns the directory for the logs of mounts in the background.
 func LogDir() string {
 	if cli.IsRoot() {

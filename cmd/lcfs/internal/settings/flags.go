@@ -14,6 +14,11 @@ func DeclareStateDir(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "state-dir", DefaultStateDir(), "directory of this machine's identities and keys")
 }
 
+// DeclareCacheDir declares --cache-dir.
+func DeclareCacheDir(cmd *cobra.Command, to *string) {
+	cmd.Flags().StringVar(to, "cache-dir", DefaultCacheDir(), "directory of the disk cache, on a local disk")
+}
+
 // DeclareMasters declares --master.
 func DeclareMasters(cmd *cobra.Command, to *[]string) {
 	cmd.Flags().Var(addresses{to}, "master", "HOST:PORT of a master; several for several masters")

@@ -19,7 +19,7 @@ import (
 // state directory comes first, because it records where data directories were.
 var pathFlags = []struct{ name, prefix string }{
 	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
-	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""},
+	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""}, {"cache-dir", ""},
 }
 
 // ResolvePaths expands ~ in the command's path flags: no shell does that for --flag=~/dir, a
@@ -109,6 +109,9 @@ func (s pathSetting) resolve() (string, error) {
 // its working directory. It tries the usual working directories, and the data directories that
 // mounts have recorded beside their keys.
 func (s pathSetting) findLegacyPaths() (found []string) {
+	if s.name == "cache-dir" { // no such release had a cache
+		return nil
+	}
 	home, _ := ExpandHome("~")
 	path := filepath.Clean(s.path)
 	var places []string
