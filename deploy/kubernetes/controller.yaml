@@ -31,6 +31,7 @@ spec:
             - --foreground
             - --keys-from=/keys
             - --memory-limit=512M
+            - --cache-size=0
             - --wait=1h
             - /mnt/lcfs
           securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0}

@@ -47,6 +47,7 @@ spec:
           volumeMounts:
             - {name: keys, mountPath: /keys, readOnly: true}
             - {name: state, mountPath: /etc/lcfs/keys}
+            - {name: cache, mountPath: /var/cache/lcfs}
             - {name: run, mountPath: /run}
             - {name: mnt, mountPath: /mnt, mountPropagation: Bidirectional}
       volumes:
@@ -54,6 +55,8 @@ spec:
           secret: {secretName: lcfs-nodes, defaultMode: 0400}
         - name: state # the renewed certificate and the last keyring, but not the key
           hostPath: {path: /var/lib/csi.lcfs/node/state, type: DirectoryOrCreate}
+        - name: cache # encrypted blocks; --cache-size limits them
+          hostPath: {path: /var/lib/csi.lcfs/node/cache, type: DirectoryOrCreate}
         - name: run # lcfs creates /run/lcfs in it, with a stricter mode
           emptyDir: {medium: Memory}
         - name: mnt
