@@ -18,6 +18,9 @@ var actions = []action{
 	{"mount again", 1, false, (*rig).mountAgain},
 	{"use up a share of locks", 1, false, (*rig).useUpLocks},
 	{"run a Go program", 2, false, (*rig).runGoProgram},
+	{"warm the disk cache", 2, false, (*rig).warmCache},
+	{"damage the disk cache", 2, false, (*rig).damageCache},
+	{"clear the disk cache", 1, false, (*rig).clearCache},
 	{"change a prefetched tree", 3, false, (*rig).changePrefetchedTree},
 	{"share a directory and a log", 3, false, (*rig).shareDirectory},
 

@@ -22,6 +22,7 @@ var farShape = line.Shape{RoundTrip: 6 * time.Millisecond, Rate: 1e9}
 // makeFarMachine returns, by the names of the far mounts, a program that runs lcfs behind the line.
 // The machine's disk cache is data/cache.
 func (r *rig) makeFarMachine(t *testing.T, data string) map[string]string {
+	r.cacheDir = filepath.Join(data, "cache")
 	far, err := line.NewNamespace("10.88.1.2")
 	if err == nil {
 		r.line, err = line.Join(far, site)
@@ -39,8 +40,8 @@ func (r *rig) makeFarMachine(t *testing.T, data string) map[string]string {
 	program := filepath.Join(data, "far-lcfs")
 	lcfs, err := filepath.Abs("../../bin/lcfs")
 	if err := errors.Join(err, os.WriteFile(program, fmt.Appendf(nil, `#!/bin/sh
-LCFS_CACHE_DIR=%q exec nsenter --net=%s %q "$@"
-`, filepath.Join(data, "cache"), far.Path, lcfs), 0o755)); err != nil {
+LCFS_CACHE_SIZE=256M LCFS_CACHE_DIR=%q exec nsenter --net=%s %q "$@"
+`, r.cacheDir, far.Path, lcfs), 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	if r.seed%3 == 0 {

@@ -57,10 +57,11 @@ func TestTogether(t *testing.T) {
 // rig is the cluster, with all that the test knows of it.
 type rig struct {
 	*heal.CheckedCluster
-	seed  uint64
-	began time.Time
-	calls *rpc.Client
-	line  *line.Line // to the far machine
+	seed     uint64
+	began    time.Time
+	cacheDir string
+	calls    *rpc.Client
+	line     *line.Line // to the far machine
 
 	steps    sync.RWMutex // a program reads during each step; taken before mu
 	programs []*program
