@@ -266,7 +266,7 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			Fault: v.cfg.Fault,
 		},
 		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.salvager.AddLostBytes, Log: v.cfg.Log, Now: v.session.Now,
-		LostPages: v.session.ReportLostPages, Shared: v.shared, Fault: v.cfg.Fault,
+		LostPages: v.session.ReportLostPages, Line: v.line, Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.snapshots.Join(v.data)
 	v.rooms.Connect(v.data, v.db.SendJournal)
@@ -276,6 +276,16 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	v.inspector = inspector{ops: v.ops, db: v.db, snapshots: v.snapshots, chunks: v.chunks, servers: v.servers,
 		keys: ring.Keys, params: p}
 	return v.data.UseNewKey
+}
+
+// line returns the line to the chunkservers. Until one has answered, they count as being as far as
+// the leader.
+func (v *Volume) line() client.Line {
+	l := v.servers.Line()
+	if l.RoundTrip == 0 {
+		l.RoundTrip = v.session.RoundTrip()
+	}
+	return l
 }
 
 // startGoroutines starts the goroutines of the parts.

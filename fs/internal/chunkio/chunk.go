@@ -133,7 +133,11 @@ func (c *chunk) open() *failure {
 		return &failure{opening, err}
 	}
 	if err = c.w.cfg.Fault.At("chunkio.open"); err == nil {
-		c.chain, err = c.w.cfg.Servers.Open(c.w.ctx, row)
+		ctx := c.w.ctx
+		if c.compacts {
+			ctx = ForUpkeep(ctx)
+		}
+		c.chain, err = c.w.cfg.Servers.Open(ctx, row)
 	}
 	if err != nil {
 		c.chain = nil
@@ -299,6 +303,7 @@ func (c *chunk) sealJob(j *Job) *failure {
 		}
 		p.extents = append(p.extents, e)
 	}
+	copy(j.Extents, p.extents)
 	c.used = time.Now()
 	return nil
 }

@@ -82,22 +82,34 @@ func (r *Reader) ReadNear(row *wire.ChunkRow, b Blocks, buf []byte) bool {
 	return err == nil && r.cfg.Servers.ReadNear(row, b.Off, buf) && r.decryptBlocks(keys, b, buf) == nil
 }
 
-// ReadAround fills all with the chunk's ciphertext from off on, and opens the blocks b, which lie
-// in that range, into buf. A replica counts as bad if its bytes for b do not open. The error kinds
-// are those of Servers.Read.
-func (r *Reader) ReadAround(ctx context.Context, row *wire.ChunkRow, off uint32, all []byte, b Blocks,
-	buf []byte) error {
-	keys, _, err := r.chunkKey(row, b.Epoch)
-	if err != nil {
-		return err
+// Target holds blocks, and the buffer into which they are opened as in Read.
+type Target struct {
+	Blocks
+	Buf []byte
+}
+
+// ReadMany fills ascending targets with one request. sealed is a buffer for the chunk's bytes from
+// the first target to the end of the last, which must be synced. The error kinds are those of
+// Servers.Read.
+func (r *Reader) ReadMany(ctx context.Context, row *wire.ChunkRow, targets []Target, sealed []byte) error {
+	for _, t := range targets { // a missing key is not the fault of a replica
+		if _, _, err := r.chunkKey(row, t.Epoch); err != nil {
+			return err
+		}
 	}
-	return r.cfg.Servers.Read(ctx, row, off, all, func(p []byte) error {
-		copy(buf, p[b.Off-off:])
-		return r.decryptBlocks(keys, b, buf)
+	off := targets[0].Off
+	return r.cfg.Servers.Read(ctx, row, off, sealed, func(p []byte) error {
+		for _, t := range targets {
+			copy(t.Buf, p[t.Off-off:])
+			if err := r.Open(row, t.Blocks, t.Buf); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
-// Open opens, in place, blocks from the ciphertext that ReadAround has fetched.
+// Open opens sealed blocks in place.
 func (r *Reader) Open(row *wire.ChunkRow, b Blocks, buf []byte) error {
 	keys, _, err := r.chunkKey(row, b.Epoch)
 	if err != nil {

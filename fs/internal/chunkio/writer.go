@@ -42,6 +42,7 @@ type Job struct {
 	Note    *handover.Note // as in FileUpdate
 	Instead []meta.Extent  // as in FileUpdate
 	Stored  *meta.Extent   // not nil: gets the extent of the only run before Done, and no file changes
+	Extents []meta.Extent  // not nil: gets the extent of each run before Done
 	Own     bool           // large or part of something large: goes into a chunk of the file's own
 	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
 

@@ -8,6 +8,7 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/losses"
 	"lcfs/internal/handover"
+	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -35,6 +36,8 @@ type Config struct {
 	// MemoryLimit bounds dirty data, data in flight and the cache together, in bytes; 0 = 256 MiB,
 	// at least 16 MiB.
 	MemoryLimit int64
+	// Line returns the line to the chunkservers, and must be cheap; nil = they are near.
+	Line func() client.Line
 	// Keep receives the lost bytes of a file, in order to salvage them; nil = they are dropped.
 	// Keep may be called with locks held, including those of package metadata. It must neither
 	// block nor call back.

@@ -24,9 +24,22 @@
 //
 // Blocks are fetched in segments of up to 1 MiB and opened in place. A segment stays cached until
 // the kernel has received all of it (read_cache.go). A read that needs a block which is being
-// fetched waits for that fetch. Sequential and strided reads start a prefetch (read_ahead.go).
-// Small files that lie next to each other in a chunk are fetched together as ciphertext, and opened
-// on demand (read_regions.go). A chunk's bytes never change, so the cache is never stale.
+// fetched waits for that fetch. Adjacent segments form a span, which takes one request
+// (read_spans.go). A chunk's bytes never change, so the cache is never stale. A far mount also
+// caches the small files that it has written (write_cache.go).
+//
+// # Prefetch
+//
+// Sequential and strided reads start a prefetch in their file (read_ahead.go). Package metadata
+// chooses the small files to prefetch, whose segments wait in a queue (read_queue.go). Rate and
+// round trip decide how much of both is in flight (line.go).
+//
+//   - A queued segment is part of the cache. So it counts against the limit, may be evicted, and is
+//     not fetched twice.
+//   - A read goes first. It takes its segments out of the queue, and has its own slots for
+//     requests.
+//   - A span gets one try. If that fails, each read fetches its own segments, and gets only their
+//     errors.
 //
 // # Memory
 //
@@ -41,8 +54,8 @@
 //
 // # Goroutines and locks
 //
-// Run flushes in the background. Each segment that is being fetched has a goroutine. Close waits
+// Run flushes in the background. Each span that is being fetched has a goroutine. Close waits
 // for these goroutines and for those of chunkio. Lock order: file.mu first, then Data.mu,
-// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. No lock is held over a
-// request.
+// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. fileQueue.mu comes
+// before cache.mu. No lock is held over a request.
 package filedata

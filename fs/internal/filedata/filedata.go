@@ -12,6 +12,7 @@ import (
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/wait"
 	"lcfs/pkg/buf"
+	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 )
 
@@ -20,7 +21,7 @@ const (
 	minMemory     = 16 << 20
 	maxAge        = 5 * time.Second // dirty data is flushed at this age
 	maxPiece      = 4 << 20         // sequential writes are flushed in pieces of this size
-	maxLoads      = 32              // segments fetched at the same time
+	maxLoads      = 32              // requests in flight for reads, and as many for small files
 )
 
 // Data reads and writes the content of a volume's files for one mount. Data is safe for concurrent
@@ -32,7 +33,7 @@ type Data struct {
 	reader  *chunkio.Reader
 	cache   *cache
 	ahead   readAhead
-	regions regionCounts
+	queue   fileQueue
 	mem     budget       // memory of dirty data and data in flight
 	dirty   atomic.Int64 // bytes that no flush has taken
 	waiting atomic.Int64 // the sum of file.waiting
@@ -40,7 +41,11 @@ type Data struct {
 	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
 	block   int64        // plaintext in a full block
 	kick    chan struct{}
-	loads   chan struct{} // one token for each segment that is being fetched
+
+	loads       slots       // requests that reads wait for
+	prefetches  slots       // other requests
+	searches    slots       // see maxSearches
+	readsInline atomic.Bool // the last tryLoadInline has succeeded
 
 	ctx    context.Context // for reads from chunks; ends with Close
 	stop   context.CancelFunc
@@ -66,6 +71,9 @@ func New(cfg Config) *Data {
 	if cfg.LostPages == nil {
 		cfg.LostPages = func() {}
 	}
+	if cfg.Line == nil {
+		cfg.Line = func() client.Line { return client.Line{} }
+	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -83,13 +91,14 @@ func New(cfg Config) *Data {
 		piece:  maxPiece,
 		block:  int64(cfg.Chunks.BlockSize),
 		kick:   make(chan struct{}, 1),
-		loads:  make(chan struct{}, maxLoads),
 		files:  map[lcfs.Ino]*file{},
 	}
 	for d.piece > cfg.MemoryLimit/32 {
 		d.piece /= 2
 	}
 	d.cache = newCache(d.pool, cfg.MemoryLimit/4, cfg.Chunks.BlockSize)
+	d.loads, d.searches = make(slots, maxLoads), make(slots, maxSearches)
+	d.prefetches = make(slots, min(max(d.cache.limit/2/unit, maxLoads), 4*maxLoads))
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	return d
 }

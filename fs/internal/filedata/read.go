@@ -2,20 +2,10 @@ package filedata
 
 import (
 	"context"
-	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/fs/internal/chunkio"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
-)
-
-const (
-	patience = time.Minute // how long to retry while no replica answers
-	// how long to retry while all replicas are damaged: the servers may repair them
-	repairPatience = 5 * time.Second
-	// how long to retry after a refusal: the session may have ended, and the tickets of the next
-	// one may be on their way
-	newsPatience = 2 * time.Second
 )
 
 // Read fills dst with a file's bytes from offset off on, up to the end of the file, and returns
@@ -55,7 +45,7 @@ func (d *Data) readOnce(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int
 		rest, dirty = f.copyUncommitted(off, dst)
 		d.unpin(f)
 	}
-	look := d.ahead.noteRead(ino, r, size, d.cache.limit/4)
+	look := d.ahead.noteRead(ino, r, size, d.cache.limit, d.line())
 	if len(rest) == 0 {
 		return len(dst), size, nil
 	}
@@ -71,6 +61,7 @@ type part struct {
 	skip int
 	dst  []byte
 	fid  lcfs.FID
+	load bool // this read has to start the load of s
 }
 
 // readCommitted reads the ranges in rest from extents into dst, which begins at file offset off. It
@@ -112,11 +103,13 @@ func (d *Data) readExtents(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, exte
 			}
 			hole = c.End()
 			if parts, err = d.planParts(ctx, parts, &extents[i], fid, c, dst[c.Off-off:c.End()-off]); err != nil {
+				d.loadParts(ctx, parts) // other reads may wait for them
 				return err
 			}
 		}
 		clear(dst[hole-off : r.End()-off])
 	}
+	d.loadParts(ctx, parts)
 	for _, r := range look {
 		d.prefetch(extents, fid, r)
 	}
@@ -153,8 +146,8 @@ func (s *segment) awaitLoad(ctx context.Context) error {
 	}
 }
 
-// planParts appends the parts that fill dst with range r of extent e, and starts to fetch the
-// blocks that are not cached.
+// planParts appends the parts that fill dst with range r of extent e. The caller must pass them
+// to loadParts.
 func (d *Data) planParts(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.FID, r lcfs.Range,
 	dst []byte) ([]part, error) {
 	if e.Codec != 0 {
@@ -169,12 +162,10 @@ func (d *Data) planParts(ctx context.Context, parts []part, e *meta.Extent, fid 
 	for len(dst) > 0 {
 		i, skip := from/block, from%block
 		s, load := d.cache.getOrAdd(e, fid, i, last)
-		if load && !d.tryLoadInline(ctx, s) {
-			d.startLoad(s)
-		}
+		load = load && !d.tryLoadInline(ctx, s)
 		n := min(block, int(e.Sealed)-i*block)
 		k := min(n-skip, len(dst))
-		parts = append(parts, part{s, e.Block + uint32(i*(block+lcfs.BlockOverhead)), n, skip, dst[:k], fid})
+		parts = append(parts, part{s, e.Block + uint32(i*(block+lcfs.BlockOverhead)), n, skip, dst[:k], fid, load})
 		from, dst = from+k, dst[k:]
 	}
 	return parts, nil
@@ -184,7 +175,11 @@ func (d *Data) planParts(ctx context.Context, parts []part, e *meta.Extent, fid 
 // Waking another goroutine may take longer than the read.
 func (d *Data) tryLoadInline(ctx context.Context, s *segment) bool {
 	row, err := d.cfg.Meta.Chunk(ctx, s.chunk, false)
-	if err != nil || !d.reader.ReadNear(row, s.Blocks, s.buf) {
+	ok := err == nil && d.reader.ReadNear(row, s.Blocks, s.buf)
+	if d.readsInline.Load() != ok {
+		d.readsInline.Store(ok)
+	}
+	if !ok {
 		return false
 	}
 	d.cache.finishLoad(s, nil)
@@ -192,58 +187,32 @@ func (d *Data) tryLoadInline(ctx context.Context, s *segment) bool {
 	return true
 }
 
-// startLoad loads a segment in a new goroutine. If d is closed, the load fails at once.
-func (d *Data) startLoad(s *segment) {
-	d.ending.RLock()
-	open := d.ctx.Err() == nil
-	if open {
-		d.wg.Go(func() { d.loadSegment(s) })
-	}
-	d.ending.RUnlock()
-	if !open {
-		d.loadSegment(s)
-	}
-}
-
-// loadSegment fills a segment. It continues after the first reader has given up, because other
-// readers may wait for the segment.
-func (d *Data) loadSegment(s *segment) {
-	defer d.cache.release(s)
-	var err error
-	start := time.Now()
-	for try := 0; ; try++ {
-		row, rowErr := d.cfg.Meta.Chunk(d.ctx, s.chunk, try > 0)
-		if err = rowErr; err == nil && (try > 0 || !d.loadFromRegion(row, s)) {
-			d.loads <- struct{}{}
-			err = d.reader.Read(d.ctx, row, s.Blocks, s.buf)
-			<-d.loads
-		}
-		limit := time.Duration(0)
-		switch lcfs.KindOf(err) {
-		case lcfs.Unavailable:
-			limit = patience
-		case lcfs.Corrupt:
-			limit = repairPatience
-		case lcfs.Unauthenticated:
-			limit = newsPatience
-		}
-		if err == nil || d.ctx.Err() != nil || try > 0 && time.Since(start) > limit {
-			break
-		}
-		if try > 0 {
-			_ = wait.Sleep(d.ctx, min(time.Second, 10*time.Millisecond<<min(try, 10)))
+// loadParts starts to fetch the blocks of a read that are neither cached nor on their way.
+func (d *Data) loadParts(ctx context.Context, parts []part) {
+	var list []*segment
+	for i := range parts {
+		if parts[i].load {
+			list = append(list, parts[i].s)
 		}
 	}
-	d.cache.finishLoad(s, err)
+	if list != nil && chunkio.IsUpkeep(ctx) {
+		d.startLoads(chunkio.ForUpkeep(d.ctx), list, d.loads)
+	} else {
+		d.startLoads(d.ctx, list, d.loads)
+	}
 }
 
 // IsBusy reports whether data is on its way to or from the servers. On a full cluster, written
 // data does not count: it may wait for an rm that the mount has yet to read.
-func (d *Data) IsBusy() bool { return d.mem.Used() > 0 && d.waiting.Load() == 0 || len(d.loads) > 0 }
+func (d *Data) IsBusy() bool {
+	return d.mem.Used() > 0 && d.waiting.Load() == 0 || len(d.loads)+len(d.prefetches) > 0
+}
 
 // prefetch starts to fetch the blocks of the range look. Only reads that wait for these blocks see
 // errors.
 func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
+	var list []*segment
+	defer func() { d.startLoads(d.ctx, list, d.prefetches) }()
 	for i := range extents {
 		e := &extents[i]
 		c := e.Range().Intersect(look)
@@ -258,12 +227,13 @@ func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
 		last := int((from + c.Len - 1) / d.block)
 		for b := int(from / d.block); b <= last; {
 			// with many small extents or slow servers, reads have priority over the prefetch
-			if len(d.loads) == maxLoads || d.cache.waitChanIfOverfull() != nil {
+			if len(list) == maxLookSegments || len(d.prefetches) == cap(d.prefetches) ||
+				d.cache.waitChanIfOverfull() != nil {
 				return
 			}
 			s, load := d.cache.getOrAdd(e, origin, b, last)
 			if load {
-				d.startLoad(s)
+				list = append(list, s)
 			}
 			b = s.endBlock(e, int(d.block))
 			d.cache.release(s)

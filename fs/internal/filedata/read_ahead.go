@@ -13,6 +13,8 @@ const (
 	unit     = 1 << 20   // a sequential prefetch ends at a multiple of unit
 	gap      = 128 << 10 // fetching this many unwanted bytes is faster than one more request
 	page     = 4096      // programs read from any offset, but the kernel reads whole pages
+
+	maxLookSegments = 1024 // that one read prefetches
 )
 
 // readAhead detects sequential reads, and strided reads forwards or backwards, and chooses the
@@ -35,9 +37,9 @@ type reader struct {
 	used  uint64
 }
 
-// noteRead records a read and returns the ranges to prefetch, usually none. limit bounds the
-// prefetch distance of all readers together.
-func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
+// noteRead records a read and returns the ranges to prefetch, usually none. cache is the size of
+// the cache, in bytes.
+func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l line) []lcfs.Range {
 	if r.Off == 0 && r.Len == size {
 		return nil
 	}
@@ -55,9 +57,12 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lc
 			active++
 		}
 	}
-	limit = min(limit/active, maxLook)
+	limit := min(cache/4/active, maxLook)
 	if skipped := r.Off - s.last.End(); s.steps > 0 && (skipped < 0 || skipped > gap) {
 		return s.noteStridedRead(r, size, limit)
+	}
+	if l.isFar() { // a reader asks for more when half is left, and half must fill the line
+		limit = min(max(2*l.window(), unit), cache/2) / active
 	}
 	return s.noteSequentialRead(r, size, limit)
 }

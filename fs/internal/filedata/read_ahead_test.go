@@ -3,6 +3,7 @@ package filedata
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"lcfs/pkg/lcfs"
 )
@@ -48,7 +49,7 @@ func TestAhead(t *testing.T) {
 							asked[at] = true
 						}
 					}
-					for _, l := range a.noteRead(1, r, size, 16*mib) {
+					for _, l := range a.noteRead(1, r, size, 64*mib, line{}) {
 						for at := l.Off / page * page; at < l.End(); at += page {
 							asked[at] = true
 						}
@@ -78,12 +79,32 @@ func TestNotAhead(t *testing.T) {
 		var a readAhead
 		var sum int64
 		for range count {
-			for _, l := range a.noteRead(1, lcfs.Range{Off: page * rnd.Int64N(size/page), Len: page}, size, 16<<20) {
+			r := lcfs.Range{Off: page * rnd.Int64N(size/page), Len: page}
+			for _, l := range a.noteRead(1, r, size, 64<<20, line{}) {
 				sum += l.Len
 			}
 		}
 		if sum > count*page/10 {
 			t.Errorf("seed %d: %d reads of a page have %d bytes fetched", seed, count, sum)
+		}
+	}
+}
+
+func TestAheadFollowsLine(t *testing.T) {
+	for _, l := range []line{
+		{RoundTrip: 20 * time.Millisecond, Rate: 100e6 / 8},
+		{RoundTrip: 150 * time.Millisecond, Rate: 1e9 / 8},
+	} {
+		var a readAhead
+		var asked int64
+		full := l.bytesIn(l.RoundTrip)
+		for i, r := range stridedReads(0, unit, unit, 500) {
+			for _, look := range a.noteRead(1, r, 1<<40, 256<<20, l) {
+				asked = look.End()
+			}
+			if ahead := asked - r.End(); i > 200 && (ahead < full || ahead > 5*full+2*unit) {
+				t.Fatalf("%d bytes ahead on a line that holds %d", ahead, full)
+			}
 		}
 	}
 }

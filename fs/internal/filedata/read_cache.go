@@ -3,6 +3,7 @@ package filedata
 import (
 	"container/list"
 	"context"
+	"slices"
 	"sync"
 
 	"lcfs/fs/internal/chunkio"
@@ -14,18 +15,20 @@ import (
 // segmentBlocks is the most blocks that one request fetches into one buffer.
 const segmentBlocks = 32
 
+// segmentOverhead is roughly the memory of a segment beside its buffer, in bytes.
+const segmentOverhead = 384
+
 // cache holds opened blocks. A chunk's content never changes, so a block is never stale.
 type cache struct {
 	pool  *buf.Pool
 	limit int64 // bytes; exceeded only by segments in use; see isOverfull
 	block int   // plaintext in a full block
 
-	mu      sync.Mutex
-	blocks  map[blockKey]*segment // guarded by mu
-	regions map[blockKey]*segment // ciphertext, by start offset; guarded by mu
-	used    int64                 // guarded by mu
-	lru     list.List             // of *segment, most recently used first; guarded by mu
-	room    chan struct{}         // closed when the cache is no longer overfull; nil without waiters; guarded by mu
+	mu     sync.Mutex
+	blocks map[blockKey]*segment // guarded by mu
+	used   int64                 // guarded by mu
+	lru    list.List             // of *segment, most recently used first; guarded by mu
+	room   chan struct{}         // closed when the cache is no longer overfull; nil without waiters; guarded by mu
 }
 
 // blockKey identifies a block as an extent does. It includes the epoch, so that a block opened for
@@ -33,27 +36,27 @@ type cache struct {
 type blockKey struct {
 	chunk lcfs.ChunkID
 	off   uint32
-	epoch uint32 // 0 for a region
+	epoch uint32
 }
 
 // segment is a buffer with consecutive blocks. A holder of a reference may read the content once
 // ready is closed and err is nil.
 type segment struct {
 	chunkio.Blocks
-	chunk  lcfs.ChunkID
-	sealed bool   // the segment is a region
-	buf    []byte // sealed size; opened in place unless sealed
-	ready  chan struct{}
-	err    error // valid once ready is closed
+	chunk lcfs.ChunkID
+	end   uint32 // offset in the chunk behind the last block
+	buf   []byte // sealed size; opened in place
+	ready chan struct{}
+	err   error // valid once ready is closed
 
-	refs int           // guarded by cache.mu
-	gave int           // bytes delivered to programs; guarded by cache.mu
-	elem *list.Element // nil: no longer in the cache; guarded by cache.mu
+	queued bool          // no load has begun; guarded by cache.mu
+	refs   int           // guarded by cache.mu
+	gave   int           // bytes delivered to programs; guarded by cache.mu
+	elem   *list.Element // nil: no longer in the cache; guarded by cache.mu
 }
 
 func newCache(pool *buf.Pool, limit int64, block int) *cache {
-	return &cache{pool: pool, limit: limit, block: block, blocks: map[blockKey]*segment{},
-		regions: map[blockKey]*segment{}}
+	return &cache{pool: pool, limit: limit, block: block, blocks: map[blockKey]*segment{}}
 }
 
 func (c *cache) size() int64 {
@@ -89,35 +92,89 @@ func (c *cache) awaitRoom(ctx context.Context) error {
 }
 
 // getOrAdd returns the segment with block i of an extent's run. If there is none, it creates a
-// segment from block i to block last at most, and sets load. The caller must then fill the segment,
-// call finishLoad, and release one extra reference.
+// segment from block i to block last at most. It sets load if the segment is new or was queued. The
+// caller must then fill the segment, call finishLoad, and release one extra reference.
 func (c *cache) getOrAdd(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	step := uint32(c.block + lcfs.BlockOverhead)
-	key := blockKey{e.Chunk, e.Block + uint32(i)*step, e.Epoch}
-	if s = c.blocks[key]; s != nil {
-		s.refs++
-		c.lru.MoveToFront(s.elem)
-		return s, false
+	if s = c.blocks[c.keyOf(e, i)]; s == nil {
+		s = c.add(e, fid, i, last, c.pool.Get)
 	}
+	c.lru.MoveToFront(s.elem)
+	s.refs++
+	if load, s.queued = s.queued, false; load {
+		s.refs++
+		c.evictToLimit()
+	}
+	return s, load
+}
+
+// addQueued appends queued segments for the blocks of an extent that are not cached. The extent has
+// its Origin set. These segments may stay for long, so their buffers are not rounded up.
+func (c *cache) addQueued(list []*segment, e *meta.Extent) []*segment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := int(e.Skip+e.Len-1) / c.block
+	for i := int(e.Skip) / c.block; i <= last; i++ {
+		if c.blocks[c.keyOf(e, i)] == nil {
+			list = append(list, c.add(e, e.Origin, i, last, allocateExactly))
+		}
+	}
+	c.evictToLimit()
+	return list
+}
+
+func allocateExactly(n int) []byte { return slices.Grow([]byte(nil), n)[:n] }
+
+// takeQueued reports whether a segment was still queued. The caller must then fill the segment,
+// call finishLoad, and release it.
+func (c *cache) takeQueued(s *segment) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !s.queued || s.elem == nil {
+		return false
+	}
+	s.queued = false
+	s.refs++
+	return true
+}
+
+// abandonUnlessAwaited ends the load of a segment and releases it, unless it has another reference.
+func (c *cache) abandonUnlessAwaited(s *segment) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.refs > 1 {
+		return false
+	}
+	s.refs = 0
+	c.evict(s)
+	return true
+}
+
+func (c *cache) keyOf(e *meta.Extent, i int) blockKey {
+	return blockKey{e.Chunk, e.Block + uint32(i*(c.block+lcfs.BlockOverhead)), e.Epoch}
+}
+
+// add creates a queued segment from block i of an extent's run to block last at most. The caller
+// holds mu.
+func (c *cache) add(e *meta.Extent, fid lcfs.FID, i, last int, allocate func(int) []byte) *segment {
 	// End the segment where a sequential read from the start of the run would end it.
 	last = min(last, i/segmentBlocks*segmentBlocks+segmentBlocks-1)
 	n := 1
-	for ; i+n <= last && c.blocks[blockKey{e.Chunk, key.off + uint32(n)*step, e.Epoch}] == nil; n++ {
+	for ; i+n <= last && c.blocks[c.keyOf(e, i+n)] == nil; n++ {
 	}
 	plain := min((i+n)*c.block, int(e.Sealed)) - i*c.block
-	s = &segment{
-		Blocks: chunkio.Blocks{Off: key.off, FID: fid, Plain: plain, Epoch: e.Epoch}, chunk: e.Chunk,
-		buf: c.pool.Get(plain + n*lcfs.BlockOverhead), ready: make(chan struct{}), refs: 2,
+	s := &segment{
+		Blocks: chunkio.Blocks{Off: c.keyOf(e, i).off, FID: fid, Plain: plain, Epoch: e.Epoch}, chunk: e.Chunk,
+		buf: allocate(plain + n*lcfs.BlockOverhead), ready: make(chan struct{}), queued: true,
 	}
+	s.end = s.Off + uint32(len(s.buf))
 	s.elem = c.lru.PushFront(s)
-	c.used += int64(cap(s.buf))
+	c.used += int64(cap(s.buf)) + segmentOverhead
 	for k := range n {
-		c.blocks[blockKey{e.Chunk, key.off + uint32(k)*step, e.Epoch}] = s
+		c.blocks[c.keyOf(e, i+k)] = s
 	}
-	c.evictToLimit()
-	return s, true
+	return s
 }
 
 // evictToLimit evicts the least recently used segments until the cache is within its limit. The
@@ -147,10 +204,6 @@ func (c *cache) removeFromIndex(s *segment) {
 	}
 	c.lru.Remove(s.elem)
 	s.elem = nil
-	if s.sealed {
-		delete(c.regions, blockKey{s.chunk, s.Off, 0})
-		return
-	}
 	step := c.block + lcfs.BlockOverhead
 	for at := 0; at < len(s.buf); at += step {
 		delete(c.blocks, blockKey{s.chunk, s.Off + uint32(at), s.Epoch})
@@ -158,7 +211,7 @@ func (c *cache) removeFromIndex(s *segment) {
 }
 
 func (c *cache) free(s *segment) {
-	c.used -= int64(cap(s.buf))
+	c.used -= int64(cap(s.buf)) + segmentOverhead
 	c.pool.Put(s.buf)
 	s.buf = nil
 	if c.room != nil && !c.isOverfull() {

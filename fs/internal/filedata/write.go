@@ -1,7 +1,9 @@
 package filedata
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -179,6 +181,7 @@ func (f *file) submitJob(j *job) {
 	f.jobs[j] = struct{}{}
 	f.d.addPin(f)
 	j.Done = func(err error) { f.finishJob(j, err) }
+	f.d.askForExtents(j)
 	f.d.writer.Write(&j.Job)
 }
 
@@ -200,6 +203,9 @@ func (f *file) dropAsLost(why error) {
 func (f *file) finishJob(j *job, err error) {
 	if j.overtaken.Load() {
 		err = errOvertaken
+	}
+	if err == nil {
+		f.d.cacheCommitted(j)
 	}
 	f.mu.Lock()
 	if j.waits = f.mayWaitForRoom(j, err); err != nil && !j.waits {
@@ -238,14 +244,16 @@ func (d *Data) flushOld(age time.Duration) {
 	}
 }
 
-// pinAll pins and returns all files.
+// pinAll pins and returns all files, in the order of their creation. A flush keeps that order, so
+// the files of a directory lie side by side in a chunk.
 func (d *Data) pinAll() []*file {
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	files := make([]*file, 0, len(d.files))
 	for _, f := range d.files {
 		f.pins++
 		files = append(files, f)
 	}
+	d.mu.Unlock()
+	slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.ino, b.ino) })
 	return files
 }

@@ -25,7 +25,7 @@ func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 		d.mem.add(shares.Party{}, -int64(cap(b)))
 		d.pool.Put(b)
 	}
-	if err := d.readExtents(ctx, ino, fid, extents, []lcfs.Range{r}, nil, r.Off, b); err != nil {
+	if err := d.readExtents(chunkio.ForUpkeep(ctx), ino, fid, extents, []lcfs.Range{r}, nil, r.Off, b); err != nil {
 		over()
 		return err
 	}

@@ -78,6 +78,8 @@ type Node struct {
 	applied  uint64           // era in which the latest change was answered
 	ahead    dirPrefetch
 	inOrder  inodePrefetch
+	reads    *dirReads // nil: no file of the directory was read or prefetched
+	marks    fileMarks
 	gone     bool
 	used     bool // since the last visit of evictIdleNodes
 }

@@ -62,7 +62,8 @@
 // (journal_promise.go).
 //
 // If a program looks up the names of a directory or reads the extents of its files one by one, each
-// request prefetches more of them (fetch_ahead.go).
+// request prefetches more of them (fetch_ahead.go). Reads of small files choose further files,
+// whose bytes package filedata prefetches (fetch_files.go). No operation waits for that prefetch.
 //
 // In a project, a Tx claims room and checks borders before its first write (tx_projects.go).
 // Waiting for room is a fetch like any other. A rename across a border bypasses the journal

@@ -19,8 +19,9 @@ const pageSize = 2000
 type fetcher struct {
 	cache          *cache
 	master         Master
-	journal        *journal      // sends an inode's pending changes before more of its rows are read
-	chunks         chunkCache    // guarded by DB.mu
+	journal        *journal   // sends an inode's pending changes before more of its rows are read
+	chunks         chunkCache // guarded by DB.mu
+	files          filePrefetch
 	dirsToPrefetch chan lcfs.Ino // directories whose next inodes should be prefetched
 	roundTrip      func() time.Duration
 	trees          treePrefetch

@@ -2,9 +2,9 @@ package metadata
 
 import (
 	"bytes"
+	"context"
 
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
 )
@@ -14,6 +14,7 @@ import (
 const (
 	aloneFirst    = 3       // requests without prefetch
 	firstAhead    = 16      // names or files in the first prefetch
+	farAhead      = 256     // the same for a far leader, from the first request on
 	maxAhead      = 1024    // names or files in one prefetch
 	maxNamesAhead = 1 << 16 // per directory; more only while programs use them
 	smallFile     = 1 << 20 // bytes; extents of larger files are not prefetched
@@ -26,6 +27,7 @@ type dirPrefetch struct {
 	listed         int  // names up to after
 	found          int  // successful lookups
 	over           bool // there are no more names
+	shown          bool // a program has listed the directory
 }
 
 func prefetchCount(questions int) int {
@@ -35,12 +37,20 @@ func prefetchCount(questions int) int {
 	return min(firstAhead<<min(questions-aloneFirst-1, 10), maxAhead)
 }
 
+// countAhead returns how many names or files to prefetch with a directory's latest request.
+func (f *fetcher) countAhead(questions int) int {
+	if f.isFar() {
+		return min(questions*farAhead, maxAhead)
+	}
+	return prefetchCount(questions)
+}
+
 // namesToPrefetch returns the page of names to prefetch with the next request, or nil. It
 // prefetches only under a lease, because only then do the names stay valid. mu is held.
 func (f *fetcher) namesToPrefetch(dir *Node) *wire.List {
 	a := &dir.ahead
 	a.names++
-	n := prefetchCount(a.names)
+	n := f.countAhead(a.names)
 	if n == 0 || a.over || a.listed > maxNamesAhead+a.found || !f.cache.leases.hasAnyLease(dir) {
 		return nil
 	}
@@ -103,14 +113,15 @@ func (f *fetcher) siblingsToPrefetch(n *Node) (files []lcfs.Ino) {
 		return nil
 	}
 	dir.ahead.extents++
-	want := prefetchCount(dir.ahead.extents)
+	want := f.countAhead(dir.ahead.extents)
 	visits := 8 * want
 	for _, e := range dir.names {
 		if len(files) == want || visits == 0 {
 			break
 		}
 		visits--
-		if c := f.cache.nodes[e.Ino]; c != n && c.canPrefetchExtents() && c.Rec.Parent == n.Rec.Parent {
+		if c := f.cache.nodes[e.Ino]; c != n && c.canPrefetchExtents() && !c.marks.asked {
+			c.marks.asked = true
 			files = append(files, e.Ino)
 		}
 	}
@@ -120,28 +131,55 @@ func (f *fetcher) siblingsToPrefetch(n *Node) (files []lcfs.Ino) {
 // canPrefetchExtents reports whether n is a small file whose extents are not cached and can be read
 // at once.
 func (n *Node) canPrefetchExtents() bool {
-	return n != nil && !n.gone && n.hasNoPendingChanges() && !n.listed && n.Rec.IsFile() && n.Rec.Size <= smallFile &&
-		n.Rec.Flags&FlagWindows == 0
+	return n.isSmallFile() && n.hasNoPendingChanges() && !n.listed
 }
 
-// recordVersionsIn returns the versions of all records in an answer.
-func recordVersionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
-	versions := make(map[lcfs.Ino]uint64, len(rows.Inodes))
-	for _, b := range rows.Inodes {
-		if rec, err := meta.ParseInode(b); err == nil {
-			versions[rec.Ino] = rec.V
-		}
+// firstWindowsOf requests the extents of small files, without their records. Leases cover records,
+// so such a request touches no lease on a directory, with masters of any release.
+func firstWindowsOf(files []lcfs.Ino) []*wire.WindowRef {
+	windows := make([]*wire.WindowRef, len(files))
+	for i, ino := range files {
+		windows[i] = &wire.WindowRef{Ino: uint64(ino)}
 	}
-	return versions
+	return windows
 }
 
-// cachePrefetchedExtents caches the prefetched extents of files. Extents that fail verification are
-// fetched again later, and reported then.
-func (f *fetcher) cachePrefetchedExtents(files []lcfs.Ino, rows *wire.Rows, extents map[lcfs.Ino][]*wire.FileRow) {
-	versions := recordVersionsIn(rows)
+// prefetchExtents caches the extents of small files, and the rows of their chunks.
+func (f *fetcher) prefetchExtents(ctx context.Context, files []lcfs.Ino) error {
+	rows, _, err := f.getIfFree(ctx, &wire.Get{Windows: firstWindowsOf(files)})
+	if lcfs.KindOf(err) == lcfs.Unsupported && f.holdsLease() { // so no other mount has the whole volume
+		rows, _, err = f.getRows(ForUpkeep(ctx), &wire.Get{Windows: firstWindowsOf(files)})
+	}
+	if err != nil {
+		return err
+	}
+	f.cache.mu.Lock()
+	f.chunks.put(rows.Chunks)
+	f.cache.mu.Unlock()
+	f.cachePrefetchedExtents(files, extentsByFile(rows))
+	return nil
+}
+
+func (f *fetcher) holdsLease() bool {
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	return len(f.cache.leases.held) > 0
+}
+
+func extentsByFile(rows *wire.Rows) map[lcfs.Ino][]*wire.FileRow {
+	extents := map[lcfs.Ino][]*wire.FileRow{}
+	for _, r := range rows.Extents {
+		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
+	}
+	return extents
+}
+
+// cachePrefetchedExtents caches the extents that match the digest in their file's cached record.
+// They are then as current as that record. A read fetches the others again, and reports any damage.
+func (f *fetcher) cachePrefetchedExtents(files []lcfs.Ino, extents map[lcfs.Ino][]*wire.FileRow) {
 	for _, ino := range files {
 		f.cache.mu.Lock()
-		if n := f.cache.nodes[ino]; n.canPrefetchExtents() && n.Rec.V == versions[ino] {
+		if n := f.cache.nodes[ino]; n.canPrefetchExtents() {
 			l := &windowFetch{ino: ino, fid: n.Rec.FID, changed: map[uint32]*window{}}
 			if l.collectExtents(0, extents[ino], n.key, 0) == nil && l.rows == n.sums.Rows {
 				n.windows.put(0, l.changed[0])

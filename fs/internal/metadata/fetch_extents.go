@@ -231,21 +231,15 @@ func (l *windowFetch) requestWindows(ctx context.Context, windows []*wire.Window
 		beside = l.f.siblingsToPrefetch(l.n)
 		l.f.cache.mu.Unlock()
 	}
-	for _, other := range beside {
-		g.Inodes = append(g.Inodes, uint64(other))
-		g.Windows = append(g.Windows, &wire.WindowRef{Ino: uint64(other)})
-	}
+	g.Windows = append(g.Windows, firstWindowsOf(beside)...)
 	if rows, at, err = l.f.getRows(ctx, g); err != nil {
 		return nil, 0, err
 	}
 	if same, err := l.fetchRemainingExtents(ctx, windows, rows); err != nil || !same {
 		return nil, 0, err
 	}
-	extents := map[lcfs.Ino][]*wire.FileRow{}
-	for _, r := range rows.Extents {
-		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
-	}
-	l.f.cachePrefetchedExtents(beside, rows, extents)
+	extents := extentsByFile(rows)
+	l.f.cachePrefetchedExtents(beside, extents)
 	rows.Extents = extents[l.ino]
 	return rows, at, nil
 }
@@ -269,8 +263,12 @@ func (l *windowFetch) fetchRemainingExtents(ctx context.Context, windows []*wire
 		g := &wire.Get{Inodes: []uint64{uint64(l.ino)},
 			Windows: []*wire.WindowRef{{Ino: uint64(l.ino), Index: windows[0].Index, From: last.Off + 1}}}
 		g.Windows = append(g.Windows, windows[1:]...)
-		next, err := l.f.master.Get(ctx, g)
-		if err != nil || recordVersionIn(next, l.ino) != recordVersionIn(rows, l.ino) {
+		next, at, err := l.f.getRows(ctx, g)
+		if err != nil {
+			return false, err
+		}
+		if recordVersionIn(next, l.ino) != recordVersionIn(rows, l.ino) {
+			_, err = l.refreshRecord(next, at) // shows the operation that another mount writes
 			return false, err
 		}
 		rows.Extents, rows.Chunks = append(rows.Extents, next.Extents...), append(rows.Chunks, next.Chunks...)

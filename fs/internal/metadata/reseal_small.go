@@ -97,10 +97,7 @@ func (f *fetcher) fetchSmallInodeRows(ctx context.Context, inos []lcfs.Ino) erro
 	if err != nil {
 		return err
 	}
-	extents, xattrs := map[lcfs.Ino][]*wire.FileRow{}, map[lcfs.Ino][][]byte{}
-	for _, r := range rows.Extents {
-		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
-	}
+	xattrs := map[lcfs.Ino][][]byte{}
 	for _, b := range rows.Xattrs {
 		if row, err := meta.ParseXattr(b); err == nil {
 			xattrs[row.Ino] = append(xattrs[row.Ino], b)
@@ -110,7 +107,7 @@ func (f *fetcher) fetchSmallInodeRows(ctx context.Context, inos []lcfs.Ino) erro
 	for i, w := range g.Windows {
 		files[i] = lcfs.Ino(w.Ino)
 	}
-	f.cachePrefetchedExtents(files, rows, extents)
+	f.cachePrefetchedExtents(files, extentsByFile(rows))
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	versions := recordVersionsIn(rows)
@@ -132,4 +129,15 @@ func (r *resealer) resealRecord(tx *Tx, n *Node, key *seal.Keys, xattrs map[stri
 	tx.Edit(n).E = r.to
 	n.rekey(key)
 	return nil
+}
+
+// recordVersionsIn returns the versions of all records in an answer.
+func recordVersionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
+	versions := make(map[lcfs.Ino]uint64, len(rows.Inodes))
+	for _, b := range rows.Inodes {
+		if rec, err := meta.ParseInode(b); err == nil {
+			versions[rec.Ino] = rec.V
+		}
+	}
+	return versions
 }

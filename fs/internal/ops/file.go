@@ -126,6 +126,7 @@ func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (in
 		if err != nil || off >= size {
 			return 0, err
 		}
+		prefetchNextFiles(o.db, o.data, f.Ino, off)
 		n, err := o.data.Read(ctx, f.Ino, f.FID, off, dst, size)
 		if lcfs.KindOf(err) != lcfs.NotFound || tries == maxReads {
 			return n, err

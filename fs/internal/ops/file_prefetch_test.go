@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -13,7 +14,9 @@ import (
 
 // A program that reads a directory of small files for the first time causes fewer requests than
 // there are files: to the masters for names and extents, and to the chunkservers for bytes.
-func TestSmallFilesComeTogether(t *testing.T) {
+func TestSmallFilesComeTogether(t *testing.T) { synctest.Test(t, testSmallFilesComeTogether) }
+
+func testSmallFilesComeTogether(t *testing.T) {
 	const files = 1000
 	w := newWorld(t).withData(t)
 	first := w.mount(t, false)
@@ -53,11 +56,12 @@ func TestSmallFilesComeTogether(t *testing.T) {
 			t.Fatalf("%s has %q, want %q", name(i), got[:n], want)
 		}
 		m.Release(a.Ino)
+		synctest.Wait()
 	}
 	if n := asked.Load(); n > files/10 {
 		t.Errorf("%d questions to the masters for %d files", n, files)
 	}
-	if n := w.cluster.Stats.Reads - reads; n > files/10 {
+	if n := w.cluster.Count().Reads - reads; n > files/10 {
 		t.Errorf("%d requests to the chunkservers for %d files", n, files)
 	}
 	if _, err := m.Lookup(bg, dir, "none"); lcfs.KindOf(err) != lcfs.NotFound {

@@ -163,6 +163,7 @@ func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, er
 
 // Next reads the next entries of a directory into w, without "." and "..".
 func (in *inodes) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
+	defer in.db.NoteListing(dir)
 	return in.db.Next(ctx, dir, w)
 }
 

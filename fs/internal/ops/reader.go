@@ -57,6 +57,7 @@ func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, 
 	if err != nil || off >= rec.Size {
 		return 0, err
 	}
+	prefetchNextFiles(r.db, r.data, f.Ino, off)
 	return r.data.Read(ctx, r.key(f.Ino), rec.FID, off, dst, rec.Size)
 }
 

@@ -16,6 +16,7 @@ import (
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/salvage"
+	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -34,6 +35,8 @@ type world struct {
 	root     lcfs.FID
 	cluster  *chunktest.Cluster // nil: files have no bytes, only extents
 	locker   ops.Locker         // nil: nobody locks
+	line     client.Line        // as mounts that come later measure it
+	memory   int64              // for their file data
 }
 
 func newWorld(t testing.TB) *world {
@@ -123,6 +126,8 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 		data.Chunks = chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster},
 			Keys: w.cluster.Keys}
 	}
+	line := w.line
+	data.Line, data.MemoryLimit = func() client.Line { return line }, w.memory
 	m.data = filedata.New(data)
 	m.keeper.Connect(m.names.DB, m.data)
 	m.Volume = ops.New(m.names.DB, m.data, master{w.locker}, written, fragmented, cfg.Losses, cfg.Log)

@@ -61,6 +61,7 @@ type Cluster struct {
 type Stats struct {
 	// Redo, Synced: commits with redo, with receipts
 	Commits, Redo, Synced, Opened, Closed, Reads, Near int
+	ReadBytes                                          int
 }
 
 type chunk struct {
@@ -306,6 +307,7 @@ func (d Data) Read(_ context.Context, row *wire.ChunkRow, off uint32, dst []byte
 	}
 	d.mu.Lock()
 	d.Stats.Reads++
+	d.Stats.ReadBytes += len(dst)
 	found := false
 	ch := d.chunks[lcfs.ChunkID(row.Id)]
 	for _, r := range ch.replicas {

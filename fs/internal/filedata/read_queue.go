@@ -1,0 +1,105 @@
+package filedata
+
+import (
+	"context"
+	"sync"
+
+	"lcfs/pkg/meta"
+)
+
+const (
+	maxSearches = 64      // calls of PrefetchFiles that wait for extents; further ones do nothing
+	maxQueued   = 1 << 15 // segments in the fileQueue; further ones are not prefetched
+)
+
+// fileQueue holds the segments of small files until the line has room for them. It holds no
+// references: the cache may evict a queued segment, and a read may take it.
+type fileQueue struct {
+	mu       sync.Mutex
+	segments []*segment // guarded by mu
+	spans    int        // in flight; guarded by mu
+	bytes    int64      // of these spans; guarded by mu
+}
+
+// Allowance says how much prefetch of small files pays off.
+type Allowance struct {
+	PerRead int64 // bytes that take as long as one more request
+	Rate    int64 // of the line, in bytes per second
+	Cache   int64 // bytes
+}
+
+// Allowance returns false while a prefetch of small files would gain nothing, because reads find
+// their bytes on this machine.
+func (d *Data) Allowance() (Allowance, bool) {
+	l := d.line()
+	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, l.isFar() || !d.readsInline.Load()
+}
+
+// PrefetchFiles calls find in the background, and prefetches the extents that it returns. Each
+// extent has its Origin set. PrefetchFiles does not block.
+func (d *Data) PrefetchFiles(find func(context.Context) []meta.Extent) {
+	select {
+	case d.searches <- struct{}{}:
+	default:
+		return
+	}
+	d.spawn(func() {
+		d.queueExtents(find(d.ctx))
+		<-d.searches
+		d.startQueued()
+	})
+}
+
+func (d *Data) queueExtents(extents []meta.Extent) {
+	var list []*segment
+	for i := range extents {
+		if e := &extents[i]; e.Codec == 0 {
+			list = d.cache.addQueued(list, e)
+		}
+	}
+	sortByPlace(list)
+	q := &d.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.segments = append(q.segments, list[:min(len(list), maxQueued-len(q.segments))]...)
+}
+
+// startQueued starts to load queued segments until the line's window is full.
+func (d *Data) startQueued() {
+	for l := d.line(); d.ctx.Err() == nil; {
+		p := d.queue.takeSpan(d.cache, l)
+		if p == nil {
+			return
+		}
+		d.spawn(func() {
+			d.loadSpan(d.ctx, p, d.prefetches)
+			d.queue.finishSpan(p)
+			d.startQueued()
+		})
+	}
+}
+
+// takeSpan returns the next span, or nil if the queue is empty or the window is full.
+func (q *fileQueue) takeSpan(c *cache, l line) (p span) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.spans >= maxLoads || q.bytes >= min(l.window(), c.limit/4) {
+		return nil
+	}
+	for len(q.segments) > 0 && p.mayAppend(q.segments[0], l.spanGap()) {
+		if s := q.segments[0]; c.takeQueued(s) {
+			p = append(p, s)
+		}
+		q.segments[0], q.segments = nil, q.segments[1:]
+	}
+	if p != nil {
+		q.spans, q.bytes = q.spans+1, q.bytes+p.size()
+	}
+	return p
+}
+
+func (q *fileQueue) finishSpan(p span) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.spans, q.bytes = q.spans-1, q.bytes-p.size()
+}
