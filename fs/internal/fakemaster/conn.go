@@ -281,3 +281,6 @@ func (c *Conn) Restart(error) { c.restarts.Add(1) }
 
 // Restarts returns how often the mount has asked for a new session. Renew begins that session.
 func (c *Conn) Restarts() int { return int(c.restarts.Load()) }
+
+// ReleaseTurn does nothing: this master gives no turns.
+func (*Conn) ReleaseTurn(uint64) {}

@@ -41,6 +41,7 @@ type Master interface {
 	Attend()
 	Do(context.Context, *wire.Command) (*wire.Result, error)
 	Release(...lcfs.Ino)
+	ReleaseTurn(number uint64)
 	Trust() time.Duration
 	Now() time.Time
 	ObserveTime(change int64)
@@ -88,6 +89,7 @@ type DB struct {
 	journal  *journal
 	fetch    *fetcher
 	promises promises
+	tenures  tenures
 	inos     inoRange
 	began    atomic.Uint64 // moment of the last Reset
 }
@@ -212,6 +214,7 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	defer tx.projects.claim.End()
+	defer v.releaseTurn(&tx.contest)
 	v.evictToMemoryLimit()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
@@ -228,7 +231,7 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 		err := runTxOnce(tx, fn)
 		switch {
 		case tx.miss != nil:
-			if err := v.readUnlocked(func() error { return tx.miss(ctx) }); err != nil {
+			if err := v.fetchMissing(ctx, tx); err != nil {
 				return err
 			}
 		case err != nil:
@@ -243,10 +246,12 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			// the cached rows may be old: check on current rows that there is nothing to change
 			tx.begin, tx.strict = v.advanceClock(), true
 		case tx.journaled:
+			v.tenures.journaled++
 			v.journal.recordChange()
 			v.journal.scheduleNextBatch()
 			return nil
 		default:
+			tx.b.tenure = v.tenures.countChange(tx.b, v.fetch.roundTrip())
 			err := v.journal.sendAlone(ctx, tx.b)
 			if err != nil && tx.held != 0 {
 				v.closeHandle(tx.held)
@@ -261,20 +266,6 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	}
 	err := lcfs.Errorf("metadata", lcfs.Corrupt, "the masters' answers do not fit together after %d tries", maxTries)
 	v.endSession(err)
-	return err
-}
-
-// prepareRetry prepares tx for another try after the masters have refused its change, because of
-// old rows or another mount's lease. mu is held, but not while waiting.
-func (v *DB) prepareRetry(ctx context.Context, tx *Tx) (err error) {
-	tx.begin, tx.strict = tx.b.sent, true // the refusal carried the current records
-	if !tx.b.leased {
-		tx.chunksDone = true // chunk lengths take effect despite the conflict
-		if tx.late++; tx.late == 1 {
-			return nil
-		}
-	}
-	tx.begin, err = v.fetch.awaitTurnAndRefetch(ctx, tx.b, tx.late > 1)
 	return err
 }
 

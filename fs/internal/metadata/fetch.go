@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -154,34 +153,4 @@ func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
 	}
 	n.xattrs = all
 	return nil
-}
-
-// awaitTurnAndRefetch waits until no other mount has a lease on the inodes of a refused batch. If
-// many is set, it also waits for this mount's turn among the mounts that want to change them. It
-// then fetches the inodes again, and returns the moment just before the first request. mu is held,
-// but not while waiting.
-func (f *fetcher) awaitTurnAndRefetch(ctx context.Context, b *batch, many bool) (at uint64, err error) {
-	for touched := range slices.Chunk(b.touched, pageSize) {
-		g := &wire.Get{Alone: true, Turn: many}
-		for _, n := range touched {
-			g.Inodes = append(g.Inodes, uint64(n.Rec.Ino))
-		}
-		var rows *wire.Rows
-		var read uint64
-		err := f.cache.readUnlocked(func() (err error) {
-			if rows, read, err = f.getRows(ctx, g); err != nil {
-				return err
-			}
-			f.cache.mu.Lock()
-			defer f.cache.mu.Unlock()
-			return f.cache.installInodes(rows, read, nil)
-		})
-		if err != nil {
-			return 0, err
-		}
-		if at == 0 {
-			at = read
-		}
-	}
-	return at, nil
 }

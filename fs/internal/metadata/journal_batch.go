@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"bytes"
+	"time"
 
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -54,10 +55,11 @@ type batch struct {
 	answered func(error)
 	err      error // valid after done
 	alone    bool
+	tenure   time.Duration // to ask for; see tenures
 	// undone is set once the batch has been added to journal.undone.
 	undone bool
-	// leased says that nothing of the batch took effect, because another mount had a lease on its
-	// inodes. Valid after done.
+	// leased says that nothing of the batch took effect, because another mount had a lease or a
+	// turn on its inodes. Valid after done.
 	leased bool
 
 	// For the next process; see inherit_records.go.
@@ -148,7 +150,7 @@ func (b *batch) maxCommandBytes() int {
 // touches. It is called once, when the command's sequence number is known. mu is held.
 func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
-	cmd := &wire.Command{}
+	cmd := &wire.Command{TenureMillis: uint32(b.tenure.Milliseconds())}
 	skipped := b.shortLivedInodes(known)
 	buf := make([]byte, 0, 256)
 	for _, n := range b.touched {

@@ -26,14 +26,15 @@ type Tx struct {
 	floor      uint64 // records read before this moment are not trusted
 	b          *batch
 	journaled  bool // b is the journal's batch: write leases must cover all inodes that the Tx uses
+	unleased   bool // the Tx uses an inode without a write lease, and so bypasses the journal
 	wrote      bool
 	chunksDone bool
-	late       int                         // how often another mount changed the same inodes first
 	held       lcfs.Ino                    // the inode passed to Hold, or 0
 	used       int                         // number of inodes that Inode has returned
 	kernel     time.Duration               // how long the kernel may cache all of these inodes
 	miss       func(context.Context) error // fetches the missing row, or waits for it
 	projects   projectWork
+	contest    contest
 
 	heldForKernel lcfs.Ino // the inode to which this run has given a kernelHold, or 0
 }
@@ -52,7 +53,7 @@ func (tx *Tx) beginAttempt() {
 		return
 	}
 	defer func() { v.journal.draft.begin(tx.journaled && v.journal.shared != nil) }()
-	if len(v.leases.held) > 0 && !tx.alone && !v.journal.full {
+	if len(v.leases.held) > 0 && !tx.alone && !tx.unleased && !v.journal.full {
 		if v.journal.next == nil {
 			v.journal.next = newBatch()
 		}
@@ -118,7 +119,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 		return nil, p.restartTxWhenOver(tx)
 	}
 	if tx.journaled && n != nil && !n.gone && !tx.v.leases.hasWriteLease(n) {
-		tx.alone = true
+		tx.unleased = true
 		return nil, tx.requestFetch(func(context.Context) error { return nil })
 	}
 	if !tx.isCurrent(n) {
@@ -127,6 +128,9 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n.used = true
 	if n.gone || !tx.v.opens.handlesStayValid(n) || tx.writes && n.Rec.Nlink == 0 && !tx.v.opens.preventsFreeing(ino) {
 		return nil, &lcfs.Error{Op: "find", Kind: lcfs.Stale, Ino: ino}
+	}
+	if tx.contest.fetches >= unwatchedFetches && !tx.v.leases.hasAnyLease(n) {
+		tx.contest.watchInode(n)
 	}
 	tx.noteKernelTrust(n)
 	return n, nil

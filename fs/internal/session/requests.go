@@ -80,6 +80,13 @@ func (cs *calls) Release(inos ...lcfs.Ino) {
 	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: InosOnWire(inos)}}}})
 }
 
+// ReleaseTurn tells the leader that the mount no longer needs a wire.FirmTurn. It does not wait.
+func (cs *calls) ReleaseTurn(number uint64) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Turn: number}}}})
+}
+
 // InosOnWire turns inode numbers into their form on the wire.
 func InosOnWire(inos []lcfs.Ino) []uint64 {
 	out := make([]uint64, len(inos))

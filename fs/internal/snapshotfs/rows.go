@@ -39,6 +39,8 @@ func (rowSource) Do(context.Context, *wire.Command) (*wire.Result, error) { retu
 
 func (rowSource) Release(...lcfs.Ino) {}
 
+func (rowSource) ReleaseTurn(uint64) {}
+
 // Trust never runs out, because a snapshot never changes.
 func (rowSource) Trust() time.Duration { return time.Hour }
 

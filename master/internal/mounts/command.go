@@ -26,7 +26,7 @@ type proposal struct {
 	command *wire.Command
 	commit  *meta.Commit        // nil unless the command is a commit
 	access  *sessions.Access    // set for a commit that was proposed
-	leased  bool                // the commit was refused because of other sessions' leases
+	leased  bool                // the commit was refused because of other sessions' leases or turns
 	wait    func() (any, error) // returns the result from consensus; call it once
 }
 
@@ -102,7 +102,7 @@ func (q *commandPipeline) submit(p *proposal) {
 		err = lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' state is full")
 	}
 	if err == nil && p.commit != nil {
-		p.access, _ = q.t.beginCommitAccess(true, leaseDirsOf(p.commit), inosFromWire(p.command.Keep))
+		p.access = q.t.beginCommitAccess(p.commit, p.command)
 		if p.access == nil && !q.wasApplied(p.command.Seq) {
 			p.leased = true
 			err = lcfs.Errorf("commit", lcfs.Conflict, "another mount may hold a lease on files or directories that the commit changes")
@@ -312,9 +312,6 @@ func (q *commandPipeline) awaitAndSendResult(p *proposal) {
 	q.t.sendAfterKeyring(q.buildResultMessage(p, r))
 	if p.access != nil {
 		q.t.endAccess(p.access, r.Kind == 0)
-	}
-	if p.commit != nil && r.Kind == 0 {
-		q.t.all.turns.passTurns(p.commit)
 	}
 	q.t.finishRequest()
 	q.followUpResult(p, r)

@@ -4,7 +4,7 @@
 // A mount says hello (stream_hello.go). On the same stream (stream.go) it then reads rows (get.go),
 // sends commands (command.go) and takes locks (lock.go). Package sessions decides which mount gets
 // which lease; lease.go tells the mounts. Mounts that change the same inodes take turns
-// (changequeues.go). All messages to a mount pass through one queue (stream_outbox.go). The log
+// (turns.go). All messages to a mount pass through one queue (stream_outbox.go). The log
 // stores the leases and locks of silent mounts (session_sleep.go). The keyring says which member a
 // session belongs to and which members were removed (keyring.go, keyring_lastmounts.go);
 // keyring_renewal.go tracks how far the mounts are with resealing under the newest key. This

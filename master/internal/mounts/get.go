@@ -85,7 +85,8 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		return gate
 	}
 	var gate <-chan struct{}
-	if !g.Turn {
+	turn := t.turnRequestOf(g)
+	if turn == nil {
 		if gate = answer(); gate == nil {
 			return
 		}
@@ -101,11 +102,11 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	t.term.Streams.Go(func() {
 		defer t.gets.Add(-1)
 		defer t.delayed.release(n)
-		if g.Turn {
-			t.all.turns.awaitTurn(t.ctx, inosFromWire(g.Inodes))
-			gate = answer()
+		if turn != nil {
+			t.answerInTurn(id, g, turn, answer)
+		} else {
+			t.retryGetAfterGate(id, g, gate, answer)
 		}
-		t.retryGetAfterGate(id, g, gate, answer)
 	})
 }
 

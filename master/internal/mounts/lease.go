@@ -12,12 +12,24 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// sendLeaseActions sends lease decisions to mounts. The caller holds all.mu, so a recall cannot
-// overtake its grant.
+// sendLeaseActions sends lease decisions to mounts, and decisions on turns to their requests. The
+// caller holds all.mu, so a recall cannot overtake its grant.
 func (all *Mounts) sendLeaseActions(actions []sessions.Action) {
 	for _, a := range actions {
+		if a.Kind == sessions.Grant && a.Length > 0 {
+			time.AfterFunc(a.Length, func() { // the tenure is over
+				all.mu.Lock()
+				defer all.mu.Unlock()
+				all.openGate()
+			})
+		}
 		t := all.byID[a.SID]
 		switch {
+		case a.Kind == sessions.BeginTurn:
+			all.turns[a.Turn] <- a.Length
+		case a.Kind == sessions.TurnOver:
+			close(all.turns[a.Turn])
+			delete(all.turns, a.Turn)
 		case t == nil:
 		case a.Kind == sessions.Grant && a.Number != 0: // a number marks the lease on the whole volume
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number}}})
@@ -137,7 +149,7 @@ func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sess
 	}
 	begin := table.BeginAccess
 	if g.Upkeep {
-		if slices.ContainsFunc(dirs, func(dir lcfs.Ino) bool { return table.Sleeps(now, dir) }) {
+		if t.all.hasSleepingWriter(now, dirs) {
 			return nil, nil
 		}
 		begin = table.BeginPatientAccess
@@ -150,19 +162,26 @@ func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sess
 	return access, t.all.gate
 }
 
-// beginCommitAccess is like beginGetAccess, for a commit. made are the directories that it creates.
-// Its recalls have no deadline: the mount follows a refused commit with a Get, which says whether a
-// program waits.
-func (t *mountStream) beginCommitAccess(write bool,
-	dirs, made []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
+// hasSleepingWriter reports whether a silent session has a write lease on one of dirs. The caller
+// holds all.mu.
+func (all *Mounts) hasSleepingWriter(now time.Time, dirs []lcfs.Ino) bool {
+	return slices.ContainsFunc(dirs, func(dir lcfs.Ino) bool { return all.table.Sleeps(now, dir) })
+}
+
+// beginCommitAccess begins the access of a commit. It returns nil if a lease or a turn of another
+// session is in the way. Its recalls have no deadline: the mount follows a refused commit with a
+// Get, which says whether a program waits.
+func (t *mountStream) beginCommitAccess(c *meta.Commit, command *wire.Command) *sessions.Access {
+	dirs, made := leaseDirsOf(c), inosFromWire(command.Keep)
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	access, actions := t.all.table.BeginPatientAccess(time.Now(), t.sid, write, dirs)
+	access, actions := t.all.table.BeginCommit(time.Now(), t.sid, command.Seq, c, dirs)
 	t.all.sendLeaseActions(actions)
 	if access != nil {
+		access.AskForTenure(time.Duration(command.TenureMillis) * time.Millisecond)
 		t.all.table.GrantNewDirs(t.sid, made)
 	}
-	return access, t.all.gate
+	return access
 }
 
 // endAccess ends an access that beginCommitAccess began. done says whether the request took effect.

@@ -92,7 +92,6 @@ type Mounts struct {
 	renewal renewalProgress
 	flushes atomic.Uint64 // number of the last Flush
 	changes atomic.Uint64
-	turns   changeQueues
 	hellos  chan func() // work for handleHellos
 	beats   workQueue[pendingKeepAlive]
 	begun   workQueue[state.Session]
@@ -102,6 +101,7 @@ type Mounts struct {
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
 	opens   *sessions.Opens
+	turns   map[*sessions.Turn]chan<- time.Duration // see queueTurn
 	locks   *locks.Table
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
@@ -129,7 +129,7 @@ func New(c Config) (*Mounts, error) {
 		versions: map[lcfs.SessionID]string{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
 		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
-		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		gate: make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerKeepAlives
 	all.begun.run, all.begun.work = all.term.Go, all.endReplacedSessions
 	if err := all.readKeyring(); err != nil {
@@ -208,8 +208,7 @@ func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 	actions := all.table.Decide(time.Now())
 	all.sendLeaseActions(actions)
 	if all.table.Retry() {
-		close(all.gate)
-		all.gate = make(chan struct{})
+		all.openGate()
 	}
 	all.mu.Unlock()
 	for _, a := range actions {
@@ -220,6 +219,12 @@ func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 			all.term.Go(func() { all.writeSleepNote(a.SID) })
 		}
 	}
+}
+
+// openGate has the waiting requests try again. The caller holds all.mu.
+func (all *Mounts) openGate() {
+	close(all.gate)
+	all.gate = make(chan struct{})
 }
 
 // End ends a session in the log without its mount's consent.

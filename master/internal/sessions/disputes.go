@@ -23,6 +23,8 @@ type dispute struct {
 	until  time.Time
 	length time.Duration
 	but    lcfs.SessionID
+
+	nextTenure time.Time // no tenure begins before this time
 }
 
 // isForgotten reports whether d is forgotten, so that the directory's next dispute starts at
@@ -59,7 +61,9 @@ func (all *disputes) lastAbout(now time.Time, ino lcfs.Ino) (d dispute, ok bool)
 // pruneOld deletes old disputes whenever the map has doubled, so the cost per dispute is constant.
 func (all *disputes) pruneOld(now time.Time) {
 	if len(all.of) >= all.many {
-		maps.DeleteFunc(all.of, func(_ lcfs.Ino, d dispute) bool { return d.isForgotten(now) })
+		maps.DeleteFunc(all.of, func(_ lcfs.Ino, d dispute) bool {
+			return d.isForgotten(now) && now.After(d.nextTenure)
+		})
 		all.many = 2*len(all.of) + 64
 	}
 }

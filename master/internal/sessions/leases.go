@@ -18,17 +18,20 @@ const (
 type directory struct {
 	holders []leaseHolder // one writer, or any number of readers
 	uses    []dirUse
+	turns   []*Turn // each has a use, too
 }
 
 type leaseHolder struct {
 	sid      lcfs.SessionID
 	write    bool
 	recalled bool
+	tenure   time.Time // no request recalls the lease before this time; zero if it came without a tenure
 }
 
 type dirUse struct {
-	sid   lcfs.SessionID
-	write bool
+	sid    lcfs.SessionID
+	write  bool
+	commit *pendingCommit // nil for other requests
 }
 
 // Access is a request under way that reads or changes inodes which the leases on some directories
@@ -38,6 +41,9 @@ type Access struct {
 	write bool
 	alone bool
 	dirs  []lcfs.Ino
+
+	commit *pendingCommit
+	tenure time.Duration // see AskForTenure
 }
 
 // Alone reports whether the session held the volume lease when the access began, so that no other
@@ -57,13 +63,13 @@ type Lease struct {
 // Access with EndAccess. The Access is nil if other sessions must first return leases or report
 // them; the caller may then try again after each change of the table.
 func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
-	return t.tryAccess(now, dirUse{sid, write}, dirs, false)
+	return t.tryAccess(now, dirUse{sid: sid, write: write}, dirs, false)
 }
 
 // BeginPatientAccess is BeginAccess for a request that no program waits for. The write leases that
 // it recalls have no deadline, so it costs no holder its session.
 func (t *Table) BeginPatientAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
-	return t.tryAccess(now, dirUse{sid, write}, dirs, true)
+	return t.tryAccess(now, dirUse{sid: sid, write: write}, dirs, true)
 }
 
 func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool) (*Access, []Action) {
@@ -78,14 +84,14 @@ func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool
 	if !free {
 		return nil, recalls
 	}
-	v := &Access{sid: sid, write: write, alone: t.alone == sid, dirs: dirs}
+	v := &Access{sid: sid, write: write, alone: t.alone == sid, dirs: dirs, commit: u.commit}
 	for _, ino := range dirs {
 		d := t.dirs[ino]
 		if d == nil {
 			d = &directory{}
 			t.dirs[ino] = d
 		}
-		d.uses = append(d.uses, dirUse{sid, write})
+		d.uses = append(d.uses, u)
 	}
 	return v, nil
 }
@@ -117,11 +123,14 @@ func (t *Table) recallConflicting(now time.Time, sid lcfs.SessionID, write bool,
 			}
 			free = false
 			if !h.recalled {
+				if now.Before(h.tenure) {
+					continue
+				}
 				t.disputes.begin(now, ino, sid)
 				recalls = t.recallLease(recalls, now, ino, h, patient)
-				if t.sessions[h.sid].noteRecallInBurst(now) {
-					// this session is walking a tree that the holder has made
-					recalls = t.recallLeases(recalls, now, h.sid, 0, patient)
+				if h.tenure.IsZero() && t.sessions[h.sid].noteRecallInBurst(now) {
+					// this session is walking a tree that the holder has made, or has read
+					recalls = t.recallLeases(recalls, now, h.sid, leaseChoice{onlyRead: !h.write}, patient)
 				}
 			} else if s := t.sessions[h.sid]; !patient && !s.hasRecallDeadline(ino) {
 				// the deadline begins now; a second recall could cross the return
@@ -148,7 +157,7 @@ func (t *Table) recallLease(actions []Action, now time.Time, ino lcfs.Ino, h *le
 		return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}, Number: t.number})
 	}
 	for i := range actions {
-		if actions[i].SID == h.sid {
+		if actions[i].Kind == Recall && actions[i].SID == h.sid {
 			actions[i].Dirs = append(actions[i].Dirs, ino)
 			return actions
 		}
@@ -175,26 +184,20 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
 	for _, ino := range v.dirs {
 		d := t.dirs[ino]
-		i := slices.Index(d.uses, dirUse{v.sid, v.write})
+		i := slices.Index(d.uses, dirUse{v.sid, v.write, v.commit})
 		d.uses = slices.Delete(d.uses, i, i+1)
 	}
-	s := t.sessions[v.sid]
-	// a silent session gets nothing: its sleep note must list all that it has
-	awake := s != nil && now.Sub(s.heard) < SilentLimit
-	gift := Action{Kind: Grant, SID: v.sid, Write: v.write}
+	if done {
+		actions = t.GiveLeases(now, v, open)
+	}
 	for _, ino := range v.dirs {
-		if done && awake && s.gifts && !v.alone && t.alone == (lcfs.SessionID{}) && t.canGrantLease(now, ino, v) &&
-			(!v.write || t.mayGetWriteLease(s) && !open(ino, v.sid)) {
-			t.grantLease(ino, v.sid, v.write)
-			gift.Dirs = append(gift.Dirs, ino)
-		}
 		t.forgetDirIfUnused(ino)
 	}
-	if len(gift.Dirs) > 0 {
-		actions = append(actions, gift)
+	if v.commit != nil {
+		actions = append(actions, t.passTurns(now, v, done)...)
 	}
-	if s != nil && len(s.leases)-len(s.recalled) > maxLeases {
-		actions = t.recallLeases(actions, now, v.sid, maxLeases/2, false)
+	if s := t.sessions[v.sid]; s != nil && len(s.leases)-len(s.recalled) > maxLeases {
+		actions = t.recallLeases(actions, now, v.sid, leaseChoice{spare: maxLeases / 2}, false)
 	}
 	return actions
 }
@@ -202,7 +205,7 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 // canGrantLease reports whether the session of an access may get a lease of the same mode on a
 // directory, and does not have it yet.
 func (t *Table) canGrantLease(now time.Time, ino lcfs.Ino, v *Access) bool {
-	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid {
+	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid && !t.earnsTenure(now, ino, v) {
 		return false
 	}
 	d := t.dirs[ino]
@@ -280,18 +283,25 @@ func (s *session) noteRecallInBurst(now time.Time) bool {
 
 // RecallAll recalls all leases of a session that has just said hello.
 func (t *Table) RecallAll(now time.Time, sid lcfs.SessionID) []Action {
-	return t.recallLeases(nil, now, sid, 0, false)
+	return t.recallLeases(nil, now, sid, leaseChoice{}, false)
 }
 
-// recallLeases recalls a session's leases; but is the number of leases to spare.
-func (t *Table) recallLeases(actions []Action, now time.Time, sid lcfs.SessionID, but int, patient bool) []Action {
+// leaseChoice selects leases of a session; the zero value selects all.
+type leaseChoice struct {
+	onlyRead bool
+	spare    int // number of leases to leave out
+}
+
+// recallLeases recalls a session's leases.
+func (t *Table) recallLeases(actions []Action, now time.Time, sid lcfs.SessionID, which leaseChoice,
+	patient bool) []Action {
 	for ino := range t.sessions[sid].leases {
 		d := t.dirs[ino]
 		i := slices.IndexFunc(d.holders, func(h leaseHolder) bool { return h.sid == sid })
 		switch h := &d.holders[i]; {
-		case h.recalled:
-		case but > 0:
-			but--
+		case h.recalled || h.write && which.onlyRead:
+		case which.spare > 0:
+			which.spare--
 		default:
 			actions = t.recallLease(actions, now, ino, h, patient)
 		}

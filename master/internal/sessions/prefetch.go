@@ -23,13 +23,16 @@ func (t *Table) GiveLeases(now time.Time, v *Access, open func(lcfs.Ino, lcfs.Se
 	for _, ino := range v.dirs {
 		if t.canGrantLease(now, ino, v) && (!v.write || t.mayGetWriteLease(t.sessions[v.sid]) && !open(ino, v.sid)) {
 			t.grantLease(ino, v.sid, v.write)
+			if t.earnsTenure(now, ino, v) {
+				t.beginTenure(now, ino, v.tenure)
+			}
 			given = append(given, ino)
 		}
 	}
 	if len(given) == 0 {
 		return nil
 	}
-	return []Action{{Kind: Grant, SID: v.sid, Dirs: given, Write: v.write}}
+	return []Action{{Kind: Grant, SID: v.sid, Dirs: given, Write: v.write, Length: v.tenure}}
 }
 
 // acceptsGifts reports whether a session may get leases on directories. A silent session gets none:

@@ -21,10 +21,12 @@ type ActionKind uint8
 
 // The kinds of actions.
 const (
-	Grant  ActionKind = iota + 1 // tell the session that it has leases
-	Recall                       // ask the session to return leases
-	End                          // end the session in the log, then call ForgetSession
-	Sleep                        // write the result of BeginSleep to the log, then call FinishSleep
+	Grant     ActionKind = iota + 1 // tell the session that it has leases
+	Recall                          // ask the session to return leases
+	End                             // end the session in the log, then call ForgetSession
+	Sleep                           // write the result of BeginSleep to the log, then call FinishSleep
+	BeginTurn                       // answer the request of the turn, and call EndTurn after Length
+	TurnOver                        // forget the turn
 )
 
 // Action is one decision of the table. The table issues each action once; it repeats only End and
@@ -32,10 +34,12 @@ const (
 type Action struct {
 	Kind   ActionKind
 	SID    lcfs.SessionID
-	Dirs   []lcfs.Ino // of Grant and Recall
-	Write  bool       // of Grant
-	Number uint64     // of the lease, if Dirs is lcfs.WholeVolume
-	Why    string     // of End, for the log
+	Dirs   []lcfs.Ino    // of Grant and Recall
+	Write  bool          // of Grant
+	Number uint64        // of the lease, if Dirs is lcfs.WholeVolume
+	Why    string        // of End, for the log
+	Turn   *Turn         // of BeginTurn and TurnOver
+	Length time.Duration // of a turn, or of the tenure of a Grant
 }
 
 type session struct {
@@ -46,6 +50,7 @@ type session struct {
 	locked time.Time // when a lock was last wanted that the session has, or may have
 	ending time.Time // time of the last End action; zero if there was none
 	sleepState
+	turnState
 	totalsEntry
 
 	gifts    bool // the mount accepts directory leases
@@ -86,6 +91,7 @@ type Table struct {
 
 	dirs     map[lcfs.Ino]*directory
 	disputes disputes
+	tickets  uint64 // the last ticket of a turn
 
 	alone   lcfs.SessionID // the holder of the volume lease; zero if none
 	number  uint64         // of that lease

@@ -1,0 +1,129 @@
+package metadata
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	// A mount with at least this round trip loses nearly every race, and asks for firm turns at
+	// once.
+	farRoundTrip = 5 * time.Millisecond
+	// A nearer mount loses for this long first. Each change of hands makes a mount fetch its rows
+	// again, so mounts get more done in streaks than in strict alternation.
+	patience = 100 * time.Millisecond
+
+	// The first firm turn of a Tx may last turnSlack and turnRoundTrips.
+	turnSlack      = 250 * time.Millisecond
+	turnRoundTrips = 6
+	maxDoublings   = 5 // of that length; the leader allows no more
+
+	unwatchedFetches = 2 // a Tx watches its inodes only after this many fetches; most need fewer
+)
+
+// contest records how a Tx has fared against the changes of other mounts.
+type contest struct {
+	conflicts int       // commits that were refused for old rows
+	since     time.Time // of the first loss
+	firmTurns int       // number of firm turns so far
+	turn      uint64    // the number of the firm turn that the Tx may still hold, or 0
+
+	fetches  int
+	watched  map[lcfs.Ino]uint64 // Node.kept of the inodes that the Tx has used without a lease
+	outdated []uint64            // the watched inodes that have changed, once for each change
+}
+
+// prepareRetry prepares tx for another try after the masters have refused its change, because of
+// old rows or another mount's lease or turn. mu is held, but not while waiting.
+func (v *DB) prepareRetry(ctx context.Context, tx *Tx) (err error) {
+	c := &tx.contest
+	tx.begin, tx.strict = tx.b.sent, true // the refusal carried the current records
+	c.stopWatching()
+	if !tx.b.leased {
+		tx.chunksDone = true // chunk lengths take effect despite the conflict
+		c.conflicts++
+	}
+	g := &wire.Get{Alone: true, Turn: c.conflicts > 1, Firm: v.nextFirmTurn(c)}
+	if !tx.b.leased && !g.Turn && g.Firm == nil {
+		return nil
+	}
+	for _, n := range tx.b.touched {
+		g.Inodes = append(g.Inodes, uint64(n.Rec.Ino))
+	}
+	tx.unleased = false // the answer may bring write leases
+	tx.begin, err = v.refetchInTurn(ctx, g)
+	return err
+}
+
+// fetchMissing fetches the row that tx lacks. A fetch may bring a newer record, which drops the
+// rows of the previous fetch. If that keeps happening, fetchMissing gets a firm turn instead. mu is
+// held, but not while waiting.
+func (v *DB) fetchMissing(ctx context.Context, tx *Tx) error {
+	c := &tx.contest
+	if len(c.outdated) > 1 {
+		if firm := v.nextFirmTurn(c); firm != nil {
+			g := &wire.Get{Inodes: c.outdated, Alone: tx.writes, Firm: firm}
+			c.stopWatching()
+			_, err := v.refetchInTurn(ctx, g)
+			return err
+		}
+	}
+	c.fetches++
+	return v.readUnlocked(func() error { return tx.miss(ctx) })
+}
+
+// watchInode notes whether another mount has changed n since the previous run of the Tx.
+func (c *contest) watchInode(n *Node) {
+	if c.watched == nil {
+		c.watched = map[lcfs.Ino]uint64{}
+	}
+	if kept, ok := c.watched[n.Rec.Ino]; ok && kept != n.kept && len(c.outdated) < pageSize {
+		c.outdated = append(c.outdated, uint64(n.Rec.Ino))
+	}
+	c.watched[n.Rec.Ino] = n.kept
+}
+
+func (c *contest) stopWatching() { c.fetches, c.watched, c.outdated = 0, nil, nil }
+
+// nextFirmTurn returns the firm turn to ask for after a loss, or nil if it is too early for one. A
+// Tx that has lost despite a firm turn needed more time or other inodes, and asks for both.
+func (v *DB) nextFirmTurn(c *contest) *wire.FirmTurn {
+	if c.since.IsZero() {
+		c.since = time.Now()
+	}
+	roundTrip := v.fetch.roundTrip()
+	if roundTrip < farRoundTrip && time.Since(c.since) < patience {
+		return nil
+	}
+	v.releaseTurn(c)
+	length := (turnSlack + turnRoundTrips*roundTrip) << min(c.firmTurns, maxDoublings)
+	c.turn = v.advanceClock()
+	c.firmTurns++
+	return &wire.FirmTurn{Number: c.turn, Millis: uint32(length.Milliseconds()), Wide: c.firmTurns > 1}
+}
+
+// refetchInTurn fetches inodes with a request that waits for leases or a turn. It returns the
+// moment just before the request. mu is held, but not while waiting.
+func (v *DB) refetchInTurn(ctx context.Context, g *wire.Get) (at uint64, err error) {
+	err = v.readUnlocked(func() (err error) {
+		var rows *wire.Rows
+		if rows, at, err = v.fetch.getRows(ctx, g); err != nil {
+			return err
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		return v.installInodes(rows, at, nil)
+	})
+	return at, err
+}
+
+// releaseTurn gives up the firm turn of a Tx, which may have ended without a commit.
+func (v *DB) releaseTurn(c *contest) {
+	if c.turn != 0 {
+		v.master.ReleaseTurn(c.turn)
+		c.turn = 0
+	}
+}

@@ -1,0 +1,219 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+const farRoundTrip = 40 * time.Millisecond
+
+// rival is a mount that has the file a/file open, so that no other mount gets a write lease on a.
+type rival struct {
+	*mount
+	a, b           lcfs.Ino
+	file, appender fs.File
+	serial         int
+}
+
+// withRivals runs a test with a near mount and a far one.
+func withRivals(t *testing.T, test func(s *simulation, near, far *rival)) {
+	disk := newDisk(t)
+	inVirtualTime(t, func(t *testing.T) {
+		s := newSimulation(newCluster(t, disk, 1, 1, 1, 1), 1, 0)
+		near, far := newRival(s, "10.0.3.1", 2*time.Millisecond), newRival(s, "10.0.3.2", farRoundTrip)
+		test(s, near, far)
+		for _, m := range s.mounts {
+			if m.canFlush() {
+				must(t, m.volume.Close(bg))
+			}
+		}
+		s.stop()
+	})
+}
+
+func newRival(s *simulation, ip string, roundTrip time.Duration) *rival {
+	s.net.changeLinks(func() { s.net.slow[ip] = roundTrip / 2 })
+	m, err := s.mountAt(ip)
+	must(s.T, err)
+	r := &rival{mount: m}
+	for name, ino := range map[string]*lcfs.Ino{"a": &r.a, "b": &r.b} {
+		if *ino, _, err = m.resolvePath(name); err != nil {
+			*ino, err = m.createInode(name, meta.TypeDir|0o755)
+		}
+		must(s.T, err)
+	}
+	for appends, open := range map[bool]*fs.File{false: &r.file, true: &r.appender} {
+		f, err := m.open("a/file", true, appends)
+		must(s.T, err)
+		*open = f.(*file).open
+	}
+	return r
+}
+
+func (r *rival) newName() string {
+	r.serial++
+	return fmt.Sprint(r.ip, "-", r.serial)
+}
+
+func (r *rival) createNamed(dir lcfs.Ino, name string) error {
+	_, err := r.files.Create(r.ctx, dir, name, meta.TypeFile|0o644, 0, fs.Caller{})
+	return err
+}
+
+func (r *rival) create() error { return r.createNamed(r.a, r.newName()) }
+
+func (r *rival) createAndMove(from, to lcfs.Ino) error {
+	name := r.newName()
+	return errors.Join(r.createNamed(from, name), r.files.Rename(r.ctx, from, name, to, name, 0))
+}
+
+func (r *rival) append() error { return r.files.Write(r.ctx, r.appender, 0, []byte("line\n")) }
+
+// overwrite changes two windows of the file.
+func (r *rival) overwrite() error {
+	return errors.Join(r.files.Write(r.ctx, r.file, 2*lcfs.WindowSize-1, []byte("ab")),
+		r.files.FsyncFile(r.ctx, r.file))
+}
+
+func (r *rival) setXattr() error {
+	return r.files.SetXattr(r.ctx, r.file.Ino, "user.by", []byte(r.newName()), 0)
+}
+
+// keepBusy repeats work until stop is called, or for 100 far round trips. stop returns the time
+// that the slowest call took.
+func (r *rival) keepBusy(s *simulation, work func(*rival) error) (stop func() time.Duration) {
+	ctx, cancel := context.WithTimeout(bg, 100*farRoundTrip)
+	var busy sync.WaitGroup
+	var slowest time.Duration
+	must(s.T, work(r))
+	busy.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(farRoundTrip / 8) {
+			began := time.Now()
+			if err := work(r); err != nil {
+				s.Errorf("%s: %v", r.ip, err)
+			}
+			slowest = max(slowest, time.Since(began))
+		}
+	})
+	return func() time.Duration {
+		cancel()
+		busy.Wait()
+		return slowest
+	}
+}
+
+// disputeDir has two mounts take a directory from one another, until the leader gives no lease on
+// it for many seconds.
+func disputeDir(s *simulation, dir lcfs.Ino, reader, writer *rival) {
+	time.Sleep(time.Minute) // the leader forgets earlier disputes
+	for i := range 6 {
+		time.Sleep(300 * time.Millisecond << i)
+		_, _, err := reader.files.List(bg, dir)
+		must(s.T, errors.Join(err, writer.createNamed(dir, writer.newName())))
+	}
+}
+
+// TestTurns has a far mount use inodes that a near mount changes without a break.
+func TestTurns(t *testing.T) {
+	withRivals(t, func(s *simulation, near, far *rival) {
+		for _, c := range []struct {
+			name      string
+			near, far func(*rival) error
+		}{
+			{"create", (*rival).create, (*rival).create},
+			{"rename", func(r *rival) error { return r.createAndMove(r.b, r.a) },
+				func(r *rival) error { return r.createAndMove(r.a, r.b) }},
+			{"append", (*rival).append, (*rival).append},
+			{"link", (*rival).append, func(r *rival) error {
+				_, err := r.files.Link(r.ctx, r.file.Ino, r.b, r.newName())
+				return err
+			}},
+			{"truncate", (*rival).append, func(r *rival) error {
+				_, err := r.files.SetAttr(r.ctx, r.file.Ino, fs.Change{Size: new(int64)})
+				return err
+			}},
+			{"setxattr", (*rival).setXattr, (*rival).setXattr},
+			{"fsync", (*rival).overwrite, (*rival).overwrite},
+			{"read", (*rival).overwrite, func(r *rival) error {
+				_, err := r.files.Read(r.ctx, r.appender, 2*lcfs.WindowSize-1, make([]byte, 2))
+				return err
+			}},
+		} {
+			stop := near.keepBusy(s, c.near)
+			began := time.Now()
+			must(s.T, c.far(far))
+			took := time.Since(began)
+			waited := stop()
+			s.Logf("%s takes %d round trips, and the near mount waits for %d", c.name, took/farRoundTrip,
+				waited/farRoundTrip)
+			if max(took, waited) > 50*farRoundTrip { // a lost packet costs 5
+				s.Errorf("%s starves", c.name)
+			}
+		}
+	})
+}
+
+// TestDeathInTurn has a far mount lose its power during its turn. The near mount waits for the end
+// of the turn, not for that of the session.
+func TestDeathInTurn(t *testing.T) {
+	withRivals(t, func(s *simulation, near, far *rival) {
+		var working sync.WaitGroup
+		defer working.Wait()
+		disputeDir(s, far.a, far, near)
+		working.Go(func() {
+			for far.setXattr() == nil {
+			}
+		})
+		for range 1000 {
+			began := time.Now()
+			blocked := time.AfterFunc(farRoundTrip/2, func() { far.kill(true) })
+			must(s.T, near.setXattr())
+			if !blocked.Stop() {
+				s.Logf("the near mount waits for %v", time.Since(began))
+				if time.Since(began) > 5*time.Second {
+					s.Error("the turn does not end")
+				}
+				return
+			}
+		}
+		far.kill(true)
+		s.Error("the far mount gets no turn")
+	})
+}
+
+// TestTenure has two far mounts create files in one directory. Without leases, a file costs three
+// round trips or more.
+func TestTenure(t *testing.T) {
+	withRivals(t, func(s *simulation, _, far *rival) {
+		const files = 100
+		rivals := []*rival{far, newRival(s, "10.0.3.3", farRoundTrip)}
+		disputeDir(s, far.b, rivals[0], rivals[1])
+		began := time.Now()
+		var working sync.WaitGroup
+		for _, r := range rivals {
+			working.Go(func() {
+				for range files {
+					time.Sleep(time.Millisecond)
+					_, f, err := r.files.CreateFile(bg, r.b, r.newName(), meta.TypeFile|0o644, fs.Caller{}, false)
+					if err = errors.Join(err, r.files.Write(bg, f, 0, []byte("x")), r.files.FlushFile(bg, f)); err != nil {
+						s.Error(err)
+					}
+					r.files.Release(f.Ino)
+				}
+			})
+		}
+		working.Wait()
+		rounds := int(time.Since(began) / farRoundTrip)
+		if s.Logf("%d round trips", rounds); rounds > 2*files {
+			s.Error("the mounts get no leases")
+		}
+	})
+}
