@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/handover"
+	"lcfs/pkg/client"
 	"lcfs/pkg/tally"
 )
 
@@ -17,6 +18,7 @@ type Metrics struct {
 	tally                         *tally.Metrics
 	connected, unwritten, cache   *prometheus.Desc
 	waiting                       *prometheus.Desc
+	roundTrip, rate               *prometheus.Desc
 	takeovers, takenOver, crashed *prometheus.Desc
 
 	mu         sync.Mutex
@@ -38,6 +40,8 @@ func NewMetrics() *Metrics {
 		unwritten: metric("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
 		cache:     metric("cache_bytes", "Memory for what was read, beside the kernel's page cache."),
 		waiting:   metric("waiting_bytes", "Memory of the kernel's requests that wait. At its limit, all calls wait."),
+		roundTrip: metric("line_round_trip_seconds", "Least recent round trip to the chunkservers in use; 0 if unknown."),
+		rate:      metric("line_bytes_per_second", "Highest recent rate of reads from chunkservers; 0 if unknown."),
 		takeovers: metric("takeovers_total", "Times that a new process took the mount over."),
 		takenOver: metric("last_takeover_timestamp_seconds", "When the previous process ended; absent if there was none."),
 		crashed:   metric("last_takeover_crashed", "1 if the previous process crashed, 0 if it was replaced on request.")}
@@ -47,7 +51,7 @@ func NewMetrics() *Metrics {
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.tally.Describe(ch)
 	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache, m.waiting, m.takeovers, m.takenOver,
-		m.crashed} {
+		m.crashed, m.roundTrip, m.rate} {
 		ch <- d
 	}
 	for _, c := range cacheMetrics {
@@ -60,10 +64,14 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	sum, connected, unwritten, cache := m.gone, 1.0, int64(0), int64(0)
 	var waiting int64
+	var line client.Line // of the farthest mount
 	for v := range m.mounts {
 		sum.Add(v.tally.Sum())
 		if v.session.Trust() < 0 {
 			connected = 0
+		}
+		if l := v.servers.Line(); l.RoundTrip > line.RoundTrip {
+			line = l
 		}
 		w, c, _ := v.data.Memory()
 		unwritten, cache = unwritten+w, cache+c
@@ -77,7 +85,8 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.tally.Collect(&sum, ch)
 	m.collectTakeover(&takeover, ch)
 	for d, n := range map[*prometheus.Desc]float64{m.connected: connected, m.unwritten: float64(unwritten),
-		m.cache: float64(cache), m.waiting: float64(waiting)} {
+		m.cache: float64(cache), m.waiting: float64(waiting),
+		m.roundTrip: line.RoundTrip.Seconds(), m.rate: float64(line.Rate)} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, n)
 	}
 }

@@ -187,7 +187,7 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 	v.calls = newRootCalls()
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
-		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.db.DoubtChunk(id) }})
+		ConnectEarly: true, DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.db.DoubtChunk(id) }})
 	v.cache = newCacheSwitch(&cfg, v.servers)
 	return v
 }
