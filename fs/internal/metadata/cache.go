@@ -30,10 +30,9 @@ type cache struct {
 	// the histories of the nodes that refusals have dropped
 	dropped map[lcfs.Ino]contentHistory
 	// nodes whose last name is gone, after the masters have applied that change; see evictIdleNodes
-	removed []*Node
-	// the last moment at which the inodes of a refused change were dropped
-	forgotAt uint64
-	era      uint64 // see evictIdleNodes
+	removed   []*Node
+	forgotten forgottenNodes
+	era       uint64 // see evictIdleNodes
 	// reads in flight that began in this era (index era%2) and in the previous era
 	reads        [2]int
 	contradicted bool         // a contradiction has ended the session; see refuseContradiction
@@ -237,7 +236,8 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	if err != nil {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
-	if at < c.forgotAt { // see below
+	forgotAt := c.forgotten.momentOf(rec.Ino)
+	if at < forgotAt { // see below
 		grants = 0
 	}
 	if n != nil && !n.gone && n.Rec.V == rec.V {
@@ -267,9 +267,9 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 		c.evictIdleNodes()
 		n = &Node{}
 		c.nodes[rec.Ino] = n
-		if at < c.forgotAt {
+		if at < forgotAt {
 			// the record may be older than a change whose node has been dropped
-			checked, at = 0, c.forgotAt
+			checked, at = 0, forgotAt
 		}
 	}
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])

@@ -5,7 +5,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// maxDropped bounds cache.dropped. A record usually comes back with the refusal that drops it.
+// maxDropped bounds cache.dropped and cache.forgotten. A record usually comes back with the refusal that drops it.
 const maxDropped = 1024
 
 // contentHistory tells other mounts' changes of a file's content from all other new versions, such
@@ -46,3 +46,25 @@ func (c *cache) saveContentHistory(n *Node) {
 	}
 	c.dropped[n.Rec.Ino] = n.content
 }
+
+// forgottenNodes has the moments at which refusals dropped nodes. An answer to an earlier request
+// may be older than such a node was.
+type forgottenNodes struct {
+	at     map[lcfs.Ino]uint64
+	others uint64 // no other node was dropped after this moment
+}
+
+func (f *forgottenNodes) noteDropped(nodes []*Node, at uint64) {
+	if len(f.at)+len(nodes) > maxDropped {
+		*f = forgottenNodes{others: at}
+		return
+	}
+	if f.at == nil {
+		f.at = map[lcfs.Ino]uint64{}
+	}
+	for _, n := range nodes {
+		f.at[n.Rec.Ino] = at
+	}
+}
+
+func (f *forgottenNodes) momentOf(ino lcfs.Ino) uint64 { return max(f.others, f.at[ino]) }

@@ -58,6 +58,9 @@ func (n *Node) rowBytes() int {
 func answerBytes(g *wire.Get, rows *wire.Rows) int {
 	sum := max(len(g.Names), len(rows.GetDentries()))*cachedName + len(rows.GetExtents())*cachedExtent +
 		(len(g.Windows)+len(rows.GetWindows()))*cachedWindow
+	for _, l := range rows.GetTree() {
+		sum += len(l.Rows.GetDentries()) * cachedName
+	}
 	for _, x := range rows.GetXattrs() {
 		sum += xattrCost + len(x)
 	}

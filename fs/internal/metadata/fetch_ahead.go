@@ -22,7 +22,8 @@ const (
 
 // dirPrefetch counts the requests in a directory, and tracks the prefetch of its names.
 type dirPrefetch struct {
-	names, extents int // requests
+	lease          uint64 // lease.since of the lease under which the prefetch of names began
+	names, extents int    // requests
 	after          []byte
 	listed         int  // names up to after
 	found          int  // successful lookups

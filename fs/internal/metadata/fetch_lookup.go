@@ -87,6 +87,11 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 		return nil
 	}
 	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names}
+	if l := f.cache.leases.leaseCovering(n); l != nil && l.since != n.ahead.lease {
+		// the records that came under an earlier lease are not trusted
+		a := &n.ahead
+		a.lease, a.names, a.after, a.listed, a.over = l.since, 0, nil, 0, false
+	}
 	if len(names) == 1 {
 		if e := n.names[names[0]]; n.vast && e.Ino != 0 && f.cache.leases.hasAnyLease(n) {
 			q.inodes = n.inOrder.inodesToFetchWith(e.Ino, n.names, f.cache.nodes)

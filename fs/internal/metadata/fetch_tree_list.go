@@ -11,11 +11,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Each prefetched directory has a request of its own, so a program can go on as soon as its
-// directory has come. The answers share the stream with keep-alives, recalls and the programs' own
+// Many small requests each bring a directory and some below it, so a program can go on as soon as
+// its directory has come. The answers share the stream with keep-alives, recalls and the programs' own
 // requests. A window therefore bounds the names that the requests in flight may bring.
 const (
-	guessedNames = 128 // the limit of the first request for a directory
+	guessedNames = 128 // in a request, beyond those that its directory is known to have
 	firstWindow  = 16 * guessedNames
 	maxWindow    = 64 * guessedNames
 	slowAnswer   = 500 * time.Millisecond // beyond four round trips; such an answer halves the window
@@ -67,7 +67,7 @@ func (f *fetcher) runTreePrefetch(ctx context.Context) {
 func (f *fetcher) requestListings(ctx context.Context, requests *sync.WaitGroup, dirs []*walkedDir) {
 	t, w := &f.trees, f.trees.walk
 	for _, d := range dirs {
-		limit, price := max(guessedNames, d.names), dirCost+max(d.names, guessedNames/8)
+		limit, price := d.names+guessedNames, d.names+guessedNames/4
 		if limit > min(t.window, pageSize, f.horizon(), f.cache.maxNames/2) {
 			d.skipped = true
 			continue
@@ -81,12 +81,12 @@ func (f *fetcher) requestListings(ctx context.Context, requests *sync.WaitGroup,
 			began := time.Now()
 			f.cache.mu.Lock()
 			defer f.cache.mu.Unlock()
-			came := f.prefetchDir(ctx, w, d, limit)
-			t.asked, w.credit = t.asked-limit, w.credit+price-dirCost-came
+			cost := f.prefetchTree(ctx, w, d, limit)
+			t.asked, w.credit = t.asked-limit, w.credit+price-cost
 			if time.Since(began) > 4*f.roundTrip()+slowAnswer {
 				t.window = max(t.window/2, guessedNames)
 			} else {
-				t.window = min(t.window+4*(dirCost+came), maxWindow)
+				t.window = min(t.window+4*cost, maxWindow)
 			}
 			delete(t.coming, d.Ino)
 			close(done)
@@ -95,29 +95,33 @@ func (f *fetcher) requestListings(ctx context.Context, requests *sync.WaitGroup,
 	}
 }
 
-// prefetchDir lists a directory of at most limit names, and returns how many came. It drops errors:
-// an operation that needs the rows fetches them again. mu is held, but not while waiting.
-func (f *fetcher) prefetchDir(ctx context.Context, w *walk, d *walkedDir, limit int) (came int) {
-	var rows *wire.Rows
-	err := f.cache.readUnlocked(func() (err error) {
-		var at uint64
-		rows, at, err = f.getIfFree(ctx, &wire.Get{List: &wire.List{Ino: uint64(d.Ino), Limit: uint32(limit),
-			Inodes: true, Subdirs: true, Whole: true}})
-		if err != nil || rows.More {
-			return err
+// prefetchTree lists top and the directories below it, up to limit names, and returns the cost in
+// names. It drops errors: an operation that needs the rows fetches them again. mu is held, but not
+// while waiting.
+func (f *fetcher) prefetchTree(ctx context.Context, w *walk, top *walkedDir, limit int) (cost int) {
+	var tree []*wire.Listing
+	_ = f.cache.readUnlocked(func() error {
+		rows, at, err := f.getIfFree(ctx, &wire.Get{List: &wire.List{Ino: uint64(top.Ino), Limit: uint32(limit), Tree: true}})
+		tree = rows.GetTree()[:min(len(rows.GetTree()), limit)]
+		for _, l := range tree {
+			if l.Rows != nil {
+				_ = f.cachePrefetchedDir(lcfs.Ino(l.Ino), l.Rows, at)
+			}
 		}
-		return f.cachePrefetchedDir(d.Ino, rows, at)
+		return err
 	})
-	switch n := f.cache.nodes[d.Ino]; {
-	case err == nil && rows.More && int(rows.Count) > limit:
-		d.names = int(rows.Count) // the next scan asks again
-	case err == nil && n != nil && n.complete:
-		d.fetched = true
-		w.expandDir(d, n)
-	default:
-		d.skipped = true
+	for _, l := range tree {
+		cost += dirCost + len(l.Rows.GetDentries())
+		d := w.dirOf(lcfs.Ino(l.Ino))
+		if n := f.cache.nodes[d.Ino]; l.Rows != nil && n != nil && n.complete {
+			d.fetched = true
+			w.expandDir(d, n)
+		} else {
+			d.names = int(min(l.Count, pageSize+1))
+		}
 	}
-	return len(rows.GetDentries())
+	top.skipped = top.ahead == nil && top.names <= limit // the next scan asks again for a larger one
+	return max(cost, dirCost)
 }
 
 // cachePrefetchedDir caches the records of a listing. It caches the names if they match the digest

@@ -35,6 +35,9 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 	defer v.mu.Unlock()
 	j := v.journal
 	v.leases.inheritFromRecords(v.advanceClock())
+	for dir, l := range v.leases.held { // some may have come with a prefetch
+		v.fetch.spares.watchLease(dir, l, &l.used)
+	}
 	v.inheritKernelHolds()
 	var last uint64 // order of the last command
 	for _, r := range j.shared.Inherited(handover.Command) {

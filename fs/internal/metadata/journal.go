@@ -94,7 +94,7 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 			// a record that fails verification is fetched again later, and reported then
 			_ = j.cache.installInodes(r.Rows, b.sent, nil)
 		}
-		j.cache.forgotAt = j.cache.advanceClock()
+		j.cache.forgotten.noteDropped(b.touched, j.cache.advanceClock())
 	}
 	for _, n := range b.touched {
 		if n.batch == b {

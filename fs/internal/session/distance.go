@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"lcfs/pkg/wire"
 )
 
 const (
@@ -54,3 +56,13 @@ func (s *Session) RoundTrip() time.Duration { return time.Duration(s.trip.Load()
 // Events.Granted is handling. In the answers of Get, Rows.Grants counts in the same way. Grants
 // takes no lock.
 func (s *Session) Grants() uint64 { return s.grants.Load() }
+
+// renumberGrants makes Rows.Grants count the grants of all streams, as Grants does.
+func (s *Session) renumberGrants(st *stream, rows *wire.Rows) {
+	if rows.GetGrants() != 0 {
+		rows.Grants = min(st.earlierGrants+rows.Grants, s.Grants())
+	}
+	for _, l := range rows.GetTree() {
+		s.renumberGrants(st, l.Rows)
+	}
+}

@@ -58,8 +58,12 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		return
 	}
 	began := time.Now()
-	if g.Snapshot != 0 {
-		t.answerSnapshotGet(id, g)
+	if g.Snapshot != 0 || g.List.GetTree() { // neither waits for a lease
+		if g.Snapshot != 0 {
+			t.answerSnapshotGet(id, g)
+		} else {
+			t.answerTree(id, g.List)
+		}
 		t.all.cfg.Metrics.Got(time.Since(began))
 		t.finishRequest()
 		return
@@ -179,7 +183,9 @@ func (t *mountStream) readRows(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino)
 		}
 		t.all.mu.Unlock()
 	}
-	t.prepareListing(a, g.List)
+	if g.List.GetSubdirs() && !alone {
+		a.leased = t.offerSubdirs(g.List)
+	}
 	a.rows.Grants = t.grants.Load()
 	t.term.View(func(v *state.View) {
 		a.v = v
@@ -214,7 +220,7 @@ func (a *rowCollector) addRequested(g *wire.Get) {
 			a.addInode(d.Ino)
 		}
 	}
-	if g.List != nil && a.rows.Count == 0 {
+	if g.List != nil {
 		a.addListing(g.List)
 	}
 	for _, w := range g.Windows {

@@ -29,35 +29,55 @@ func (t *mountStream) beginFreeAccess(now time.Time, dirs []lcfs.Ino) *sessions.
 	return access
 }
 
-// prepareListing does the part of List.whole and List.subdirs that precedes the reading of rows: it
-// counts the names, and offers leases on the subdirectories.
-func (t *mountStream) prepareListing(a *rowCollector, l *wire.List) {
-	if !l.GetWhole() && (a.alone || !l.GetSubdirs()) {
-		return
+// answerTree answers a Get with List.tree.
+func (t *mountStream) answerTree(id uint64, l *wire.List) {
+	const dirCost, countedPerName = 4, 32 // empty and large directories use up the limit, too
+	answer, queue := &wire.Rows{}, []lcfs.Ino{lcfs.Ino(l.Ino)}
+	for left := listLimit(l); len(queue) > 0 && left > 0; queue, left = queue[1:], left-dirCost {
+		access, _ := t.beginGetAccess(&wire.Get{IfFree: true}, queue[:1])
+		if access == nil {
+			continue
+		}
+		page := &wire.List{Ino: uint64(queue[0]), Inodes: true, Subdirs: true}
+		names, subdirs := t.findSubdirs(page)
+		listing := &wire.Listing{Ino: page.Ino}
+		if names > left {
+			listing.Count, left = uint32(names), left-names/countedPerName
+		} else {
+			page.Limit = uint32(left)
+			listing.Rows, _ = t.readRows(&wire.Get{List: page}, access.Alone())
+			queue, left = append(queue, subdirs...), left-names
+		}
+		t.endAccess(access, false)
+		answer.Tree = append(answer.Tree, listing)
 	}
-	limit := listLimit(l)
-	if l.Whole {
-		limit = state.MaxList
-	}
+	t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: answer}})
+}
+
+// findSubdirs returns the number of names in a page of a directory, and its subdirectories.
+func (t *mountStream) findSubdirs(l *wire.List) (count int, subdirs []lcfs.Ino) {
 	var names []meta.Dentry
-	t.term.View(func(v *state.View) { names, _ = v.List(lcfs.Ino(l.Ino), l.After, limit) })
-	if len(names) > listLimit(l) {
-		a.rows.Count, a.rows.More = uint32(len(names)), true
-		return
-	}
-	var subdirs []lcfs.Ino
+	t.term.View(func(v *state.View) { names, _ = v.List(lcfs.Ino(l.Ino), l.After, listLimit(l)) })
 	for i := range names {
-		if l.Subdirs && names[i].Type == meta.TypeDir>>12 {
+		if names[i].Type == meta.TypeDir>>12 {
 			subdirs = append(subdirs, names[i].Ino)
 		}
 	}
+	return len(names), subdirs
+}
+
+// offerSubdirs gives the session read leases on the free subdirectories in a page, and returns those
+// that its leases cover.
+func (t *mountStream) offerSubdirs(l *wire.List) (covered dirSet) {
+	_, subdirs := t.findSubdirs(l)
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	leased, grants := t.all.table.OfferLeases(time.Now(), t.sid, subdirs)
 	t.all.sendLeaseActions(grants)
 	for _, ino := range leased {
-		a.leased.add(ino)
+		covered.add(ino)
 	}
+	return covered
 }
 
 // answerLeaseWishes answers an admitted Get that has unused or upgrade, with no rows. Only one
