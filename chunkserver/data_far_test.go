@@ -31,7 +31,8 @@ func TestFarReads(t *testing.T) {
 	read := func(off, size int) {
 		got := make([]byte, size)
 		err := far.Read(t.Context(), w.row, uint32(off), got, func([]byte) error { return nil })
-		if inside := off+size <= len(w.bytes); inside != (err == nil) || inside && !bytes.Equal(got, w.bytes[off:][:size]) {
+		inside := off+size <= len(w.bytes)
+		if inside != (err == nil) || inside && !bytes.Equal(got, w.bytes[off:][:size]) {
 			t.Errorf("%d bytes at %d are wrong: %v", size, off, err)
 		}
 	}
