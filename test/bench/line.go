@@ -61,6 +61,7 @@ func (c config) measureSites(ctx context.Context, n int, config distance.Config,
 		if c.logs != "" {
 			config.Logs = filepath.Join(c.logs, fmt.Sprint(p.name, "-", n))
 		}
+		fmt.Fprintf(os.Stderr, "run %d  %-11s starts its servers and writes the inputs\n", n, p.name)
 		site, err := distance.Start(ctx, config)
 		if err != nil {
 			return fmt.Errorf("start %s: %w", p.name, err)
@@ -76,7 +77,8 @@ func (c config) measureSites(ctx context.Context, n int, config distance.Config,
 				return ctx.Err()
 			}
 			if err != nil {
-				failed = errors.Join(failed, fmt.Errorf("%s in %s: %w", row.Name, name, err))
+				fmt.Fprintf(os.Stderr, "run %d  %-11s %-44s %v\n", n, name, row.Name, err)
+				failed = errors.Join(failed, fmt.Errorf("%s has failed in %s; --logs keeps the logs", row.Name, name))
 				continue
 			}
 			fmt.Fprintf(os.Stderr, "run %d  %-11s %-44s %v\n", n, name, row.Name, result)

@@ -8,9 +8,9 @@
 // disk.
 //
 // A Row (rows.go) is one piece of work. The site first writes the inputs of all its rows
-// (inputs.go), without a delay. Each row then gets new mounts with empty disk caches. A row that
-// writes ends when the servers have all its changes. The counts are those of the first mount's
-// line.
+// (inputs.go), through a mount beside the servers. Each row then gets new mounts with empty disk
+// caches. A row that writes ends when the servers have all its changes. The counts are those of the
+// first mount's line.
 //
 // A site ends with its process, also if that is killed.
 package distance

@@ -55,26 +55,27 @@ func (s *Site) writeInputs() error {
 	if err != nil {
 		return fmt.Errorf("find Go's sources: %w", err)
 	}
+	local := &mount{name: "mount-0", dir: s.first.dir, namespace: s.servers}
 	if err := callTogether(
 		func() error { return s.runScript(s.dir, collectSources, strings.Split(string(out), "\n")...) },
-		func() error { return s.startMounts("inputs", s.first) },
+		func() error { return s.startMounts("inputs", local) },
 	); err != nil {
 		return err
 	}
 	for _, row := range s.config.Rows {
-		at := place{s, s.first, row.dirName()}
+		at := place{s, local, row.dirName()}
 		err := os.Mkdir(at.path("."), 0o755)
 		if errors.Is(err, os.ErrExist) {
 			continue
 		}
 		if err == nil {
-			err = errors.Join(row.input.fill(at), s.system.sync(s.first))
+			err = errors.Join(row.input.fill(at), s.system.sync(local))
 		}
 		if err != nil {
 			return fmt.Errorf("write the input of %s: %w", row.Name, err)
 		}
 	}
-	return errors.Join(os.Mkdir(filepath.Join(s.first.dir, elsewhere), 0o755), s.stopMounts())
+	return errors.Join(os.Mkdir(filepath.Join(local.dir, elsewhere), 0o755), local.stop())
 }
 
 const samples, sampleSize = 2000, 16 << 10

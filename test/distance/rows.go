@@ -33,7 +33,7 @@ var Rows = slices.Concat(
 	vary("find", tree, script(`find .`), secondIdle),
 	vary("ls -lR", tree, listTree, secondIdle, secondTime),
 	vary("grep -r", tree, script(`grep -r lcfs . || [ $? = 1 ]`), secondIdle, secondTime, afterRemount),
-	vary("grep -r of one subtree", tree, script(`grep -r lcfs go/types || [ $? = 1 ]`)),
+	vary("grep -r of one subtree", tree, script(`grep -r lcfs go/types || [ $? = 1 ]`), afterRemount),
 	vary("git status", repository, script(`changes=$(git status --porcelain); [ -z "$changes" ]`), secondIdle, secondTime),
 	vary("python", python, script(`PYTHONHOME=$PWD /usr/bin/python3 -B -s -c 'import asyncio, argparse, `+
 		`email.mime.multipart, http.server, json, logging.handlers, unittest, xml.dom.minidom'`), secondIdle, secondTime),

@@ -47,12 +47,13 @@ type Site struct {
 	processes     []*process
 }
 
-// mount is a mount point with its own machine.
+// mount is a mount point on a machine.
 type mount struct {
-	name, dir, cache string
-	namespace        *line.Namespace
-	line             *line.Line
-	process          *process // nil while nothing is mounted
+	name, dir string
+	cache     string // the directory of its disk cache; "" = none
+	namespace *line.Namespace
+	line      *line.Line
+	process   *process // nil while nothing is mounted
 }
 
 // Start starts the servers, and writes the inputs of the rows. The end of ctx kills the site's
@@ -164,10 +165,14 @@ func (m *mount) isMounted() bool {
 }
 
 // stopMounts takes the delay out of the lines, and ends the mounts that run.
-func (s *Site) stopMounts() error { return callTogether(s.first.stop, s.second.stop) }
+func (s *Site) stopMounts() error {
+	for _, l := range s.lines {
+		l.SetShape(line.Shape{})
+	}
+	return callTogether(s.first.stop, s.second.stop)
+}
 
 func (m *mount) stop() error {
-	m.line.SetShape(line.Shape{})
 	p := m.process
 	if p == nil {
 		return nil

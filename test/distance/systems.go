@@ -62,7 +62,11 @@ func (l *lcfs) mountCommand(m *mount) []string {
 	if !l.joined {
 		cluster, l.joined = "--join=@"+l.path("token"), true
 	}
-	return []string{"env", "LCFS_CACHE_DIR=" + m.cache, l.config.Program, "mount", "-f", cluster,
+	cache := "LCFS_CACHE_DIR=" + m.cache
+	if m.cache == "" {
+		cache = "LCFS_CACHE_SIZE=0"
+	}
+	return []string{"env", cache, l.config.Program, "mount", "-f", cluster,
 		"--state-dir", l.path("state"), m.dir}
 }
 
