@@ -38,6 +38,7 @@ func TestCompaction(t *testing.T) {
 	}
 	must(t, v.Close(bg)) // which closes its chunks
 
+	cfg.Cache = CacheConfig{Dir: t.TempDir(), Size: 1 << 30}
 	v = openVolume(t, cfg)
 	before := chunksOf(t, v, files)
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -51,6 +52,9 @@ func TestCompaction(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatal("the files stay where they are")
 		}
+	}
+	if cached := flushCache(t, v); len(cached) > 0 {
+		t.Errorf("the compaction has filled the disk cache: %q", cached)
 	}
 	for i, ino := range files {
 		f, err := v.ops.Open(bg, ino, false)

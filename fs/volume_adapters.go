@@ -30,6 +30,7 @@ func (d dataPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain,
 func (d dataPlane) describeRead(ctx context.Context, row *wire.ChunkRow, off uint32, dst []byte,
 	accept func([]byte) error) diskcache.Read {
 	return diskcache.Read{Name: diskcache.NameOf(row.Header), Off: off, Dst: dst, Accept: accept,
+		Upkeep: chunkio.IsUpkeep(ctx),
 		Fetch: func(off uint32, dst []byte, accept func([]byte) error) error {
 			return d.Read(ctx, row, off, dst, accept)
 		}}
@@ -52,7 +53,7 @@ func (d cachedPlane) Read(ctx context.Context, row *wire.ChunkRow, off uint32, d
 
 func (d cachedPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain, error) {
 	chain, err := d.dataPlane.Open(ctx, row)
-	if c := d.cache.current.Load(); err == nil && c != nil {
+	if c := d.cache.current.Load(); err == nil && c != nil && !chunkio.IsUpkeep(ctx) {
 		return &cachedChain{Chain: chain, cache: c, name: diskcache.NameOf(row.Header)}, nil
 	}
 	return chain, err
