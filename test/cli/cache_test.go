@@ -35,7 +35,8 @@ func TestDiskCache(t *testing.T) {
 	want(h.refused(t, 1, "mount", "@/mnt", "--cache-dir", "@/mnt/c"), "lies in the mount")
 
 	h.mount(t, "mnt", "-o", "cache-size=1G")
-	want(h.run(t, "warm", "--json", "@/mnt/a\xff"), `"fetched": 2001488`)
+	must(t, os.Symlink("a\xff", h.path("@/mnt/link")))
+	want(h.run(t, "warm", "--json", "@/mnt/link"), `"fetched": 2001488`)
 	want(h.run(t, "warm", "--json", "@/mnt"), `"fetched": 0`)
 	want(h.run(t, "cache", "status", "--json", "--cache-dir", "@/disk/cache"), `"stored": 2001488`)
 	h.run(t, "cache", "clear", "--cache-dir", "@/disk/cache")

@@ -139,6 +139,7 @@ func TestDamageIsAMiss(t *testing.T) {
 
 func TestHangingDisk(t *testing.T) {
 	runRig(t, func(r *rig) {
+		r.read(0, 1<<20)
 		for range 100 { // earns credit
 			r.read(0, 1000)
 		}

@@ -143,7 +143,11 @@ func (r *cacheReport) formatText() string {
 			line("%s: no disk cache, as %s", m.Mount, m.Problem)
 			continue
 		}
-		line("%s: %s of %s in %s", m.Mount, formatBytes(m.Used), formatBytes(m.Limit), m.Dir)
+		if m.Limit == 0 {
+			line("%s: nothing can be stored in %s", m.Mount, m.Dir)
+		} else {
+			line("%s: %s of %s in %s", m.Mount, formatBytes(m.Used), formatBytes(m.Limit), m.Dir)
+		}
 		line("  read     %s from the cache (%d%%), %s from the servers", formatBytes(m.Hit),
 			100*m.Hit/max(m.Hit+m.Missed, 1), formatBytes(m.Missed))
 		line("  stored   %s, skipped %s", formatBytes(m.Stored), formatBytes(m.Dropped))

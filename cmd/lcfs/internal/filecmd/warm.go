@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -24,7 +25,7 @@ func warmCommand() *cobra.Command {
 		Use: "warm PATH...", Short: "Fetch files into this machine's disk cache",
 		Long: `Puts the files at or below each PATH into the mount's disk cache, so that programs read them from this
 machine's disk, also after the next mount. The command checks the bytes that the cache has, and fetches the others. It
-fetches nothing if the files do not fit.
+fetches nothing if the files do not fit, and follows no symbolic link below PATH.
 
 The files stay until newer ones need the room. They are not available offline: the mount still needs the masters.`,
 		Example: "  lcfs warm /mnt/team/dataset\n  lcfs warm src vendor --json",
@@ -74,7 +75,11 @@ type warmJob struct {
 
 func groupPathsByMount(ctx context.Context, paths []string) (jobs []warmJob, err error) {
 	for _, path := range paths {
-		p, q, err := daemon.Serving(ctx, path)
+		resolved, err := filepath.EvalSymlinks(path)
+		if err != nil {
+			return nil, cli.Fail("warm "+path, cli.WithoutPath(err), "")
+		}
+		p, q, err := daemon.Serving(ctx, resolved)
 		if err != nil {
 			return nil, target.ExplainNoProcess(path, q, err)
 		}
