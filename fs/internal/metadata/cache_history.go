@@ -5,7 +5,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// maxDropped bounds cache.dropped and cache.forgotten. A record usually comes back with the refusal that drops it.
+// maxDropped bounds cache.dropped and cache.forgotten. A record usually comes back with the refusal
+// that drops it.
 const maxDropped = 1024
 
 // contentHistory tells other mounts' changes of a file's content from all other new versions, such

@@ -38,10 +38,11 @@
 // that may be old, the mount fetches the rows again and repeats the operation before it returns.
 //
 // The mount trusts a record that it read after a certain moment: the grant of the lease, or in
-// through mode the start of the operation. cache.clock counts moments. A recalled lease ends at
-// once (Recall): the journal sends the changes made under it, and operations that need these inodes
-// wait. The mount returns the lease (Return) when the changes are applied, file data is flushed and
-// the kernel's cache has expired.
+// through mode the start of the operation. cache.clock counts moments. An answer also says which
+// grants preceded it, so the mount trusts rows that come with their lease (lease.vouchesFor). A
+// recalled lease ends at once (Recall): the journal sends the changes made under it, and operations
+// that need these inodes wait. The mount returns the lease (Return) when the changes are applied,
+// file data is flushed and the kernel's cache has expired.
 //
 // # Busy nodes and refused changes
 //
@@ -68,6 +69,13 @@
 // In a project, a Tx claims room and checks borders before its first write (tx_projects.go).
 // Waiting for room is a fetch like any other. A rename across a border bypasses the journal
 // (tx_crossing.go).
+//
+// # At a distance
+//
+// If the leader is far, the mount lists directories ahead of a program that walks a tree
+// (fetch_tree.go), and takes write leases ahead of one that changes a tree (leases_ahead.go). These
+// are only guesses. Their rows pass the same checks as all others, their errors are dropped, and
+// the next process inherits none of them. Leases that no program uses go back after five seconds.
 //
 // # Verification
 //
@@ -137,6 +145,7 @@
 // comments say otherwise, methods of the cache and the journal need the lock held, and methods of
 // the fetcher need it released. The session's lock is taken after cache.mu.
 //
-// Run has three goroutines: one sends batches that have waited long enough, one rechecks open
-// inodes after a session has ended, and one prefetches inodes.
+// Run has a goroutine for each of these: sending batches that have waited long enough, rechecking
+// open inodes after a session has ended, prefetching inodes, prefetching trees, and returning
+// unused leases. Each request for a tree or for write leases has one, too.
 package metadata

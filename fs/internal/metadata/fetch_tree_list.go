@@ -12,8 +12,8 @@ import (
 )
 
 // Many small requests each bring a directory and some below it, so a program can go on as soon as
-// its directory has come. The answers share the stream with keep-alives, recalls and the programs' own
-// requests. A window therefore bounds the names that the requests in flight may bring.
+// its directory has come. The answers share the stream with keep-alives, recalls and the programs'
+// own requests. A window therefore bounds the names that the requests in flight may bring.
 const (
 	guessedNames = 128 // in a request, beyond those that its directory is known to have
 	firstWindow  = 16 * guessedNames
@@ -30,7 +30,7 @@ type treePrefetch struct {
 	coming    map[lcfs.Ino]chan struct{} // closed when the listing is cached, or has failed
 	asked     int                        // names that the requests in flight may bring
 	window    int                        // the limit of asked
-	upgrading bool                       // a request for write leases is in flight
+	upgrading int                        // requests for write leases in flight
 }
 
 func newTreePrefetch() treePrefetch {
@@ -46,7 +46,8 @@ func (f *fetcher) runTreePrefetch(ctx context.Context) {
 		var over <-chan time.Time
 		f.cache.mu.Lock()
 		t.runs = true
-		if w := t.walk; w == nil || time.Since(w.moved) >= walkMemory || len(w.dirs) > min(maxWalkedDirs, f.cache.maxNodes) {
+		if w := t.walk; w == nil || time.Since(w.moved) >= walkMemory ||
+			len(w.dirs) > min(maxWalkedDirs, f.cache.maxNodes) {
 			t.walk, t.window = nil, min(t.window, firstWindow)
 		} else {
 			over = time.After(walkMemory - time.Since(w.moved))
@@ -101,7 +102,8 @@ func (f *fetcher) requestListings(ctx context.Context, requests *sync.WaitGroup,
 func (f *fetcher) prefetchTree(ctx context.Context, w *walk, top *walkedDir, limit int) (cost int) {
 	var tree []*wire.Listing
 	_ = f.cache.readUnlocked(func() error {
-		rows, at, err := f.getIfFree(ctx, &wire.Get{List: &wire.List{Ino: uint64(top.Ino), Limit: uint32(limit), Tree: true}})
+		list := &wire.List{Ino: uint64(top.Ino), Limit: uint32(limit), Tree: true}
+		rows, at, err := f.getIfFree(ctx, &wire.Get{List: list})
 		tree = rows.GetTree()[:min(len(rows.GetTree()), limit)]
 		for _, l := range tree {
 			if l.Rows != nil {

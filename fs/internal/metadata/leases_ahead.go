@@ -19,6 +19,7 @@ const (
 	seriesFrom     = 3  // changed directories that make a series
 	upgradesPerDir = 16 // write leases that a changed directory pays for
 	maxUpgrades    = 64
+	upgradesAtOnce = 4 // requests
 	unusedFor      = 5 * time.Second
 )
 
@@ -71,6 +72,24 @@ func (f *fetcher) noteChange(n *Node) {
 	}
 }
 
+// upgradeBeforeChange returns a request for the write lease on n, or nil. A far mount that has the
+// read lease asks once before its first change. If other mounts read there, the masters would
+// refuse the change, and the mount would have to fetch the names again. mu is held.
+func (f *fetcher) upgradeBeforeChange(n *Node) func(context.Context) error {
+	if f.trees.walk == nil || !f.cache.leases.hasAnyLease(n) {
+		return nil
+	}
+	d := f.trees.walk.dirs[n.Rec.Home()]
+	if d == nil || d.changed || !d.entered {
+		return nil
+	}
+	f.noteChange(n)
+	return func(ctx context.Context) error {
+		_, _, _ = f.getIfFree(ctx, &wire.Get{Upgrade: []uint64{uint64(d.Ino)}}) // the change works without it, too
+		return nil
+	}
+}
+
 // shouldUpgrade reports whether the mount may ask for the write lease on d. mu is held.
 func (f *fetcher) shouldUpgrade(d *walkedDir) bool {
 	l := f.cache.leases.held[d.Ino]
@@ -80,10 +99,10 @@ func (f *fetcher) shouldUpgrade(d *walkedDir) bool {
 // requestUpgrades asks for write leases on the first of dirs. mu is held.
 func (f *fetcher) requestUpgrades(ctx context.Context, requests *sync.WaitGroup, dirs []*walkedDir) {
 	t, s := &f.trees, &f.trees.walk.changes
-	if dirs = dirs[:min(len(dirs), s.credit)]; len(dirs) == 0 || t.upgrading {
+	if dirs = dirs[:min(len(dirs), s.credit)]; len(dirs) == 0 || t.upgrading == upgradesAtOnce {
 		return
 	}
-	t.upgrading, s.credit = true, s.credit-len(dirs)
+	t.upgrading, s.credit = t.upgrading+1, s.credit-len(dirs)
 	g := &wire.Get{}
 	for _, d := range dirs {
 		d.upgraded, g.Upgrade = true, append(g.Upgrade, uint64(d.Ino))
@@ -97,7 +116,7 @@ func (f *fetcher) requestUpgrades(ctx context.Context, requests *sync.WaitGroup,
 				f.spares.watchLease(d.Ino, l, &d.changed)
 			}
 		}
-		t.upgrading = false
+		t.upgrading--
 		wait.Wake(t.wake)
 	})
 }

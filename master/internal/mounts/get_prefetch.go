@@ -10,8 +10,12 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// upgradeLimit is how long Get.upgrade waits for other mounts to return their read leases.
-const upgradeLimit = time.Second
+// The limits of Get.upgrade. The leader ignores what exceeds them.
+const (
+	upgradeLimit = time.Second // for other mounts to return their read leases
+	maxUpgrades  = 16          // requests of one stream that wait
+	maxUpgraded  = 256         // directories of one request
+)
 
 var errNotFree = lcfs.Errorf("prefetch", lcfs.Busy, "another mount changes the directory")
 
@@ -66,8 +70,8 @@ func (t *mountStream) findSubdirs(l *wire.List) (count int, subdirs []lcfs.Ino) 
 	return len(names), subdirs
 }
 
-// offerSubdirs gives the session read leases on the free subdirectories in a page, and returns those
-// that its leases cover.
+// offerSubdirs gives the session read leases on the free subdirectories in a page, and returns
+// those that its leases cover.
 func (t *mountStream) offerSubdirs(l *wire.List) (covered dirSet) {
 	_, subdirs := t.findSubdirs(l)
 	t.all.mu.Lock()
@@ -80,8 +84,7 @@ func (t *mountStream) offerSubdirs(l *wire.List) (covered dirSet) {
 	return covered
 }
 
-// answerLeaseWishes answers an admitted Get that has unused or upgrade, with no rows. Only one
-// upgrade of a stream waits at a time.
+// answerLeaseWishes answers an admitted Get that has unused or upgrade, with no rows.
 func (t *mountStream) answerLeaseWishes(id uint64, g *wire.Get) {
 	t.runIfCurrent(func(table *sessions.Table) {
 		t.all.sendLeaseActions(table.RecallUnused(time.Now(), t.sid, inosFromWire(g.Unused)))
@@ -90,14 +93,15 @@ func (t *mountStream) answerLeaseWishes(id uint64, g *wire.Get) {
 		t.out.push(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &wire.Rows{}}})
 		t.finishRequest()
 	}
-	if len(g.Upgrade) == 0 || !t.mayWrite() || !t.upgrading.CompareAndSwap(false, true) {
+	if len(g.Upgrade) == 0 || !t.mayWrite() || t.upgrades.Load() >= maxUpgrades {
 		answer()
 		return
 	}
-	dirs := inosFromWire(g.Upgrade)
+	dirs := inosFromWire(g.Upgrade[:min(len(g.Upgrade), maxUpgraded)])
+	t.upgrades.Add(1)
 	t.term.Streams.Go(func() {
 		t.upgradeLeases(dirs)
-		t.upgrading.Store(false)
+		t.upgrades.Add(-1)
 		answer()
 	})
 }
