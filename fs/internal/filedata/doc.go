@@ -26,7 +26,7 @@
 // the kernel has received all of it (read_cache.go). A read that needs a block which is being
 // fetched waits for that fetch. Adjacent segments form a span, which takes one request
 // (read_spans.go). A chunk's bytes never change, so the cache is never stale. A far mount also
-// caches the small files that it has written (write_cache.go).
+// caches the small files that it has written, and sends them early (write_far.go).
 //
 // # Prefetch
 //

@@ -37,15 +37,16 @@ type Data struct {
 	mem     budget       // memory of dirty data and data in flight
 	dirty   atomic.Int64 // bytes that no flush has taken
 	waiting atomic.Int64 // the sum of file.waiting
+	unsent  atomic.Int64 // bytes written since sendEarlierFiles last sent any
 	kept    atomic.Int64 // bytes held in Lost values
 	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
 	block   int64        // plaintext in a full block
 	kick    chan struct{}
 
-	loads       slots       // requests that reads wait for
-	prefetches  slots       // other requests
-	searches    slots       // see maxSearches
-	readsInline atomic.Bool // the last tryLoadInline has succeeded
+	loads      slots        // requests that reads wait for
+	prefetches slots        // other requests
+	searches   slots        // see maxSearches
+	nearReads  atomic.Int32 // see noteNearRead
 
 	ctx    context.Context // for reads from chunks; ends with Close
 	stop   context.CancelFunc

@@ -176,9 +176,7 @@ func (d *Data) planParts(ctx context.Context, parts []part, e *meta.Extent, fid 
 func (d *Data) tryLoadInline(ctx context.Context, s *segment) bool {
 	row, err := d.cfg.Meta.Chunk(ctx, s.chunk, false)
 	ok := err == nil && d.reader.ReadNear(row, s.Blocks, s.buf)
-	if d.readsInline.Load() != ok {
-		d.readsInline.Store(ok)
-	}
+	d.noteNearRead(ok)
 	if !ok {
 		return false
 	}

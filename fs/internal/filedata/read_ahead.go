@@ -62,7 +62,7 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 		return s.noteStridedRead(r, size, limit)
 	}
 	if l.isFar() { // a reader asks for more when half is left, and half must fill the line
-		limit = min(max(2*l.window(), unit), cache/2) / active
+		limit = min(max(2*l.window(), 2*unit), cache/2) / active
 	}
 	return s.noteSequentialRead(r, size, limit)
 }

@@ -32,7 +32,18 @@ type Allowance struct {
 // their bytes on this machine.
 func (d *Data) Allowance() (Allowance, bool) {
 	l := d.line()
-	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, l.isFar() || !d.readsInline.Load()
+	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, l.isFar() || d.nearReads.Load() <= 0
+}
+
+// noteNearRead records whether bytes were on this machine. The first reads of a local replica miss,
+// too, so only several misses in a row count.
+func (d *Data) noteNearRead(hit bool) {
+	const misses = 8
+	if left := d.nearReads.Load(); hit && left != misses {
+		d.nearReads.Store(misses)
+	} else if !hit && left > 0 {
+		d.nearReads.Add(-1)
+	}
 }
 
 // PrefetchFiles calls find in the background, and prefetches the extents that it returns. Each

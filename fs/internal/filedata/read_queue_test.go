@@ -115,6 +115,20 @@ func TestRandomReadFetchesOneBlock(t *testing.T) {
 	})
 }
 
+func TestFarMountSendsFilesEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := chunktest.New(t.Errorf)
+		d := newFarData(t, c)
+		for i := range 100 {
+			newModel(t, d, c, lcfs.Ino(2+i), 1).write(0, 20_000)
+		}
+		synctest.Wait()
+		if d.dirty.Load() > 2*earlyBytes || c.Count().Commits > 0 {
+			t.Errorf("%d bytes are not sent after %d commits", d.dirty.Load(), c.Count().Commits)
+		}
+	})
+}
+
 func TestOwnWritesAreNotFetched(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	var failed atomic.Bool

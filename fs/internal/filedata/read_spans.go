@@ -126,6 +126,9 @@ func (d *Data) fillSpan(ctx context.Context, p span, in slots) int {
 	if d.reader.ReadMany(ctx, row, targets, sealed) != nil {
 		return 0
 	}
+	if d.cfg.Chunks.Servers.ReadNear(row, p[0].Off, sealed[:1]) { // no read tries it while the prefetch is ahead
+		d.noteNearRead(true)
+	}
 	return len(targets)
 }
 

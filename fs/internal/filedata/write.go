@@ -55,6 +55,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	if off < 0 || off > lcfs.MaxFileSize-int64(len(p)) {
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: ino}
 	}
+	d.sendEarlierFiles(ino, off, len(p))
 	who := shares.PartyOf(ctx)
 	counted, err := d.mem.awaitRoom(ctx, who, len(p), d.requestFlushAll)
 	if err != nil {

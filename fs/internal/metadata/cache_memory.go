@@ -14,6 +14,7 @@ const leastMemory, mostMemory = 8 << 20, 256 << 20
 // The bytes that a cached row takes, roughly.
 const (
 	cachedName   = 300
+	indexedName  = 120 // in a dirIndex
 	cachedExtent = 80
 	cachedWindow = 130
 )
@@ -40,6 +41,9 @@ func newLimits(cfg Config) limits {
 // rowBytes estimates the memory of a node's rows.
 func (n *Node) rowBytes() int {
 	sum := len(n.names) * cachedName
+	if d := n.reads; d != nil {
+		sum += (len(d.files) + len(d.subdirs)) * indexedName
+	}
 	for _, x := range n.xattrs {
 		sum += xattrCost + len(x.value)
 	}

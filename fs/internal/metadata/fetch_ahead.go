@@ -16,6 +16,7 @@ const (
 	firstAhead    = 16      // names or files in the first prefetch
 	farAhead      = 256     // the same for a far leader, from the first request on
 	maxAhead      = 1024    // names or files in one prefetch
+	maxSiblings   = 64      // files for each request so far: the program waits for their extents
 	maxNamesAhead = 1 << 16 // per directory; more only while programs use them
 	smallFile     = 1 << 20 // bytes; extents of larger files are not prefetched
 )
@@ -114,7 +115,7 @@ func (f *fetcher) siblingsToPrefetch(n *Node) (files []lcfs.Ino) {
 		return nil
 	}
 	dir.ahead.extents++
-	want := f.countAhead(dir.ahead.extents)
+	want := min(f.countAhead(dir.ahead.extents), dir.ahead.extents*maxSiblings, f.files.filesPerRequest())
 	visits := 8 * want
 	for _, e := range dir.names {
 		if len(files) == want || visits == 0 {
@@ -178,8 +179,11 @@ func extentsByFile(rows *wire.Rows) map[lcfs.Ino][]*wire.FileRow {
 // cachePrefetchedExtents caches the extents that match the digest in their file's cached record.
 // They are then as current as that record. A read fetches the others again, and reports any damage.
 func (f *fetcher) cachePrefetchedExtents(files []lcfs.Ino, extents map[lcfs.Ino][]*wire.FileRow) {
-	for _, ino := range files {
+	rows := 0
+	for i, ino := range files {
 		f.cache.mu.Lock()
+		rows += len(extents[ino])
+		f.files.extentsPerFile = rows / (i + 1)
 		if n := f.cache.nodes[ino]; n.canPrefetchExtents() {
 			l := &windowFetch{ino: ino, fid: n.Rec.FID, changed: map[uint32]*window{}}
 			if l.collectExtents(0, extents[ino], n.key, 0) == nil && l.rows == n.sums.Rows {

@@ -59,7 +59,12 @@ type filePrefetch struct {
 	frontier lcfs.Ino // the last inode that was chosen in that order
 
 	walk fileWalk
+
+	extentsPerFile int // in the last answer
 }
+
+// filesPerRequest keeps answers small: a file that grew by synced appends has hundreds of extents.
+func (p *filePrefetch) filesPerRequest() int { return max(1, maxAhead/max(1, p.extentsPerFile/2)) }
 
 // FileChoice holds the files that one read has chosen for the prefetch.
 type FileChoice struct {
@@ -121,7 +126,7 @@ func (c *FileChoice) markRead(n *Node) bool {
 	return true
 }
 
-func (c *FileChoice) isFull() bool { return len(c.files)+len(c.unknown) >= maxAhead }
+func (c *FileChoice) isFull() bool { return len(c.files)+len(c.unknown) >= c.filesPerRequest() }
 
 // choose adds n, if it is a small file that was neither read nor chosen. It returns the cost, or 0.
 func (c *FileChoice) choose(n *Node) int64 {

@@ -1,19 +1,40 @@
 package filedata
 
 import (
+	"lcfs/fs/internal/chunkio"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
 
-// The kernel does not keep pages that a program has written in parts, so it asks for them again. A
-// far mount therefore caches the small files that it has written.
+const (
+	// The kernel does not keep pages that a program has written in parts, and asks for them again.
+	// So a far mount caches the written bytes up to this offset of a file.
+	maxCachedWrite = 2 << 20
+	// A far mount sends new files each time that programs have written so many bytes.
+	earlyBytes = 256 << 10
+)
 
-// maxCachedWrite is the offset in a file up to which written bytes are cached.
-const maxCachedWrite = 2 << 20
+// sendEarlierFiles is called before a write. When a program begins another file, the files that it
+// has written from their start are probably complete. A far mount sends their bytes at once, as the
+// line would otherwise be idle until a sync. Their commit waits, because it would delay programs.
+func (d *Data) sendEarlierFiles(ino lcfs.Ino, off int64, n int) {
+	if !d.line().isFar() || d.unsent.Add(int64(n)) < earlyBytes || off != 0 {
+		return
+	}
+	d.unsent.Store(0)
+	for _, f := range d.pinAll() {
+		f.mu.Lock()
+		if f.ino < ino && f.run.Off == 0 && f.run.Len > 0 && len(f.jobs) == 0 && !f.mapped {
+			f.startJobs(f.run, chunkio.Job{Later: true})
+		}
+		f.mu.Unlock()
+		d.unpin(f)
+	}
+}
 
 // askForExtents has the writer report the extents of a job whose bytes are worth caching.
 func (d *Data) askForExtents(j *job) {
-	if j.end <= maxCachedWrite && !j.Later && d.line().isFar() {
+	if j.end <= maxCachedWrite && d.line().isFar() {
 		j.Extents = make([]meta.Extent, len(j.Runs))
 	}
 }
