@@ -48,7 +48,8 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 	a.clock++
 	s, known := a.findOrAddReader(ino, r)
 	s.used = a.clock
-	if !known && r.Off > 0 {
+	header := l.isFar() && size > unit && r.Len < gap // the program may want no more than that
+	if !known && (r.Off > 0 || header) {
 		return nil
 	}
 	active := int64(1)

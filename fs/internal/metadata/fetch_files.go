@@ -3,6 +3,7 @@ package metadata
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -21,6 +22,7 @@ const (
 	wastePart     = 16      // wrong guesses take at most this part of the line in the long run
 	orderAfter    = 5       // steps in one order that are no coincidence
 	maxInoStep    = 8       // between files that were created one after another
+	habitAfter    = 3       // see filePrefetch.habit
 	passAfter     = 8       // repeated reads in a row that begin a new pass
 )
 
@@ -52,6 +54,8 @@ type filePrefetch struct {
 	guessed  int64     // bytes of all guesses so far
 	debt     int64     // bytes of guesses that were not read
 	forgiven time.Time // when debt was last lowered
+	habit    int       // grows with the second read in a directory, and shrinks with the first
+	missed   time.Time // when a read last lacked its extents
 
 	last     lcfs.Ino // the file that was read last
 	steps    int64    // reads in a row in the order of creation
@@ -73,6 +77,7 @@ type FileChoice struct {
 	allowed Allowance
 	files   []lcfs.Ino
 	unknown []lcfs.Ino // further inodes, whose records are not cached
+	nearby  []lcfs.Ino // further files, of which only the extents are wanted
 }
 
 // NoteRead records that a program begins to read a file. It returns the files to prefetch, or nil.
@@ -83,14 +88,15 @@ func (v *DB) NoteRead(ino lcfs.Ino, a Allowance) *FileChoice {
 	if !n.isSmallFile() || ino == c.last || !c.markRead(n) {
 		return nil
 	}
+	c.followCreationOrder(n)
 	if dir := v.nodes[n.Rec.Parent]; dir != nil && dir.Rec.IsDir() {
 		d := c.readsIn(dir)
 		d.noteRead(v.cache, dir, n)
 		c.followWalk(dir, d, n)
 		c.guessSiblings(d)
+		c.chooseNearby(dir, n)
 	}
-	c.followCreationOrder(n)
-	if len(c.files)+len(c.unknown) == 0 {
+	if c.count() == 0 {
 		return nil
 	}
 	return c
@@ -126,7 +132,9 @@ func (c *FileChoice) markRead(n *Node) bool {
 	return true
 }
 
-func (c *FileChoice) isFull() bool { return len(c.files)+len(c.unknown) >= c.filesPerRequest() }
+func (c *FileChoice) count() int { return len(c.files) + len(c.unknown) + len(c.nearby) }
+
+func (c *FileChoice) isFull() bool { return c.count() >= c.filesPerRequest() }
 
 // choose adds n, if it is a small file that was neither read nor chosen. It returns the cost, or 0.
 func (c *FileChoice) choose(n *Node) int64 {
@@ -145,14 +153,21 @@ func (c *FileChoice) choose(n *Node) int64 {
 	return n.prefetchCost()
 }
 
-// guessSiblings spends a directory's credit on its files, from the second read on. It takes them in
-// the order of their inodes, in which they lie in the chunks.
+// guessSiblings spends a directory's credit on its files. It begins at the second read, or at the
+// first if programs have lately read several files of most directories. It takes the files in the
+// order of their inodes, in which they lie in the chunks.
 func (c *FileChoice) guessSiblings(d *dirReads) {
 	a, now := c.allowed, time.Now()
 	c.debt -= int64(min(float64(c.debt), now.Sub(c.forgiven).Seconds()*float64(a.Rate)/wastePart))
 	c.forgiven = now
 	d.credit = min(d.credit+a.PerRead, a.reach())
-	if d.reads < 2 || d.bytes > a.maxDebt() && c.walk.isOrdered() {
+	switch d.reads {
+	case 1:
+		c.habit = max(c.habit-1, 0)
+	case 2:
+		c.habit = min(c.habit+3, 3*habitAfter)
+	}
+	if d.reads < 2 && c.habit < habitAfter || d.bytes > a.maxDebt() && c.walk.isOrdered() {
 		return
 	}
 	for ; d.nextGuess < len(d.files) && d.credit > 0 && c.debt < a.maxDebt() && !c.isFull(); d.nextGuess++ {
@@ -164,6 +179,38 @@ func (c *FileChoice) guessSiblings(d *dirReads) {
 			d.credit, c.debt, c.guessed = d.credit-cost, c.debt+cost, c.guessed+cost
 			n.marks.guessedAt = c.guessed
 		}
+	}
+}
+
+// chooseNearby asks a far leader for the extents of the cached files around dir, breadth first, if
+// n is the second file in a short time that lacks them. Extents cost little, and save a read one of
+// its two round trips.
+func (c *FileChoice) chooseNearby(dir, n *Node) {
+	if n.listed || !c.f.isFar() {
+		return
+	}
+	before := c.missed
+	if c.missed = time.Now(); c.missed.Sub(before) > walkMemory {
+		return
+	}
+	nodes, want := c.f.cache.nodes, min(c.f.namesPerTrip(), int(c.allowed.PerRead/cachedWindow))
+	queue, seen := []*Node{dir}, map[*Node]bool{dir: true}
+	meet := func(other *Node) {
+		if other != n && other.canPrefetchExtents() && !other.marks.asked {
+			other.marks.asked = true
+			c.nearby = append(c.nearby, other.Rec.Ino)
+		} else if other != nil && other.Rec.IsDir() && !seen[other] {
+			queue, seen[other] = append(queue, other), true
+		}
+	}
+	for visits := 4 * want; len(queue) > 0; queue = queue[1:] {
+		for _, e := range queue[0].names {
+			if visits--; visits < 0 || len(c.nearby) >= want || c.isFull() {
+				return
+			}
+			meet(nodes[e.Ino])
+		}
+		meet(nodes[queue[0].Rec.Parent])
 	}
 }
 
@@ -184,10 +231,16 @@ func (c *FileChoice) followCreationOrder(n *Node) {
 		c.frontier++
 		if next := c.f.cache.nodes[c.frontier]; next != nil {
 			bytes -= c.choose(next)
-		} else {
+		} else if c.mayGuessInodes() {
 			c.unknown = append(c.unknown, c.frontier)
 		}
 	}
+}
+
+// mayGuessInodes reports whether records may be fetched by their numbers alone. They bring leases,
+// which only a far mount returns if they stay unused.
+func (c *FileChoice) mayGuessInodes() bool {
+	return c.f.isFar() || c.f.cache.leases.held[lcfs.WholeVolume] != nil
 }
 
 // FetchExtents returns the extents of the chosen files that are still unread, each with its Origin.
@@ -198,7 +251,7 @@ func (c *FileChoice) FetchExtents(ctx context.Context) (list []meta.Extent) {
 	defer cache.mu.Unlock()
 	c.chooseUnknown(ctx)
 	var missing []lcfs.Ino
-	for _, ino := range c.files {
+	for _, ino := range slices.Concat(c.files, c.nearby) {
 		if cache.nodes[ino].canPrefetchExtents() {
 			missing = append(missing, ino)
 		}
@@ -242,7 +295,7 @@ func (c *FileChoice) chooseUnknown(ctx context.Context) {
 		}
 		cache.mu.Lock()
 		defer cache.mu.Unlock()
-		return cache.installInodes(rows, at, nil)
+		return cache.installManyInodes(rows, at)
 	})
 	for i := 0; i < len(c.unknown) && bytes > 0; i++ {
 		bytes -= c.choose(cache.nodes[c.unknown[i]])

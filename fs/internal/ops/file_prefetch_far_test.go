@@ -138,7 +138,7 @@ func TestPrefetchFilesNotForFewReads(t *testing.T) {
 		for dir := range slices.Chunk(f.files, 20) {
 			one = append(one, dir[0])
 		}
-		f.read(one, 2*len(one)+1, len(one))
+		f.read(one, len(one)+8, len(one)) // only the extents come ahead
 	})
 }
 
