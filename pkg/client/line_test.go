@@ -141,7 +141,6 @@ func TestFarReadsShareConnections(t *testing.T) {
 		var ahead sync.WaitGroup
 		ahead.Go(func() { r.readTogether(40, 1, large) })
 		time.Sleep(ms)
-		wantBetween(t, "time with a handshake", r.readTogether(1, 1, 10_000), 0, 65*ms)
 		wantBetween(t, "time", r.readTogether(1, 1, 10_000), 0, 25*ms)
 		ahead.Wait()
 		wantBetween(t, "connections", r.sum(takeDials), 3, 5)

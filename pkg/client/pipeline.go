@@ -18,10 +18,8 @@ const (
 	largeRead = 128 << 10 // bytes; a smaller read never queues behind a read of this size
 	maxQueued = 64        // requests in one pipeline; so many fit in the buffers of a socket
 
-	// Large reads have basePipelines to a far server, and one more for each ratePerPipeline.
-	// More connections would only take packets from one another.
-	basePipelines   = 2
-	ratePerPipeline = 8 << 20 // bytes per second
+	ratePerPipeline = 16 << 20 // bytes per second; see countLargePipelines
+	seekTime        = 16 * time.Millisecond
 )
 
 // request is one request that needs no chain.
@@ -118,7 +116,7 @@ func (d *Data) joinPipeline(ctx context.Context, q *request, fresh bool) (p *pip
 	trip := d.expectedRoundTrip(s)
 	shares, large := trip >= farFrom && q.isRead() && !fresh, len(q.dst) >= largeRead
 	if shares {
-		p = s.choosePipeline(large, d.far.rate.Load())
+		p = s.choosePipeline(large, countLargePipelines(trip, d.far.rate.Load()))
 	}
 	if p == nil {
 		p = &pipeline{server: s, meter: d.meterAt(trip), shared: shares, large: large}
@@ -145,9 +143,16 @@ func (d *Data) joinPipeline(ctx context.Context, q *request, fresh bool) (p *pip
 	return p, dials, nil
 }
 
+// countLargePipelines returns how many connections to a far server carry large reads. One is best
+// for the line: TCP keeps its window wide, and no reader waits for a connection with a narrow one.
+// More help if the line is faster than a socket's buffers, or than a disk.
+func countLargePipelines(trip time.Duration, rate int64) int64 {
+	return 1 + rate/ratePerPipeline + int64(seekTime/trip)
+}
+
 // choosePipeline returns the pipeline that a read should join, or nil if the read should begin a
 // new one. A read queues rather than wait for a handshake. Data.mu is held.
-func (s *server) choosePipeline(large bool, rate int64) (shortest *pipeline) {
+func (s *server) choosePipeline(large bool, mostLarge int64) (shortest *pipeline) {
 	var count int64
 	for _, p := range s.shared {
 		if p.large == large && p.requests < maxQueued && !p.broken.Load() && !p.late.Load() {
@@ -156,7 +161,7 @@ func (s *server) choosePipeline(large bool, rate int64) (shortest *pipeline) {
 			}
 		}
 	}
-	if len(s.idle) > 0 && (!large || count < basePipelines+rate/ratePerPipeline) {
+	if len(s.idle) > 0 && (!large || count < mostLarge) {
 		return nil
 	}
 	return shortest
