@@ -141,6 +141,9 @@ func (m *Master) changedWindows(w *wire.WindowRef) (rows [][]byte) {
 
 // answerGet answers a Get as of this moment.
 func (m *Master) answerGet(c *Conn, g *wire.Get) *wire.Rows {
+	if g.List.GetTree() {
+		return m.answerTree(c, g.List)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &wire.Rows{}

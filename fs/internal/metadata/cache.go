@@ -236,13 +236,17 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	if err != nil {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
-	forgotAt := c.forgotten.momentOf(rec.Ino)
-	if at < forgotAt { // see below
-		grants = 0
+	checked := at
+	if forgotAt := c.forgotten.momentOf(rec.Ino); at < forgotAt {
+		// The record may be older than a change whose node has been dropped. Only a node that was
+		// checked since then proves the opposite.
+		if grants = 0; n == nil || n.checked == 0 {
+			checked, at = 0, forgotAt
+		}
 	}
 	if n != nil && !n.gone && n.Rec.V == rec.V {
 		n.Rec.Nlink, n.Rec.Atime, n.Rec.Quota = rec.Nlink, rec.Atime, rec.Quota
-		n.checked = max(n.checked, at)
+		n.checked = max(n.checked, checked)
 		n.grants = max(n.grants, grants)
 		if n.loose {
 			n.wide = n.isLargeDir()
@@ -262,15 +266,10 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	if o != nil {
 		o.fid = rec.FID
 	}
-	checked := at
 	if n == nil {
 		c.evictIdleNodes()
 		n = &Node{}
 		c.nodes[rec.Ino] = n
-		if at < forgotAt {
-			// the record may be older than a change whose node has been dropped
-			checked, at = 0, forgotAt
-		}
 	}
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
 	delete(c.savedWindows, rec.Ino)
