@@ -34,6 +34,9 @@
 // model judges each EDQUOT and EXDEV (tenant.go). After each round, the totals must equal a count
 // of all files (count.go). Then all mounts fill one project at once (fill.go).
 //
+// Trees (trees_test.go) are a fourth kind. Near and far mounts walk and rewrite one tree, so that
+// faults meet the prefetch of rows and leases. No mount may read an outdated name or size.
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim

@@ -15,6 +15,12 @@ var elsewhere = map[string][2]string{
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
+	// These harm only mounts that wait or sleep, which the simulation allows.
+	"tree: a lease is upgraded beside open files": {"test/sim", "TestPrefetchSparesOpenFiles"},
+	"tree: a prefetch recalls write leases":       {"test/sim", "TestPrefetchEndsNoSession"},
+	// These need masters that lie, or a refusal while an answer is late.
+	"tree: prefetched names need not match the digest": {"fs/internal/ops", "TestPrefetchedLies"},
+	"tree: two late records confirm one another":       {"fs/internal/ops", "TestLatePrefetch"},
 	// Only old and hostile mounts send such commits.
 	"quota: the masters let names cross a border": {"master/internal/state", "TestProjects"},
 	"quota: the masters trust a mount's number":   {"master/internal/state", "TestProjects"},

@@ -1,0 +1,185 @@
+package sessions
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+// guessTable is a table in which session a guesses that it will need directory 1.
+type guessTable struct {
+	*Table
+	now  time.Time
+	open bool // another session has a file open
+}
+
+var guessedDirs = []lcfs.Ino{1}
+
+func newGuessTable() *guessTable {
+	g := &guessTable{now: time.Unix(1000, 0)}
+	g.Table = New(g.now, term, nil)
+	g.Notes = true
+	for _, name := range strings.Split("abcdef", "") {
+		g.Hello(g.now, sid(name), 0)
+		g.BeginWake(sid(name), true)
+		g.Claim(g.now, sid(name), nil)
+	}
+	return g
+}
+
+func (g *guessTable) isOpen(lcfs.Ino, lcfs.SessionID) bool { return g.open }
+
+// playEvents plays events of the form SESSIONS:EVENT.
+func (g *guessTable) playEvents(events string) {
+	for event := range strings.FieldsSeq(events) {
+		names, what, _ := strings.Cut(event, ":")
+		for _, name := range strings.Split(names, "") {
+			g.playEvent(sid(name), what)
+		}
+	}
+}
+
+func (g *guessTable) playEvent(who lcfs.SessionID, what string) {
+	switch what {
+	case "reads", "writes":
+		if v, _ := g.BeginAccess(g.now, who, what == "writes", guessedDirs); v != nil {
+			g.EndAccess(g.now, v, true, g.isOpen)
+		}
+	case "reading", "writing":
+		g.BeginAccess(g.now, who, what == "writing", guessedDirs)
+	case "returns":
+		g.ReturnLeases(g.now, who, 0, guessedDirs)
+	case "upgrades":
+		g.UpgradeLeases(g.now, who, guessedDirs, g.isOpen)
+	case "unused":
+		g.RecallUnused(g.now, who, guessedDirs)
+	case "waits":
+		g.now = g.now.Add(disputeMemory * disputeMin / 4 * 3)
+	case "opens":
+		g.open = true
+	case "silent":
+		g.sessions[who].heard = g.now.Add(-SilentLimit)
+	case "sleepless":
+		g.BeginWake(who, false)
+	case "noteless":
+		g.Notes = false
+	case "borderless":
+		g.Projects = true
+	case "unheard":
+		g.addSession(who, g.now)
+	case "alone":
+		g.grantVolumeLease(who, 1)
+	default:
+		panic(what)
+	}
+}
+
+// checkGuesses makes a guess after each list of events, and compares its outcome. The outcome
+// begins with "listed" if guess returns the directory.
+func checkGuesses(t *testing.T, guess func(*guessTable) ([]lcfs.Ino, []Action), outcomes map[string]string) {
+	for events, want := range outcomes {
+		g := newGuessTable()
+		g.playEvents(events)
+		before := g.disputes.of[1]
+		dirs, actions := guess(g)
+		var got []string
+		if slices.Contains(dirs, 1) {
+			got = append(got, "listed")
+		}
+		for _, a := range actions {
+			what := map[bool]string{false: "read", true: "write"}[a.Write]
+			if a.Kind == Recall {
+				what = "recall"
+			}
+			got = append(got, fmt.Sprintf("%s:%s", a.SID[:1], what))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("after %q: %q, want %q", events, got, want)
+		}
+		if g.disputes.of[1] != before {
+			t.Errorf("after %q, the guess begins a dispute", events)
+		}
+	}
+}
+
+func TestOfferLeases(t *testing.T) {
+	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) { return g.OfferLeases(g.now, sid("a"), guessedDirs) },
+		map[string]string{
+			"":                  "listed a:read",
+			"b:reads c:reading": "listed a:read",
+			"a:reads":           "listed",
+			"a:writes":          "listed",
+			"a:alone":           "listed",
+			"b:alone":           "",
+			"b:writes":          "",
+			"b:writing":         "",
+			"a:silent":          "",
+			"z:unheard":         "",
+			"a:reads a:unused":  "",
+
+			"b:reads a:writes b:returns":                 "listed a:read",
+			"b:reads c:writes b:returns a:waits":         "",
+			"b:reads c:writes b:returns a:waits a:waits": "listed a:read",
+		})
+}
+
+func TestOfferedLeasesAreBounded(t *testing.T) {
+	g, dirs := newGuessTable(), []lcfs.Ino{lcfs.WholeVolume}
+	for i := range lcfs.Ino(maxLeases + 10) {
+		dirs = append(dirs, i+1)
+	}
+	leased, _ := g.OfferLeases(g.now, sid("a"), dirs)
+	if len(leased) != maxLeases || len(g.dirs) != maxLeases || slices.Contains(leased, lcfs.WholeVolume) {
+		t.Errorf("%d leases on %d directories, beginning with %d", len(leased), len(g.dirs), leased[0])
+	}
+}
+
+func TestUpgradeLeases(t *testing.T) {
+	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) {
+		return g.UpgradeLeases(g.now, sid("a"), []lcfs.Ino{1, 1}, g.isOpen)
+	}, map[string]string{
+		"a:reads":               "a:write",
+		"abcde:reads":           "listed b:recall c:recall d:recall e:recall",
+		"ab:reads a:upgrades":   "listed",
+		"":                      "",
+		"a:writes":              "",
+		"b:writes":              "",
+		"bc:reads":              "",
+		"abcdef:reads":          "",
+		"a:reads b:reading":     "",
+		"ab:reads a:unused":     "",
+		"ab:reads b:upgrades":   "",
+		"ab:reads b:opens":      "",
+		"ab:reads b:silent":     "",
+		"ab:reads b:sleepless":  "",
+		"ab:reads b:noteless":   "",
+		"ab:reads a:borderless": "",
+		"a:reads a:silent":      "",
+		"a:reads z:unheard":     "",
+
+		"ab:reads a:upgrades b:returns":              "a:write",
+		"ab:reads a:upgrades b:opens b:returns":      "",
+		"b:reads c:writes b:returns a:waits a:reads": "",
+	})
+}
+
+func TestRecallUnused(t *testing.T) {
+	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) {
+		actions := g.RecallUnused(g.now, sid("a"), []lcfs.Ino{lcfs.WholeVolume, 1})
+		if !g.owesOnlyReadLeases(sid("a")) {
+			t.Error("the session ends if it falls asleep now")
+		}
+		return nil, actions
+	}, map[string]string{
+		"bac:reads":        "a:recall",
+		"a:writes":         "a:recall",
+		"b:reads":          "",
+		"a:alone":          "",
+		"a:reads b:writes": "",
+		"a:reads a:silent": "",
+	})
+}
