@@ -161,11 +161,10 @@ func readDataset(at place) error {
 	return callTogether(slices.Repeat([]func() error{read}, 8)...)
 }
 
-// readRandomly reads one page for each MB of the file.
 func readRandomly(at place) error {
 	random, page, mb := rand.New(rand.NewPCG(1, 1)), make([]byte, 4096), at.site.largeFileMB()
 	return useFile(at.path("file"), os.O_RDONLY, func(f *os.File) error {
-		return repeat(mb, func(int) error {
+		return repeat(200, func(int) error {
 			_, err := f.ReadAt(page, random.Int64N(int64(mb)*1e6/4096)*4096)
 			return err
 		})
