@@ -21,6 +21,12 @@
 #ifndef SLEEPS
 #define SLEEPS 0  /* sessions that are noted as asleep */
 #endif
+#ifndef TURNS
+#define TURNS 0   /* 1: a refused mount asks for a firm turn, and a lease may have a tenure */
+#endif
+#ifndef GUESSES
+#define GUESSES 0 /* grants and recalls that no program needs (prefetch.go); with these, rows also count the grants before them */
+#endif
 /* The mounts are alike: if there is only one fault that befalls a single one, it need not befall the other. */
 #if BREAKS + ENDS + SLEEPS > 1
 #define MAY(m) true
@@ -37,6 +43,9 @@
 #define R 1 /* leases, and what a request does: read */
 #define W 2 /* write */
 
+#define QUEUED 1 /* turns */
+#define RUNNING 2
+
 mtype = { HELLO, GET, CLEAR, COMMIT, RETURNED, ALIVE,                    /* up */
 	WELCOME, ROWS, DONE, CONFLICT, LEASED, STILL, GRANT, RECALL, OVER }; /* down */
 typedef Chans { chan up = [2] of { mtype, byte, byte, byte };   /* stream, then by kind */
@@ -52,7 +61,10 @@ byte stream[2]; byte lease[2]; bool recalled[2]; bool said[2]; byte heard[2];
 bool noting[2];                                                   /* a note is on its way into the log */
 mtype waits[2]; byte use[2]; /* the request of each mount: it waits, or it is worked on, with */
 byte uv[2]; byte ub[2]; bool uj[2]; bool did[2];                /* its value and version; a commit that no program waits for; it took effect */
+byte turn[2]; bool behind[2]; bool expires;                      /* behind: the other turn is ahead; expires: one turn may run out */
+byte given[2]; byte guesses;                                     /* given: grants on this stream */
 /* a mount's */
+byte got[2]; byte number[2];                                     /* grants on this stream; the one with which the lease began */
 bool session[2]; byte tag[2]; bool greets[2]; bool broken[2]; byte trust[2]; bool asked[2]; byte age[2];
 byte has[2]; byte returning[2];                                       /* leases */
 byte mem[2]; byte memv[2]; bool sure[2]; bool dirty[2];          /* the record in memory; sure: read under the present lease */
@@ -73,12 +85,12 @@ inline forget(m) {
 
 inline request(m, kind) { ask[m] = kind; sent[m] = 0; after[m] = (has[m] != 0) }
 
-inline learn(m, value, version) { /* rows that answer the request */
+inline learn(m, value, version, grants) { /* rows that answer the request */
 	mem[m] = value; memv[m] = version;
 #ifdef NO_SINCE
 	sure[m] = (has[m] != 0);
 #else
-	sure[m] = (after[m] && has[m] != 0);
+	sure[m] = ((after[m] || GUESSES && grants > 0 && grants >= number[m]) && has[m] != 0);
 #endif
 	ask[m] = 0; sent[m] = 0; after[m] = 0
 }
@@ -112,6 +124,9 @@ end:	do
 		:: !journal[m] && ask[m] == COMMIT -> c[m].up!COMMIT,tag[m],pv[m],memv[m]*2
 		:: else -> c[m].up!ask[m],tag[m],0,0 fi }
 	/* leases go back */
+#ifdef NO_ASKING
+	:: d_step { has[m] == R && returning[m] == 0 -> returning[m] = R; has[m] = 0; sure[m] = 0 }
+#endif
 	:: d_step { returning[m] != 0 && UP(m) && (returning[m] == R || ALL_FLUSHED(m)) -> returning[m] = 0; c[m].up!RETURNED,tag[m],0,0 }
 	:: d_step { !asked[m] && UP(m) && trust[m] < MT -> c[m].up!ALIVE,tag[m],0,0; asked[m] = 1; age[m] = 0 }
 	/* a new stream, with all leases that this mount has */
@@ -122,15 +137,15 @@ end:	do
 			if :: has[m] == R -> has[m] = 0; sure[m] = 0 :: else fi; if :: returning[m] == R -> returning[m] = 0 :: else fi
 		:: else fi;
 #endif
-		broken[m] = 0; tag[m]++; greets[m] = 1; sent[m] = 0; asked[m] = 0; age[m] = 0;
+		broken[m] = 0; tag[m]++; got[m] = 0; number[m] = 0; greets[m] = 1; sent[m] = 0; asked[m] = 0; age[m] = 0;
 		c[m].up!HELLO,tag[m],(returning[m] != 0 -> returning[m] + RETURNING : has[m]),session[m] }
 	/* what arrives */
 	:: d_step { nempty(c[m].pushes) -> c[m].pushes?k,from,a;
 		if
 		:: from != tag[m] || !session[m]
 		:: else -> if
-			:: k == GRANT ->
-				if :: has[m] == 0 -> sure[m] = 0; after[m] = 0 :: else fi;
+			:: k == GRANT -> got[m] = got[m] + (GUESSES > 0);
+				if :: has[m] == 0 -> sure[m] = 0; after[m] = 0; number[m] = got[m] :: else fi;
 				has[m] = a
 			:: k == RECALL -> if
 				:: returning[m] != 0
@@ -151,9 +166,9 @@ end:	do
 			:: k == OVER -> greets[m] = 0; forget(m)
 			:: k == STILL -> if :: asked[m] && MT - age[m] > trust[m] -> trust[m] = MT - age[m] :: else fi; asked[m] = 0; age[m] = 0
 			:: k == DONE && journal[m] -> journal[m] = 0; jv[m] = 0; jb[m] = 0; ask[m] = 0; sent[m] = 0; after[m] = 0
-			:: k == DONE && !journal[m] -> learn(m, pv[m], memv[m]+1); op[m] = 0; pv[m] = 0
-			:: k == ROWS -> learn(m, a, b); if :: op[m] == R -> op[m] = 0 :: else fi
-			:: k == CONFLICT -> assert(!journal[m]); learn(m, a, b)
+			:: k == DONE && !journal[m] -> learn(m, pv[m], memv[m]+1, 0); op[m] = 0; pv[m] = 0
+			:: k == ROWS -> learn(m, a, b%16, b/16); if :: op[m] == R -> op[m] = 0 :: else fi
+			:: k == CONFLICT -> assert(!journal[m]); learn(m, a, b, 0); if :: TURNS -> request(m, CLEAR) :: else fi
 			:: k == LEASED -> assert(!journal[m]); request(m, CLEAR)
 			fi
 		fi; k = 0; from = 0; a = 0; b = 0 }
@@ -179,7 +194,27 @@ end:	do
 #define SERVED(m, what) (ALL_SAID || said[m] && lease[m] >= (what)) /* what its own lease covers */
 #endif
 
+#ifdef NO_TURN_LEASES
+#define MAY_QUEUE(m) true
+#else
+#define MAY_QUEUE(m) (!AGAINST(m, W))
+#endif
+#ifdef NO_TURN_USES
+#define NO_RIVAL(m) true
+#else
+#define NO_RIVAL(m) (turn[OTHER(m)] == 0)
+#endif
+#define OVERTAKES(m) (turn[OTHER(m)] != 0 && turn[m] != RUNNING)
+#define IN_TURN(m) (!TURNS || waits[m] == GET || turn[m] == RUNNING)
+
+inline end_turn(m) { turn[m] = 0; behind[m] = 0; behind[OTHER(m)] = 0 }
+
+inline use_turn(m) { if :: turn[m] == RUNNING -> end_turn(m) :: else fi }
+
+inline grant(m, what) { lease[m] = what; given[m] = given[m] + (GUESSES > 0); c[m].pushes!GRANT,stream[m],what }
+
 inline end_session(n) { /* what it had not flushed is lost, as in a crash */
+	end_turn(n);
 	note[n] = 0; had[n] = 0; noting[n] = 0;
 	lives[n] = 0; said[n] = 1; lease[n] = 0; recalled[n] = 0; waits[n] = 0; over(n); heard[n] = 0; last[n] = 0;
 	if :: dirty[OTHER(n)] || journal[OTHER(n)] :: else -> truth = val fi
@@ -192,13 +227,14 @@ inline recall(m) { /* the other's lease, for m */
 inline over(m) { use[m] = 0; uv[m] = 0; ub[m] = 0; uj[m] = 0; did[m] = 0 }
 
 inline take_effect(m) {
+	assert(turn[OTHER(m)] != RUNNING);
 	assert(once[m] != uv[m]); once[m] = uv[m];
 	if :: uj[m] :: else -> assert(val == truth); truth = uv[m] fi;
 	val = uv[m]; ver++; last[m] = uv[m]; did[m] = 1
 }
 
 inline elect() {
-	i = 0; do :: i < 2 -> stream[i] = 0; broken[i] = 1; waits[i] = 0; over(i); lease[i] = (note[i] -> had[i] : 0); recalled[i] = 0; noting[i] = 0;
+	i = 0; do :: i < 2 -> stream[i] = 0; broken[i] = 1; end_turn(i); waits[i] = 0; over(i); lease[i] = (note[i] -> had[i] : 0); recalled[i] = 0; noting[i] = 0;
 		said[i] = (!lives[i] || note[i]); heard[i] = (lives[i] && !note[i] -> TS : 0); i++ :: else -> break od; i = 0
 }
 
@@ -211,7 +247,7 @@ inline make_note(m) { /* by then it has stopped believing */
 #ifdef NO_TIME
 	trust[m] = 0; age[m] = MT;
 #endif
-	sleeps--; noting[m] = 1; had[m] = (lease[m] == W -> W : 0); stream[m] = 0; broken[m] = 1; waits[m] = 0
+	sleeps--; end_turn(m); noting[m] = 1; had[m] = (lease[m] == W -> W : 0); stream[m] = 0; broken[m] = 1; waits[m] = 0
 }
 
 inline noted(m) { /* the log has the note, and the session has not come back */
@@ -229,13 +265,13 @@ inline noted(m) { /* the log has the note, and the session has not come back */
 #else
 #define NONE_RECALLED (!recalled[0] && !recalled[1])
 #endif
-#define GIFT(m, what) (lease[m] < what && NONE_RECALLED && !AGAINST(m, what) && UNUSED(m, what) && stream[m] != 0 && nfull(c[m].pushes))
+#define GIFT(m, what) (lease[m] < what && NONE_RECALLED && !AGAINST(m, what) && UNUSED(m, what) && NO_RIVAL(m) && stream[m] != 0 && nfull(c[m].pushes))
 
 proctype receive(byte m) {
 end:	do
 	:: d_step { nempty(c[m].up) && nfull(c[m].answers) && use[m] == 0 -> c[m].up?k,from,a,b;
 		if
-		:: k == HELLO && from > stream[m] -> stream[m] = from; waits[m] = 0;
+		:: k == HELLO && from > stream[m] -> stream[m] = from; waits[m] = 0; given[m] = 0; end_turn(m);
 			if
 			:: !b -> if :: lives[m] -> end_session(m) :: else fi;
 				lives[m] = 1; said[m] = 1; heard[m] = TS; c[m].answers!WELCOME,from,0,0
@@ -271,28 +307,43 @@ end:	do
 		fi; k = 0; from = 0; a = 0; b = 0 }
 	/* a Get */
 	:: d_step { (waits[m] == GET || waits[m] == CLEAR) && ALL_SAID && AGAINST(m, WANTS(m)) && !recalled[OTHER(m)] && nfull(c[OTHER(m)].pushes) && stream[OTHER(m)] != 0 -> recall(m) }
-	:: d_step { (waits[m] == GET || waits[m] == CLEAR) && SERVED(m, WANTS(m)) && use[m] == 0 && LET_IN(m) -> assert(val == truth || uj[OTHER(m)]); use[m] = R; uv[m] = val; ub[m] = ver; waits[m] = 0 }
+	:: d_step { (waits[m] == GET || waits[m] == CLEAR) && SERVED(m, WANTS(m)) && use[m] == 0 && LET_IN(m) && IN_TURN(m) -> assert(val == truth || uj[OTHER(m)]); use[m] = R; uv[m] = val; ub[m] = ver + 16*given[m]; waits[m] = 0 }
 	:: d_step { use[m] == R && nfull(c[m].answers) -> c[m].answers!ROWS,stream[m],uv[m],ub[m]; over(m) }
-	:: d_step { use[m] == R && nfull(c[m].answers) && GIFT(m, R) -> lease[m] = R; c[m].pushes!GRANT,stream[m],R;
+	:: d_step { use[m] == R && nfull(c[m].answers) && GIFT(m, R) -> grant(m, R);
 		c[m].answers!ROWS,stream[m],uv[m],ub[m]; over(m) }
+#if GUESSES
+	/* a lease before the rows are read, or for a prefetch; an upgrade; the recall of an unused lease, or for the other's upgrade */
+	:: d_step { guesses > 0 && ALL_SAID && lives[m] && GIFT(m, R) -> guesses--; grant(m, R) }
+	:: d_step { guesses > 0 && ALL_SAID && (lease[m] == R || waits[m] == CLEAR) && GIFT(m, W) -> guesses--; grant(m, W) }
+	:: d_step { guesses > 0 && lease[OTHER(m)] != 0 && !recalled[OTHER(m)] -> guesses--; recall(m) }
+#endif
+#if TURNS
+	:: d_step { waits[m] == CLEAR && turn[m] == 0 && SERVED(m, W) && MAY_QUEUE(m) -> turn[m] = QUEUED; behind[m] = (turn[OTHER(m)] != 0) }
+	:: d_step { turn[m] == QUEUED && !behind[m] && use[OTHER(m)] != W -> turn[m] = RUNNING }
+	:: d_step { turn[m] == RUNNING && expires -> expires = 0; end_turn(m) }
+	:: d_step { expires -> expires = 0 } /* no progress may depend on it */
+	/* a turn refuses a Commit; so does a lease in its tenure, which is not recalled yet */
+	:: d_step { waits[m] == COMMIT && SERVED(m, W) && use[m] == 0 && nfull(c[m].answers) && (OVERTAKES(m) || AGAINST(m, R)) ->
+		waits[m] = 0; uv[m] = 0; ub[m] = 0; uj[m] = 0; c[m].answers!LEASED,stream[m],0,0 }
+#endif
 	/* a Commit never waits for leases */
 #ifndef NO_REFUSAL
 	:: d_step { waits[m] == COMMIT && ALL_SAID && use[m] == 0 && nfull(c[m].answers) && AGAINST(m, W) ->
 		recall(m); waits[m] = 0; uv[m] = 0; ub[m] = 0; uj[m] = 0; c[m].answers!LEASED,stream[m],0,0 }
-	:: d_step { waits[m] == COMMIT && SERVED(m, W) && use[m] == 0 && !AGAINST(m, W) -> waits[m] = 0; use[m] = W }
+	:: d_step { waits[m] == COMMIT && SERVED(m, W) && use[m] == 0 && !AGAINST(m, W) && !OVERTAKES(m) -> waits[m] = 0; use[m] = W }
 #else
 	:: d_step { waits[m] == COMMIT && ALL_SAID && use[m] == 0 -> waits[m] = 0; use[m] = W }
 #endif
 	:: d_step { use[m] == W && !did[m] && ub[m] == ver -> take_effect(m) }
 	:: d_step { use[m] == W && !did[m] && ub[m] != ver && nfull(c[m].answers) -> c[m].answers!CONFLICT,stream[m],val,ver; over(m) }
-	:: d_step { did[m] && nfull(c[m].answers) -> c[m].answers!DONE,stream[m],0,0; over(m) }
-	:: d_step { did[m] && nfull(c[m].answers) && GIFT(m, W) -> lease[m] = W; c[m].pushes!GRANT,stream[m],W; c[m].answers!DONE,stream[m],0,0; over(m) }
+	:: d_step { did[m] && nfull(c[m].answers) -> c[m].answers!DONE,stream[m],0,0; over(m); use_turn(m) }
+	:: d_step { did[m] && nfull(c[m].answers) && GIFT(m, W) -> grant(m, W); c[m].answers!DONE,stream[m],0,0; over(m); use_turn(m) }
 	od
 }
 
 active proctype world() {
 	d_step { i = 0; do :: i < 2 -> lives[i] = 1; said[i] = 1; session[i] = 1; heard[i] = TS; trust[i] = MT; tag[i] = 1; stream[i] = 1; left[i] = OPS; i++
-		:: else -> break od; i = 0; breaks = BREAKS; leaders = LEADERS; ends = ENDS; sleeps = SLEEPS }
+		:: else -> break od; i = 0; breaks = BREAKS; leaders = LEADERS; ends = ENDS; sleeps = SLEEPS; expires = TURNS; guesses = GUESSES }
 	atomic { run mount(0); run mount(1); run receive(0); run receive(1) }
 end:	do
 	/* a session ends that is silent and in somebody's way */

@@ -11,18 +11,19 @@ import (
 
 // Faults that lease.pml can have; without -DNO_TIME also sessions that end because they are silent.
 const (
-	calls   = "-DNO_TIME -DOPS=2 -DBREAKS=0 -DLEADERS=0 -DENDS=0"
-	breaks  = "-DNO_TIME -DOPS=2 -DBREAKS=1 -DLEADERS=0 -DENDS=0"
-	leaders = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=1 -DENDS=0"
-	sleeps  = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=1 -DENDS=0 -DSLEEPS=1"
-	silence = "-DOPS=1 -DBREAKS=0 -DLEADERS=0 -DENDS=1"
+	calls    = "-DNO_TIME -DOPS=2 -DBREAKS=0 -DLEADERS=0 -DENDS=0"
+	breaks   = "-DNO_TIME -DOPS=2 -DBREAKS=1 -DLEADERS=0 -DENDS=0"
+	leaders  = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=1 -DENDS=0"
+	sleeps   = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=1 -DENDS=0 -DSLEEPS=1"
+	silence  = "-DOPS=1 -DBREAKS=0 -DLEADERS=0 -DENDS=1"
+	distance = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=0 -DENDS=0 -DTURNS=1 -DGUESSES=1"
 )
 
 // TestProtocol looks at every state that lease.pml can reach.
 func TestProtocol(t *testing.T) {
 	t.Parallel()
 	for name, faults := range map[string]string{"calls": calls, "leaders": leaders, "sleeps": sleeps,
-		"silence": silence, "breaks": breaks} {
+		"silence": silence, "breaks": breaks, "distance": distance} {
 		if (faults == breaks || faults == sleeps) && testing.Short() {
 			continue // take longer than all others
 		}
@@ -56,6 +57,12 @@ func TestGuards(t *testing.T) {
 		"REFUSAL": calls,
 		// no lease while one is on its way back
 		"RETURN_FIRST": calls,
+		// a mount returns an unused lease only after it has asked for the recall
+		"ASKING": calls,
+		// a turn enters the queue only when the leases of others are back
+		"TURN_LEASES": calls + " -DTURNS=1",
+		// no lease beside the turn of another
+		"TURN_USES": calls + " -DTURNS=1",
 		// a command that comes twice takes effect once
 		"NUMBERS": breaks,
 		// a new stream tells which leases are on their way back

@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"flag"
 	"math/rand/v2"
 	"slices"
@@ -29,6 +30,9 @@ type world struct {
 	slow    int              // how long the leader works on requests, about
 	apart   int              // how seldom mounts work in the same directory
 
+	turns map[*Turn]*modelTurn
+	firm  int // firm turns that have begun
+
 	wanted map[[2]uint64]time.Time // since when a lease is to go back: mount and directory
 }
 
@@ -47,25 +51,30 @@ type visit struct {
 	*Access
 	from *node
 	ask  message
+	rows message // of a get, which reads them first
 }
 
 type node struct {
-	sid       lcfs.SessionID
-	there     bool   // it has a session
-	older     bool   // it knows no projects
-	number    uint64 // of the lease on the whole volume
-	up, down  []message
-	leases    map[lcfs.Ino]bool // true: to write
-	begun     map[lcfs.Ino]int  // counts the leases on each directory
-	known     map[lcfs.Ino]int  // asked for since the last one began, or changed by this mount
-	journal   []message         // sent, without an answer
-	returning []lcfs.Ino        // leases that go back when the journal is empty
-	asked     *message          // by a program that waits
-	retry     bool              // the change was refused because of leases
+	sid        lcfs.SessionID
+	there      bool   // it has a session
+	older      bool   // it knows no projects
+	number     uint64 // of the lease on the whole volume
+	up, down   []message
+	leases     map[lcfs.Ino]bool // true: to write
+	begun      map[lcfs.Ino]int  // counts the leases on each directory
+	known      map[lcfs.Ino]int  // asked for since the last one began, or changed by this mount
+	journal    []message         // sent, without an answer
+	returning  []lcfs.Ino        // leases that go back when the journal is empty
+	asked      *message          // by a program that waits
+	retry      lcfs.Ino          // the directory of a change that was refused
+	given, got int               // grants that were sent, and received
+	grantOf    map[lcfs.Ino]int  // the one with which each lease began
 }
 
 type message struct {
-	kind   string // get, alone, commit, journal, returned; rows, done, leased, stale, grant, recall
+	// up: get, alone, turn, free, commit, journal, returned, unused, upgrade; down: rows, busy,
+	// done, leased, stale, grant, recall
+	kind   string
 	dir    lcfs.Ino
 	value  int // of the directory; for a commit the one that it makes
 	floor  int // what the answer must show at least
@@ -73,6 +82,8 @@ type message struct {
 	write  bool
 	leases []lcfs.Ino
 	number uint64
+	grants int   // sent before the rows were read
+	turn   *Turn // in which the request is answered
 }
 
 func (w *world) tell(actions []Action) {
@@ -86,7 +97,12 @@ func (w *world) tell(actions []Action) {
 				w.t.Fatalf("%+v", a)
 			case a.Kind == Grant && a.Write && m.older && w.table.Projects:
 				w.t.Fatalf("an older mount gets %+v", a)
+			case a.Kind == BeginTurn:
+				w.beginTurn(m, a)
+			case a.Kind == TurnOver:
+				delete(w.turns, a.Turn)
 			case a.Kind == Grant:
+				m.given++
 				m.down = append(m.down, message{kind: "grant", leases: a.Dirs, write: a.Write, number: a.Number})
 			default:
 				m.down = append(m.down, message{kind: "recall", leases: a.Dirs})
@@ -118,12 +134,14 @@ func (w *world) lead(m *node) {
 		}
 		return
 	}
-	write := ask.kind != "get"
-	v, actions := w.table.BeginAccess(w.now, m.sid, write, []lcfs.Ino{ask.dir})
-	w.tell(actions)
-	switch {
+	if w.leadAtDistance(m, &ask) {
+		return
+	}
+	switch v := w.beginAccess(m, ask); {
 	case v != nil:
-		w.visits = append(w.visits, visit{v, m, ask})
+		w.visits = append(w.visits, visit{v, m, ask, message{value: w.applied[ask.dir], grants: m.given}})
+	case w.turns[ask.turn] != nil:
+		w.t.Fatalf("a turn waits for a lease")
 	case ask.kind == "journal":
 		w.t.Fatalf("a change made under a lease is refused")
 	case ask.kind == "commit":
@@ -131,6 +149,22 @@ func (w *world) lead(m *node) {
 	default: // waits, and lets others pass
 		m.up = append(m.up, ask)
 	}
+}
+
+func (w *world) beginAccess(m *node, ask message) *Access {
+	dirs := []lcfs.Ino{ask.dir}
+	if ask.kind == "commit" || ask.kind == "journal" {
+		v, actions := w.table.BeginCommit(w.now, m.sid, w.rnd.Uint64(), commitOn(ask.dir), dirs)
+		if w.tell(actions); v != nil && w.rnd.IntN(4) == 0 {
+			v.AskForTenure(maxTenure)
+		}
+		return v
+	}
+	v, actions := w.table.BeginAccess(w.now, m.sid, ask.kind == "alone", dirs)
+	if w.tell(actions); v != nil {
+		w.tell(w.table.GiveLeases(w.now, v, noOpenFiles))
+	}
+	return v
 }
 
 func (w *world) finish(i int) {
@@ -143,13 +177,17 @@ func (w *world) finish(i int) {
 	if v.ask.kind == "commit" || v.ask.kind == "journal" {
 		if answer.kind, ok = "done", v.ask.value == w.applied[v.ask.dir]+1; ok {
 			w.applied[v.ask.dir]++
+			w.checkTurnsHold(v)
 		} else if answer.kind = "stale"; v.ask.kind == "journal" {
 			w.t.Fatalf("a change made under a lease is made from old rows")
 		}
 	}
 	answer.value = w.applied[v.ask.dir]
+	if v.ask.kind == "get" {
+		answer.value, answer.grants = v.rows.value, v.rows.grants
+	}
 	v.from.down = append(v.from.down, answer)
-	w.tell(w.table.EndAccess(w.now, v.Access, ok, func(lcfs.Ino, lcfs.SessionID) bool { return false }))
+	w.tell(w.table.EndAccess(w.now, v.Access, ok, noOpenFiles))
 }
 
 // hear has a mount take its next message.
@@ -161,6 +199,7 @@ func (w *world) hear(m *node) {
 	m.down = m.down[1:]
 	switch d.kind {
 	case "grant":
+		m.got++
 		if m.number = d.number; m.number != 0 {
 			m.begin()
 		}
@@ -168,6 +207,7 @@ func (w *world) hear(m *node) {
 			if _, had := m.leases[dir]; !had {
 				delete(m.known, dir)
 				m.begun[dir]++
+				m.grantOf[dir] = m.got
 			}
 			m.leases[dir] = d.write
 		}
@@ -200,6 +240,7 @@ func (m *node) begin() {
 			delete(m.known, dir)
 		}
 		m.begun[dir]++
+		m.grantOf[dir] = m.got
 	}
 }
 
@@ -209,11 +250,13 @@ func (w *world) comeAndGo(m *node) {
 	case !m.there:
 		w.table.Hello(w.now, m.sid, 0)
 		w.table.RecordBorders(m.sid, !m.older)
+		w.table.BeginWake(m.sid, true)
 		w.table.Claim(w.now, m.sid, nil)
 		m.there = true
-	case m.asked == nil && !m.retry && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
+	case m.asked == nil && m.retry == 0 && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
 		!slices.ContainsFunc(w.visits, func(v visit) bool { return v.from == m }):
 		w.table.ForgetSession(m.sid)
+		w.endTurns(func(u *Turn) bool { return u.access.sid == m.sid })
 		m.begin()
 		m.there = false
 		for lease := range w.wanted {
@@ -230,7 +273,9 @@ func (w *world) answered(m *node, d message) {
 		return
 	}
 	ask := *m.asked
-	m.asked, m.retry = nil, d.kind == "leased"
+	if m.asked = nil; d.kind == "leased" || d.kind == "stale" {
+		m.retry = d.dir
+	}
 	switch {
 	case d.kind == "rows" && d.value < ask.floor:
 		w.t.Fatalf("a request shows %d of directory %d, after somebody was told of %d", d.value, d.dir, ask.floor)
@@ -239,7 +284,7 @@ func (w *world) answered(m *node, d message) {
 	case d.kind == "done":
 		w.told[d.dir] = max(w.told[d.dir], ask.value)
 	}
-	if (d.kind == "rows" || d.kind == "done") && ask.begun == m.begun[d.dir] {
+	if (d.kind == "rows" || d.kind == "done") && ask.begun == m.begun[d.dir] || d.grants >= max(1, m.grantOf[d.dir]) {
 		m.known[d.dir] = d.value
 	}
 }
@@ -253,6 +298,7 @@ func (w *world) work(m *node) {
 	if w.rnd.IntN(w.apart) != 0 {
 		dir = lcfs.Ino(m.sid[0]) // mostly its own
 	}
+	dir = cmp.Or(m.retry, dir)
 	value, known := m.known[dir]
 	write, leased := m.leases[dir]
 	_, alone := m.leases[lcfs.WholeVolume]
@@ -261,10 +307,15 @@ func (w *world) work(m *node) {
 	}
 	ask := message{kind: "get", dir: dir, floor: w.told[dir], begun: m.begun[dir]}
 	switch change := w.rnd.IntN(3) == 0; {
-	case m.retry:
-		ask.kind, m.retry = "alone", false
 	case len(m.journal) > 0 && (slices.Contains(m.returning, dir) || slices.Contains(m.returning, lcfs.WholeVolume)):
 		return // waits for what is pending
+	case m.retry != 0:
+		ask.kind, ask.write, m.retry = "turn", true, 0
+	case w.rnd.IntN(20) == 0:
+		m.up = append(m.up, message{kind: []string{"unused", "upgrade"}[w.rnd.IntN(2)], dir: dir})
+		return
+	case !leased && w.rnd.IntN(10) == 0:
+		ask.kind = []string{"free", "turn"}[w.rnd.IntN(2)]
 	case leased && known && value != w.told[dir]:
 		w.t.Fatalf("a mount believes %d of directory %d, after somebody was told of %d", value, dir, w.told[dir])
 	case leased && known && !change:
@@ -292,15 +343,16 @@ func (w *world) work(m *node) {
 // go, so that at times one is alone. In half of the runs, the first project appears meanwhile.
 func TestMountsSeeOneTruth(t *testing.T) {
 	t.Log("seed", *seed)
-	local, alone := 0, 0
+	local, alone, firm := 0, 0, 0
 	for run := range uint64(1000) {
 		w := &world{t: t, rnd: rand.New(rand.NewPCG(*seed, run)), now: time.Unix(1000, 0), applied: map[lcfs.Ino]int{},
-			told: map[lcfs.Ino]int{},
+			told: map[lcfs.Ino]int{}, turns: map[*Turn]*modelTurn{},
 			slow: 1 + int(run%20), apart: 1 + int(run%7), wanted: map[[2]uint64]time.Time{}}
 		w.table = New(w.now, 1, nil)
+		w.table.Notes = true
 		for i := range 3 {
 			m := &node{sid: lcfs.SessionID{byte(i + 1)}, leases: map[lcfs.Ino]bool{}, known: map[lcfs.Ino]int{},
-				begun: map[lcfs.Ino]int{}, older: i == 0}
+				begun: map[lcfs.Ino]int{}, grantOf: map[lcfs.Ino]int{}, older: i == 0}
 			w.mounts = append(w.mounts, m)
 		}
 		for step := range uint64(2000) {
@@ -318,10 +370,11 @@ func TestMountsSeeOneTruth(t *testing.T) {
 				w.table.RecordKeepAlive(w.now, m.sid, false)
 			}
 			w.tell(w.table.Decide(w.now))
+			w.expireTurns()
 		}
-		local, alone = local+w.local, alone+w.alone
+		local, alone, firm = local+w.local, alone+w.alone, firm+w.firm
 	}
-	if local < 10_000 || alone < 100 {
-		t.Errorf("only %d operations under leases, %d of them alone", local, alone)
+	if local < 10_000 || alone < 100 || firm < 1000 {
+		t.Errorf("only %d operations under leases, %d of them alone; %d firm turns", local, alone, firm)
 	}
 }

@@ -144,8 +144,8 @@ func (t *Table) BeginCommit(now time.Time, sid lcfs.SessionID, seq uint64, c *me
 	dirs []lcfs.Ino) (*Access, []Action) {
 	use := dirUse{sid: sid, write: true, commit: &pendingCommit{c, seq, now}}
 	if t.overtakesFirmTurn(sid, c, dirs) {
-		// A new stream may repeat a commit that is still under way. After a refusal, the mount would
-		// make its change a second time.
+		// A new stream may repeat a commit that is still under way. After a refusal, the mount
+		// would make its change a second time.
 		if use.commit = t.findPendingCommit(sid, seq, dirs); use.commit == nil {
 			return nil, nil
 		}
