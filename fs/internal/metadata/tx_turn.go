@@ -12,9 +12,10 @@ const (
 	// A mount with at least this round trip loses nearly every race, and asks for firm turns at
 	// once.
 	farRoundTrip = 5 * time.Millisecond
-	// A nearer mount loses for this long first. Each change of hands makes a mount fetch its rows
-	// again, so mounts get more done in streaks than in strict alternation.
-	patience = 100 * time.Millisecond
+	// A nearer mount first loses patientLosses times, within these limits of time. Each change of
+	// hands costs as much as one loss, so mounts get more done in streaks than in alternation.
+	patientLosses            = 16
+	minPatience, maxPatience = 100 * time.Millisecond, time.Second
 
 	// The first firm turn of a Tx may last turnSlack and turnRoundTrips.
 	turnSlack      = 250 * time.Millisecond
@@ -27,6 +28,7 @@ const (
 // contest records how a Tx has fared against the changes of other mounts.
 type contest struct {
 	conflicts int       // commits that were refused for old rows
+	losses    int       // refusals of all kinds, and outdated fetches
 	since     time.Time // of the first loss
 	firmTurns int       // number of firm turns so far
 	turn      uint64    // the number of the firm turn that the Tx may still hold, or 0
@@ -91,11 +93,11 @@ func (c *contest) stopWatching() { c.fetches, c.watched, c.outdated = 0, nil, ni
 // nextFirmTurn returns the firm turn to ask for after a loss, or nil if it is too early for one. A
 // Tx that has lost despite a firm turn needed more time or other inodes, and asks for both.
 func (v *DB) nextFirmTurn(c *contest) *wire.FirmTurn {
-	if c.since.IsZero() {
+	if c.losses++; c.losses == 1 {
 		c.since = time.Now()
 	}
 	roundTrip := v.fetch.roundTrip()
-	if roundTrip < farRoundTrip && time.Since(c.since) < patience {
+	if roundTrip < farRoundTrip && c.isPatient() {
 		return nil
 	}
 	v.releaseTurn(c)
@@ -103,6 +105,11 @@ func (v *DB) nextFirmTurn(c *contest) *wire.FirmTurn {
 	c.turn = v.advanceClock()
 	c.firmTurns++
 	return &wire.FirmTurn{Number: c.turn, Millis: uint32(length.Milliseconds()), Wide: c.firmTurns > 1}
+}
+
+func (c *contest) isPatient() bool {
+	losing := time.Since(c.since)
+	return losing < minPatience || losing < maxPatience && c.losses < patientLosses
 }
 
 // refetchInTurn fetches inodes with a request that waits for leases or a turn. It returns the
