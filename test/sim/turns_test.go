@@ -83,6 +83,12 @@ func (r *rival) overwrite() error {
 		r.files.FsyncFile(r.ctx, r.file))
 }
 
+// read reads the bytes of overwrite.
+func (r *rival) read() error {
+	_, err := r.files.Read(r.ctx, r.appender, 2*lcfs.WindowSize-1, make([]byte, 2))
+	return err
+}
+
 func (r *rival) setXattr() error {
 	return r.files.SetXattr(r.ctx, r.file.Ino, "user.by", []byte(r.newName()), 0)
 }
@@ -142,10 +148,7 @@ func TestTurns(t *testing.T) {
 			}},
 			{"setxattr", (*rival).setXattr, (*rival).setXattr},
 			{"fsync", (*rival).overwrite, (*rival).overwrite},
-			{"read", (*rival).overwrite, func(r *rival) error {
-				_, err := r.files.Read(r.ctx, r.appender, 2*lcfs.WindowSize-1, make([]byte, 2))
-				return err
-			}},
+			{"read", (*rival).overwrite, (*rival).read},
 		} {
 			stop := near.keepBusy(s, c.near)
 			began := time.Now()
@@ -158,6 +161,21 @@ func TestTurns(t *testing.T) {
 				s.Errorf("%s starves", c.name)
 			}
 		}
+	})
+}
+
+// TestTurnIsReleased has a far mount read in a turn, which no commit ends.
+func TestTurnIsReleased(t *testing.T) {
+	withRivals(t, func(s *simulation, near, far *rival) {
+		disputeDir(s, far.a, far, near)
+		for range 20 { // lost packets spoil some tries
+			stop := near.keepBusy(s, (*rival).overwrite)
+			must(s.T, far.read())
+			if waited := stop(); waited > farRoundTrip && waited < 5*farRoundTrip {
+				return
+			}
+		}
+		s.Error("the writer waits until the turn runs out")
 	})
 }
 
