@@ -31,8 +31,8 @@
 // Without write leases the mount works in through mode. A read fetches every inode record that no
 // read lease covers. A change is built from the cached rows and sent at once, and the operation
 // waits for the answer. Every change names the versions that it was built from. If they are old,
-// the masters refuse the change, and the operation runs again on current rows. After a second
-// refusal the mount waits for its turn, because only one of many simultaneous changes can succeed.
+// the masters refuse the change, and the operation runs again on current rows. An operation
+// that keeps losing, or whose fetches keep outdating one another, waits for its turn (tx_turn.go).
 // The masters also refuse a change to inodes under another mount's lease; the operation then waits
 // for that lease to end and runs again. If an operation fails or changes nothing on cached rows
 // that may be old, the mount fetches the rows again and repeats the operation before it returns.

@@ -11,10 +11,11 @@
 // holds a write lease, which also lets the mount change the covered inodes, answer programs at
 // once, and flush the changes later.
 //
-// A mount never asks for a lease. The leader serves requests without one (BeginAccess). If the
-// mount was the only user of a directory, it gets the lease as a gift when the request is done
-// (EndAccess). A mount holds the lease on each directory that it creates under a write lease from
-// the start (GrantNewDirs).
+// A mount never needs a lease. The leader serves requests without one (BeginAccess). If the mount
+// is the only user of a directory, it gets the lease as a gift: before the leader reads rows
+// (GiveLeases), or after a commit (EndAccess). A mount holds the lease on each directory that it
+// creates under a write lease from the start (GrantNewDirs). A far mount also asks for the leases
+// that it will probably use (prefetch.go).
 //
 // A lease that conflicts with another session's request is recalled first. The directory is then in
 // dispute: for a moment only the requesting session can get a lease on it, so that its request gets
@@ -26,6 +27,32 @@
 // works alone, as most do, then need not access each directory before it can answer from its cache,
 // and the masters keep one row instead of one per directory. Untarring a source tree takes half as
 // long again without the volume lease.
+//
+// # Turns
+//
+// Of all changes built from the same record only one succeeds, and the nearest mount wins that race
+// every time. So a mount that has lost asks for a turn on its inodes (turns.go). A turn is no
+// lease: it lets a mount trust nothing, and the versions in a commit still decide. It therefore
+// works where other mounts have files open, and neither the log nor a hello lists it.
+//
+// An advisory turn lasts 10 ms, and only spaces the retries. A firm turn also refuses the commits
+// of other sessions on its inodes, from the moment that it enters the queue, unless their own turn
+// is running ahead of it. It begins when the turns ahead and the commits under way have ended. It
+// ends with its session's commit, release or stream, or after the time that the mount has asked
+// for.
+//
+//   - A turn is an access that stays open. It enters the queue only when the conflicting leases are
+//     back, and invariant 2 keeps them away. So no turn refuses a batch made under a write lease.
+//   - A turn enters the queues of all its directories at once, with one ticket. So turns never wait
+//     for one another in a cycle.
+//   - No turn refuses the repetition of a commit that is under way.
+//   - A mount that dies or lies holds inodes for maxTurn at most. Its next turn on them then goes
+//     to the back. After a firm turn for reading, its next such turns are advisory for as long.
+//   - An older mount gets only advisory turns, but these keep their place before later firm ones.
+//
+// A turn brings one change through. A far mount with many changes asks for a tenure (tenure.go): a
+// write lease despite the dispute, whose recall the leader delays by a second at most. All
+// invariants hold for that lease, so a directory with another mount's open file has no tenures.
 //
 // # Older mounts and projects
 //
@@ -106,6 +133,7 @@
 // deadline, so they block nobody in the sense of invariant 4. The leader refuses such a request if
 // the lease does not come back, and the upkeep tries again later. The deadline begins when another
 // request wants the lease. Commits are always patient, because they do not wait (below).
+// Upkeep takes turns as programs do: a commit that loses for ever would stop its whole chunk.
 //
 // # Why there is no deadlock
 //
@@ -115,6 +143,11 @@
 // under the lease, which no other lease can block. The other is file data. Data of a file without a
 // write lease is committed while the file is open, so only read leases can block it (invariant 3).
 // Their holders return those at once, whatever else they wait for.
+//
+// A firm turn can block such data, too. But a queued turn waits for no lease, and a running turn
+// ends by the leader's clock, whatever its mount waits for. That clock also ends the one cycle that
+// remains: the operation in the turn needs a further directory, whose holder's flush needs the
+// turn.
 //
 // # Cost
 //
@@ -139,5 +172,5 @@
 // lease.pml describes the protocol for spin, which explores every state of two mounts and one
 // directory, with streams that break, leaders that die and sessions that sleep or end. Spin finds a
 // violation for each rule that is left out (TestGuards). The spin model omits multiple directories,
-// open files, locks and the kernel.
+// open files, locks and the kernel. Both models have turns, tenures and prefetches.
 package sessions
