@@ -136,12 +136,17 @@ func TestFarReadsShareConnections(t *testing.T) {
 		r := newLineRig(t, 0, 20*ms)
 		r.want("time", r.readTogether(100, 1, 1000), 20*ms)
 	})
-	inBubble(t, "a small read passes large ones", func(t *testing.T) {
+	inBubble(t, "small reads pass large ones", func(t *testing.T) {
 		r := newLineRig(t, 100*megabit, 20*ms)
 		var ahead sync.WaitGroup
 		ahead.Go(func() { r.readTogether(40, 1, large) })
 		time.Sleep(ms)
-		wantBetween(t, "time", r.readTogether(1, 1, 10_000), 0, 25*ms)
+		r.mu.Lock()
+		spare := r.Data.servers["cs-0"].takeIdleConn()
+		r.mu.Unlock()
+		spare.Close()
+		wantBetween(t, "time without a spare connection", r.readTogether(1, 1, 10_000), 0, 65*ms)
+		wantBetween(t, "time", r.readTogether(3, 1, 10_000), 0, 30*ms)
 		ahead.Wait()
 		wantBetween(t, "connections", r.sum(takeDials), 3, 5)
 	})
