@@ -227,6 +227,9 @@ func (v *DB) Alone() bool {
 func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if write {
+		v.tenures.noteWriteLeases(dirs)
+	}
 	v.leases.grant(dirs, write, v.advanceClock(), v.countGrants())
 	if !write && v.fetch.isFar() {
 		for _, dir := range dirs {

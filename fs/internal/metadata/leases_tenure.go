@@ -1,20 +1,18 @@
 package metadata
 
 import (
-	"math/bits"
 	"time"
 
 	"lcfs/pkg/lcfs"
 )
 
 const (
-	tenureRoundTrips = 8  // length of a tenure
-	seriesGap        = 64 // round trips without a change that end a series
-	// These changes of a series ask for a tenure; after them, only those whose number is a power of
-	// 2.
-	firstAsking, lastAsking = 3, 8
-	worthwhile              = 4  // changes in the journal that pay for a tenure
-	maxSeries               = 64 // directories with a series
+	tenureRoundTrips = 8   // length of a tenure
+	seriesGap        = 64  // round trips without a change that end a series
+	leadingChanges   = 2   // changes of a series that ask for no tenure
+	worthwhile       = 4   // changes in the journal that pay for a tenure
+	maxPause         = 256 // changes between two unused tenures
+	maxSeries        = 64  // directories with a series
 )
 
 // tenures decides when a far mount asks for a write lease on a directory that another mount changes
@@ -28,7 +26,9 @@ type tenures struct {
 
 // dirSeries describes the recent changes of a directory that bypassed the journal.
 type dirSeries struct {
-	changes   uint
+	pause     int       // changes that ask for no tenure; doubles with each unused one
+	left      int       // of the pause
+	granted   bool      // a write lease has come since the last change
 	shared    bool      // another mount has changed the directory in between
 	last      time.Time // of the last change
 	kept      uint64    // Node.kept at that time
@@ -51,16 +51,29 @@ func (t *tenures) countChange(b *batch, roundTrip time.Duration) (tenure time.Du
 		s := t.series[n.Rec.Ino]
 		switch {
 		case now.Sub(s.last) > seriesGap*roundTrip:
-			s = dirSeries{kept: n.kept}
+			s = dirSeries{pause: leadingChanges, left: leadingChanges, kept: n.kept}
+		case !s.granted: // an open file or a request of another mount was in the way
 		case t.journaled-s.journaled >= worthwhile:
-			s.changes = min(s.changes, firstAsking-1)
+			s.pause, s.left = leadingChanges, 0
+		default:
+			s.pause, s.left = min(2*s.pause, maxPause), s.pause
 		}
-		s = dirSeries{changes: s.changes + 1, shared: s.shared || s.kept != n.kept, last: now, kept: n.kept,
-			journaled: t.journaled}
-		t.series[n.Rec.Ino] = s
-		if s.shared && s.changes >= firstAsking && (s.changes <= lastAsking || bits.OnesCount(s.changes) == 1) {
+		shared := s.shared || s.kept != n.kept
+		if shared && s.left == 0 {
 			tenure = tenureRoundTrips * roundTrip
 		}
+		t.series[n.Rec.Ino] = dirSeries{pause: s.pause, left: max(s.left-1, 0), shared: shared, last: now,
+			kept: n.kept, journaled: t.journaled}
 	}
 	return tenure
+}
+
+// noteWriteLeases records the grant of write leases.
+func (t *tenures) noteWriteLeases(dirs []lcfs.Ino) {
+	for _, ino := range dirs {
+		if s, ok := t.series[ino]; ok {
+			s.granted = true
+			t.series[ino] = s
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
 
@@ -41,10 +42,11 @@ func TestAskingForTenures(t *testing.T) {
 		foreign, journaled uint64 // changes in between
 		want               int
 	}{
-		"near":        {time.Millisecond, 1, worthwhile, 0},
-		"only writer": {time.Minute, 0, worthwhile, 0},
-		"used":        {time.Minute, 1, worthwhile, 98},
-		"unused":      {time.Minute, 1, 0, 9},
+		"near":          {time.Millisecond, 1, worthwhile, 0},
+		"only writer":   {time.Minute, 0, worthwhile, 0},
+		"used":          {time.Minute, 1, worthwhile, 98},
+		"unused":        {time.Minute, 1, 0, 6},
+		"never granted": {time.Minute, 1, 0, 98},
 	} {
 		var all tenures
 		dir, asked := &Node{Rec: meta.Inode{Ino: 1, Mode: meta.TypeDir, V: 1}}, 0
@@ -52,7 +54,9 @@ func TestAskingForTenures(t *testing.T) {
 			dir.kept += c.foreign
 			all.journaled += c.journaled
 			if all.countChange(&batch{touched: []*Node{dir}}, c.roundTrip) > 0 {
-				asked++
+				if asked++; name != "never granted" {
+					all.noteWriteLeases([]lcfs.Ino{1})
+				}
 			}
 		}
 		if asked != c.want {
