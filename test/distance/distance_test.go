@@ -40,6 +40,7 @@ var bounds = map[string][]bound{
 		{row: "two mounts create in one directory", roundTrips: 200, steady: true},
 	},
 	"taking turns": {
+		{row: "a file in each directory, second mount has read the tree", roundTrips: 120},
 		{row: "a create at 150 ms beside a busy near mount", roundTrips: 25},
 		{row: "an append at 150 ms beside a busy near mount", roundTrips: 25},
 	},

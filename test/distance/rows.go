@@ -51,6 +51,7 @@ var Rows = slices.Concat(
 	vary("synced appends", empty, appendAndSync, secondIdle),
 	vary("git clone", besideOrigin, script(`git clone -q --template= "file://$HOME/small"`), secondIdle),
 	vary("untar", empty, smallTree.fill, secondIdle, secondBusy, secondHasRead),
+	vary("a file in each directory", smallTree, script(`for dir in $(find . -type d); do : >$dir/new; done`), secondHasRead),
 	vary("rm -rf", smallTree, script(`cd /; rm -rf "$0"`), secondIdle, secondBusy, secondHasRead),
 	[]Row{
 		{Name: "two mounts create in one directory", input: empty, work: createTogether, second: &neighbour{}},
