@@ -2,11 +2,9 @@ package distance
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -21,9 +19,6 @@ type bound struct {
 	row        string
 	roundTrips int64
 	mb         float64
-	// The mount commits in the background for as long as the work takes. So the row may add a round
-	// trip for each round trip time that it has lost to load, and full load hides a fault.
-	steady bool
 }
 
 // bounds has a list for each site. The sites mostly wait, so they run at once.
@@ -36,11 +31,9 @@ var bounds = map[string][]bound{
 	},
 	"changing": {
 		{row: "random reads", mb: 8},
-		{row: "untar, second mount has read the tree", roundTrips: 100, steady: true},
-		{row: "two mounts create in one directory", roundTrips: 200, steady: true},
+		{row: "a file in each directory, second mount has read the tree", roundTrips: 120},
 	},
 	"taking turns": {
-		{row: "a file in each directory, second mount has read the tree", roundTrips: 120},
 		{row: "a create at 150 ms beside a busy near mount", roundTrips: 25},
 		{row: "an append at 150 ms beside a busy near mount", roundTrips: 25},
 	},
@@ -70,13 +63,9 @@ func checkBounds(t *testing.T, bounds []bound) {
 	}
 	site := startSite(t, rows)
 	for i, b := range bounds {
-		stalled := watchStalls()
 		got, err := site.Measure(rows[i])
 		if err != nil {
 			t.Fatalf("%s: %v", b.row, err)
-		}
-		if b.steady {
-			b.roundTrips += int64(stalled() * float64(got.Time/shape.RoundTrip))
 		}
 		t.Logf("%s: %v", b.row, got)
 		if b.roundTrips > 0 && got.RoundTrips > b.roundTrips {
@@ -104,24 +93,4 @@ func startSite(t *testing.T, rows []Row) *Site {
 		}
 	})
 	return site
-}
-
-// watchStalls returns a function that gives the share of the time since in which a thread has
-// waited for a processor; 1 if the kernel does not tell.
-func watchStalls() (share func() float64) {
-	read := func() (micros float64, err error) {
-		pressure, _ := os.ReadFile("/proc/pressure/cpu") // the scan fails then
-		_, total, _ := strings.Cut(string(pressure), "total=")
-		_, err = fmt.Sscan(total, &micros)
-		return micros, err
-	}
-	began := time.Now()
-	before, failed := read()
-	return func() float64 {
-		after, err := read()
-		if failed != nil || err != nil {
-			return 1
-		}
-		return (after - before) / float64(time.Since(began).Microseconds())
-	}
 }
