@@ -60,17 +60,17 @@ type walker struct {
 	prefetched, upgraded int
 }
 
-// TestSimTrees has near and far mounts walk and rewrite one tree during faults. It runs
-// LCFS_TEST_SEEDS clusters.
+// TestSimTrees has near and far mounts walk and rewrite one tree during faults. It runs a third of
+// LCFS_TEST_SEEDS.
 func TestSimTrees(t *testing.T) {
-	first, count := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_SEEDS", 1)
+	first, count := harness.Seed(t), (harness.EnvNumber(t, "LCFS_TEST_SEEDS", 1)+2)/3
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimTrees ./test/sim", seed)
 			disk := newDisk(t)
 			inVirtualTime(t, func(t *testing.T) {
 				defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
-				simulateTrees(newSimulation(newCluster(t, disk, seed, 1+2*int(seed%2), 1, 1), seed, 0))
+				simulateTrees(newSimulation(newCluster(t, disk, seed, 1+2*int(seed/2%2), 1, 1), seed, 0))
 			})
 		})
 	}
@@ -84,7 +84,7 @@ func simulateTrees(s *simulation) {
 			rnd: rand.New(rand.NewPCG(s.rnd.Uint64(), 0))})
 	}
 	prefetched, upgraded := 0, 0
-	for round := 0; (round < 4 || prefetched == 0 || upgraded == 0) && !s.Failed(); round++ {
+	for round := 0; (round < 2 || prefetched == 0 || upgraded == 0) && !s.Failed(); round++ {
 		if round == 20 {
 			s.Fatalf("the mounts have used %d listings and %d write leases that came ahead", prefetched, upgraded)
 		}

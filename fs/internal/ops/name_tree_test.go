@@ -206,9 +206,9 @@ func TestTreePrefetchIsBounded(t *testing.T) {
 		check("two listings", 2000, 3)
 		f.checkTree(f.mountFar(0, nil), root)
 		check("a walk", names*11/10, dirs/10)
-		for _, maxNodes := range []int{2000, 200} {
-			f.checkTree(f.mountFar(maxNodes, nil), root)
-			check(fmt.Sprint("a walk with room for ", maxNodes), names*3/2, names)
-		}
+		f.checkTree(f.mountFar(2000, nil), root)
+		check("a walk with a small cache", names*3/2, 3*dirs)
+		f.checkTree(f.mountFar(200, nil), root)
+		check("a walk without room for guesses", 0, 5*dirs)
 	})
 }
