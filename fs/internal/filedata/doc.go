@@ -31,8 +31,8 @@
 // # Prefetch
 //
 // Sequential and strided reads start a prefetch in their file (read_ahead.go). Package metadata
-// chooses the small files to prefetch, whose segments wait in a queue (read_queue.go). Rate and
-// round trip decide how much of both is in flight (line.go).
+// chooses the small files to prefetch. Their segments wait in a queue (read_queue.go), as do all
+// prefetched segments of a far mount. Rate and round trip decide how many are in flight (line.go).
 //
 //   - A queued segment is part of the cache. So it counts against the limit, may be evicted, and is
 //     not fetched twice.
@@ -56,6 +56,6 @@
 //
 // Run flushes in the background. Each span that is being fetched has a goroutine. Close waits
 // for these goroutines and for those of chunkio. Lock order: file.mu first, then Data.mu,
-// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. fileQueue.mu comes
+// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. prefetchQueue.mu comes
 // before cache.mu. No lock is held over a request.
 package filedata

@@ -21,7 +21,7 @@ const (
 	minMemory     = 16 << 20
 	maxAge        = 5 * time.Second // dirty data is flushed at this age
 	maxPiece      = 4 << 20         // sequential writes are flushed in pieces of this size
-	maxLoads      = 32              // requests in flight for reads, and as many for small files
+	maxLoads      = 32              // requests in flight for reads
 )
 
 // Data reads and writes the content of a volume's files for one mount. Data is safe for concurrent
@@ -33,7 +33,7 @@ type Data struct {
 	reader  *chunkio.Reader
 	cache   *cache
 	ahead   readAhead
-	queue   fileQueue
+	queue   prefetchQueue
 	mem     budget       // memory of dirty data and data in flight
 	dirty   atomic.Int64 // bytes that no flush has taken
 	waiting atomic.Int64 // the sum of file.waiting

@@ -209,6 +209,10 @@ func (d *Data) IsBusy() bool {
 // prefetch starts to fetch the blocks of the range look. Only reads that wait for these blocks see
 // errors.
 func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
+	if d.line().isFar() {
+		d.queueRange(extents, fid, look)
+		return
+	}
 	var list []*segment
 	defer func() { d.startLoads(d.ctx, list, d.prefetches) }()
 	for i := range extents {

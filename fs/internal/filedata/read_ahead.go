@@ -14,6 +14,7 @@ const (
 	gap      = 128 << 10 // fetching this many unwanted bytes is faster than one more request
 	page     = 4096      // programs read from any offset, but the kernel reads whole pages
 
+	lookWindows     = 16   // a far reader queues this many windows of the line
 	maxLookSegments = 1024 // that one read prefetches
 )
 
@@ -62,8 +63,8 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 	if skipped := r.Off - s.last.End(); s.steps > 0 && (skipped < 0 || skipped > gap) {
 		return s.noteStridedRead(r, size, limit)
 	}
-	if l.isFar() { // a reader asks for more when half is left, and half must fill the line
-		limit = min(max(2*l.window(), 2*unit), cache/2) / active
+	if l.isFar() { // the queue must last while one request waits for a lost packet
+		limit = min(max(lookWindows*l.window(), 2*unit), cache/2) / active
 	}
 	return s.noteSequentialRead(r, size, limit)
 }

@@ -110,21 +110,27 @@ func (c *cache) getOrAdd(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment,
 }
 
 // addQueued appends queued segments for the blocks of an extent that are not cached. The extent has
-// its Origin set. These segments may stay for long, so their buffers are not rounded up.
+// its Origin set.
 func (c *cache) addQueued(list []*segment, e *meta.Extent) []*segment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last := int(e.Skip+e.Len-1) / c.block
-	for i := int(e.Skip) / c.block; i <= last; i++ {
+	for i := int(e.Skip) / c.block; i <= last && e.Codec == 0; i++ {
 		if c.blocks[c.keyOf(e, i)] == nil {
-			list = append(list, c.add(e, e.Origin, i, last, allocateExactly))
+			list = append(list, c.add(e, e.Origin, i, last, c.allocateTightly))
 		}
 	}
 	c.evictToLimit()
 	return list
 }
 
-func allocateExactly(n int) []byte { return slices.Grow([]byte(nil), n)[:n] }
+// allocateTightly does not round small buffers up like the pool, as queued files may stay for long.
+func (c *cache) allocateTightly(n int) []byte {
+	if n >= unit {
+		return c.pool.Get(n)
+	}
+	return slices.Grow([]byte(nil), n)[:n]
+}
 
 // takeQueued reports whether a segment was still queued. The caller must then fill the segment,
 // call finishLoad, and release it.

@@ -1,20 +1,23 @@
 package filedata
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
 
 const (
+	minSpans    = 3       // in flight, however large: the line must not be idle between two
 	maxSearches = 64      // calls of PrefetchFiles that wait for extents; further ones do nothing
-	maxQueued   = 1 << 15 // segments in the fileQueue; further ones are not prefetched
+	maxQueued   = 1 << 15 // segments in the prefetchQueue; further ones are not prefetched
 )
 
-// fileQueue holds the segments of small files until the line has room for them. It holds no
+// prefetchQueue holds the segments of a prefetch until the line has room for them. It holds no
 // references: the cache may evict a queued segment, and a read may take it.
-type fileQueue struct {
+type prefetchQueue struct {
 	mu       sync.Mutex
 	segments []*segment // guarded by mu
 	spans    int        // in flight; guarded by mu
@@ -55,21 +58,33 @@ func (d *Data) PrefetchFiles(find func(context.Context) []meta.Extent) {
 		return
 	}
 	d.spawn(func() {
-		d.queueExtents(find(d.ctx))
+		var list []*segment
+		for _, e := range find(d.ctx) {
+			list = d.cache.addQueued(list, &e)
+		}
+		sortByPlace(list)
+		d.queue.add(list)
 		<-d.searches
 		d.startQueued()
 	})
 }
 
-func (d *Data) queueExtents(extents []meta.Extent) {
+// queueRange prefetches a range of a file through the queue.
+func (d *Data) queueRange(extents []meta.Extent, fid lcfs.FID, r lcfs.Range) {
 	var list []*segment
-	for i := range extents {
-		if e := &extents[i]; e.Codec == 0 {
-			list = d.cache.addQueued(list, e)
+	for _, e := range extents {
+		if c := e.Range().Intersect(r); c.Len > 0 && len(list) < maxLookSegments {
+			e = e.Slice(c)
+			e.Origin = cmp.Or(e.Origin, fid)
+			list = d.cache.addQueued(list, &e)
 		}
 	}
-	sortByPlace(list)
-	q := &d.queue
+	sortFragments(list, int(d.block))
+	d.queue.add(list)
+	d.startQueued()
+}
+
+func (q *prefetchQueue) add(list []*segment) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.segments = append(q.segments, list[:min(len(list), maxQueued-len(q.segments))]...)
@@ -78,7 +93,7 @@ func (d *Data) queueExtents(extents []meta.Extent) {
 // startQueued starts to load queued segments until the line's window is full.
 func (d *Data) startQueued() {
 	for l := d.line(); d.ctx.Err() == nil; {
-		p := d.queue.takeSpan(d.cache, l)
+		p := d.queue.takeSpan(d.cache, l, cap(d.prefetches))
 		if p == nil {
 			return
 		}
@@ -91,10 +106,10 @@ func (d *Data) startQueued() {
 }
 
 // takeSpan returns the next span, or nil if the queue is empty or the window is full.
-func (q *fileQueue) takeSpan(c *cache, l line) (p span) {
+func (q *prefetchQueue) takeSpan(c *cache, l line, maxSpans int) (p span) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.spans >= maxLoads || q.bytes >= min(l.window(), c.limit/4) {
+	if q.spans >= maxSpans || q.bytes >= c.limit/2 || q.spans >= minSpans && q.bytes >= l.window() {
 		return nil
 	}
 	for len(q.segments) > 0 && p.mayAppend(q.segments[0], l.spanGap()) {
@@ -109,7 +124,7 @@ func (q *fileQueue) takeSpan(c *cache, l line) (p span) {
 	return p
 }
 
-func (q *fileQueue) finishSpan(p span) {
+func (q *prefetchQueue) finishSpan(p span) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.spans, q.bytes = q.spans-1, q.bytes-p.size()

@@ -42,6 +42,14 @@ func sortByPlace(list []*segment) {
 	})
 }
 
+// sortFragments sorts the segments of a fragmented file by place. Other files keep their order, in
+// which a program needs the segments.
+func sortFragments(list []*segment, block int) {
+	if len(list) > 1 && slices.ContainsFunc(list[:len(list)-1], func(s *segment) bool { return s.Plain < block }) {
+		sortByPlace(list)
+	}
+}
+
 // slots holds one token for each request in flight.
 type slots chan struct{}
 
@@ -51,9 +59,7 @@ func (d *Data) startLoads(ctx context.Context, list []*segment, in slots) {
 	if len(list) > 1 {
 		gap = d.line().spanGap()
 	}
-	if slices.ContainsFunc(list, func(s *segment) bool { return s.Plain < int(d.block) }) {
-		sortByPlace(list) // otherwise the order of the file is the better one
-	}
+	sortFragments(list, int(d.block))
 	for len(list) > 0 {
 		n := 1
 		for n < len(list) && span(list[:n]).mayAppend(list[n], gap) {
