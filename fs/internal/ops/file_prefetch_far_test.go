@@ -124,7 +124,7 @@ func TestPrefetchFilesOfWalk(t *testing.T) {
 	withFarFiles(t, 60, 8, 1000, func(t *testing.T, f *farFiles) {
 		files := f.list(lcfs.RootIno)
 		for range 2 { // the second time, the kernel has dropped its pages
-			if n := f.read(files, 50, len(files)+8); n > len(files)/3 {
+			if n := f.read(files, 50, len(files)+16); n > len(files)/3 {
 				t.Errorf("%d requests: the files of a directory do not lie side by side", n)
 			}
 		}
