@@ -30,7 +30,7 @@
 //
 // # Prefetch
 //
-// Sequential and strided reads start a prefetch in their file (read_ahead.go). Package metadata
+// Sequential, strided and dense reads prefetch in their file (read_ahead.go). Package metadata
 // chooses the small files to prefetch. Their segments wait in a queue (read_queue.go), as do all
 // prefetched segments of a far mount. Rate and round trip decide how many are in flight (line.go).
 //

@@ -3,8 +3,6 @@ package filedata
 import (
 	"cmp"
 	"time"
-
-	"lcfs/pkg/client"
 )
 
 const (
@@ -18,14 +16,20 @@ const (
 )
 
 // line sizes the prefetch for the line to the chunkservers. Its Rate is positive.
-type line client.Line
+type line struct {
+	RoundTrip time.Duration
+	Rate      int64
+	local     bool // reads find their bytes on this machine, so guesses gain nothing
+}
 
 func (d *Data) line() line {
-	l := line(d.cfg.Line())
+	measured := d.cfg.Line()
+	l := line{RoundTrip: measured.RoundTrip, Rate: measured.Rate}
 	if l.isFar() {
 		l.Rate = cmp.Or(l.Rate, farRate)
 	} else {
 		l.Rate = max(l.Rate, nearRate) // a measurement would show the program or a disk
+		l.local = d.nearReads.Load() > 0
 	}
 	return l
 }

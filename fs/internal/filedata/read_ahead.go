@@ -23,6 +23,7 @@ const (
 type readAhead struct {
 	mu      sync.Mutex
 	readers [readers]reader // guarded by mu
+	units   [64]unitReads   // guarded by mu
 	clock   uint64          // guarded by mu
 }
 
@@ -51,7 +52,7 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 	s.used = a.clock
 	header := l.isFar() && size > unit && r.Len < gap // the program may want no more than that
 	if !known && (r.Off > 0 || header) {
-		return nil
+		return a.noteScatteredRead(ino, r, size, l)
 	}
 	active := int64(1)
 	for i := range a.readers {
@@ -67,6 +68,30 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 		limit = min(max(lookWindows*l.window(), 2*unit), cache/2) / active
 	}
 	return s.noteSequentialRead(r, size, limit)
+}
+
+// unitReads counts the reads without a pattern in one unit of a file.
+type unitReads struct {
+	ino          lcfs.Ino
+	index, reads int64
+}
+
+// noteScatteredRead records a read without a pattern. It returns the whole unit, once the single
+// reads there have taken longer than the unit would. In a file much larger than the cache, other
+// units reset the count before that.
+func (a *readAhead) noteScatteredRead(ino lcfs.Ino, r lcfs.Range, size int64, l line) []lcfs.Range {
+	if l.local || r.Len >= gap {
+		return nil
+	}
+	index := r.Off / unit
+	u := &a.units[(uint64(ino)*23+uint64(index))%uint64(len(a.units))]
+	if u.ino != ino || u.index != index {
+		*u = unitReads{ino: ino, index: index}
+	}
+	if u.reads++; u.reads != max(unit/l.requestBytes()+2, 3) {
+		return nil
+	}
+	return []lcfs.Range{{Off: index * unit, Len: min(unit, size-index*unit)}}
 }
 
 // findOrAddReader returns the reader that r continues. If there is none, a new reader replaces the

@@ -103,7 +103,7 @@ func TestAheadFollowsLine(t *testing.T) {
 			for _, look := range a.noteRead(1, r, 1<<40, 256<<20, l) {
 				asked = look.End()
 			}
-			if ahead := asked - r.End(); i > 200 && (ahead < full || ahead > 64*full) {
+			if ahead := asked - r.End(); i > 200 && (ahead < full || ahead > 64*full+2*unit) {
 				t.Fatalf("%d bytes ahead on a line that holds %d", ahead, full)
 			}
 		}

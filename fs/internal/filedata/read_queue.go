@@ -35,7 +35,7 @@ type Allowance struct {
 // their bytes on this machine.
 func (d *Data) Allowance() (Allowance, bool) {
 	l := d.line()
-	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, l.isFar() || d.nearReads.Load() <= 0
+	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, !l.local
 }
 
 // noteNearRead records whether bytes were on this machine. The first reads of a local replica miss,

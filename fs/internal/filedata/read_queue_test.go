@@ -49,12 +49,11 @@ func writeColdFiles(t *testing.T, count, size int) (files []*model, prefetch fun
 func TestReadOvertakesHangingPrefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files, prefetch := writeColdFiles(t, 100, 80_000)
-		last, hang := files[99], make(chan struct{})
-		defer close(hang)
+		last, began := files[99], time.Now()
 		var started atomic.Bool
 		last.c.Fail = func(chunktest.Op, lcfs.ChunkID) error {
 			if !started.Load() {
-				<-hang
+				time.Sleep(time.Second)
 			}
 			return nil
 		}
@@ -65,6 +64,9 @@ func TestReadOvertakesHangingPrefetch(t *testing.T) {
 		}
 		last.read(0, 1<<20)     // queued
 		files[0].read(0, 1<<20) // evicted
+		if time.Since(began) > 0 {
+			t.Error("the reads have waited for the prefetch")
+		}
 	})
 }
 
@@ -104,13 +106,19 @@ func TestSyncedAppendsShareRequest(t *testing.T) {
 func TestRandomReadFetchesOneBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		files, _ := writeColdFiles(t, 1, 2<<20)
-		blocks := []int{20, 3, 11, 29, 7, 16}
+		blocks := []int{20, 3, 11, 29}
 		for _, b := range blocks {
 			files[0].read(b*lcfs.BlockSize+page, page)
 		}
 		synctest.Wait()
 		if n := files[0].c.Count().ReadBytes; n != len(blocks)*(lcfs.BlockSize+lcfs.BlockOverhead) {
 			t.Errorf("%d reads have fetched %d bytes", len(blocks), n)
+		}
+		for _, b := range files[0].rnd.Perm(32) { // dense reads fetch the rest at once
+			files[0].read(b*lcfs.BlockSize+page, page)
+		}
+		if n := files[0].c.Count().Reads; n > 16 {
+			t.Errorf("%d requests for 32 blocks", n)
 		}
 	})
 }

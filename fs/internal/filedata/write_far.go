@@ -1,6 +1,8 @@
 package filedata
 
 import (
+	"time"
+
 	"lcfs/fs/internal/chunkio"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -22,9 +24,10 @@ func (d *Data) sendEarlierFiles(ino lcfs.Ino, off int64, n int) {
 		return
 	}
 	d.unsent.Store(0)
+	recently := d.cfg.Now().Add(-time.Second) // older bytes must not wait for maxAge once more
 	for _, f := range d.pinAll() {
 		f.mu.Lock()
-		if f.ino < ino && f.run.Off == 0 && f.run.Len > 0 && len(f.jobs) == 0 && !f.mapped {
+		if f.ino < ino && f.run.Off == 0 && f.run.Len > 0 && len(f.jobs) == 0 && !f.mapped && f.since.After(recently) {
 			f.startJobs(f.run, chunkio.Job{Later: true})
 		}
 		f.mu.Unlock()
