@@ -45,6 +45,7 @@ type Cache struct {
 	buffers *buf.Pool
 	slots   chan struct{} // has an element for each request of ask
 	overdue atomic.Int32  // requests that have outlasted their callers' patience
+	started atomic.Bool   // the disk has answered once
 	surveys surveys
 	pace    pace
 	queue   queue
@@ -72,7 +73,8 @@ func New(cfg Config) *Cache {
 
 func newCache(cfg Config, d disk) *Cache {
 	c := &Cache{cfg: cfg, disk: d, buffers: buf.New(cfg.Memory / 2), slots: make(chan struct{}, maxRequests),
-		queue: queue{changes: make(chan change, maxQueued)}, closed: make(chan struct{})}
+		queue: queue{changes: make(chan change, maxQueued)}, closed: make(chan struct{}),
+		pace: pace{service: assumedService}}
 	go c.writeQueue()
 	return c
 }
@@ -128,7 +130,9 @@ func (c *Cache) ask(ctx context.Context, deadline time.Time, q request, dst []by
 	}
 	p, answer := c.buffers.Get(len(dst)), make(chan error, 1)
 	go func() {
-		answer <- c.disk.perform(q, p)
+		err := c.disk.perform(q, p)
+		c.started.Store(true)
+		answer <- err
 		<-c.slots
 	}()
 	select {

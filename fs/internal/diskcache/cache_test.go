@@ -38,6 +38,7 @@ type rig struct {
 	*Cache
 	store    store
 	line     client.Line
+	service  time.Duration // of the servers
 	chunk    []byte
 	delay    atomic.Int64 // of each request to the disk
 	requests atomic.Int64
@@ -82,7 +83,7 @@ func (r *rig) read(off, n int) (dst []byte, fetched int) {
 			return nil
 		},
 		Fetch: func(off uint32, dst []byte, accept func([]byte) error) error {
-			time.Sleep(r.line.RoundTrip)
+			time.Sleep(r.line.RoundTrip + r.service)
 			fetched += copy(dst, r.chunk[off:])
 			return accept(dst)
 		}}))
@@ -187,6 +188,29 @@ func TestSlowDiskServesOnlyFarMounts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDiskServesBesideSlowServers(t *testing.T) {
+	runRig(t, func(r *rig) {
+		r.line, r.service = lan, 10*time.Millisecond
+		for i := range 20 {
+			r.read(i<<15, 1000)
+		}
+		r.delay.Store(int64(4 * time.Millisecond))
+		for range 200 {
+			r.wantFetched(0, 1000, 0)
+		}
+	})
+}
+
+func TestSlowStartCausesNoPause(t *testing.T) {
+	runRig(t, func(r *rig) {
+		r.delay.Store(int64(2 * maxDelay))
+		r.read(0, 1000)
+		r.delay.Store(0)
+		time.Sleep(time.Second)
+		r.wantFetched(0, 1000, 0)
+	})
 }
 
 func TestSharedLimit(t *testing.T) {

@@ -16,6 +16,10 @@ const (
 	slowPause   = 20 * time.Second
 	// assumedWindow is the bytes of one round trip while the line's rate is unknown.
 	assumedWindow = 512 << 10
+	// A server's disk and processor add to the line's time. Small reads show how much.
+	assumedService = time.Millisecond
+	maxService     = 20 * time.Millisecond
+	smallRead      = 128 << 10
 )
 
 // pace compares the disk with the network.
@@ -25,6 +29,7 @@ type pace struct {
 	bytes    int           // of those reads
 	saved    time.Duration // since the last pause; negative = lost
 	resumeAt time.Time
+	service  time.Duration // moving average
 }
 
 // beginRead returns how long the network would take for n bytes and the reads under way; 0 =
@@ -36,10 +41,27 @@ func (p *pace) beginRead(line client.Line, n int) (network time.Duration, ok boo
 		return 0, false
 	}
 	p.reads, p.bytes = p.reads+1, p.bytes+n
-	if line.Rate == 0 {
-		return line.RoundTrip + line.RoundTrip*time.Duration(p.bytes)/assumedWindow, true
+	if line.RoundTrip == 0 {
+		return 0, true
 	}
-	return line.RoundTrip + time.Second*time.Duration(p.bytes)/time.Duration(line.Rate), true
+	return transferTime(line, p.bytes) + p.service, true
+}
+
+func transferTime(line client.Line, n int) time.Duration {
+	if line.Rate == 0 {
+		return line.RoundTrip + line.RoundTrip*time.Duration(n)/assumedWindow
+	}
+	return line.RoundTrip + time.Second*time.Duration(n)/time.Duration(line.Rate)
+}
+
+// noteFetch records how long the servers took for n bytes.
+func (p *pace) noteFetch(line client.Line, n int, took time.Duration) {
+	if n == 0 || n > smallRead {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.service += (min(max(took-transferTime(line, n), 0), maxService) - p.service) / 8
 }
 
 // endRead books a read of n bytes, of which the disk had found.

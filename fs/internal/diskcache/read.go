@@ -24,6 +24,7 @@ type Read struct {
 func (c *Cache) Read(ctx context.Context, r Read) error {
 	from, end := c.loadInTime(ctx, &r)
 	var sealed []byte
+	began := time.Now()
 	fetched, err := r.complete(from, end, func(p []byte) {
 		if sealed == nil && !r.Upkeep {
 			sealed = c.reserveBuffer(len(p))
@@ -34,6 +35,7 @@ func (c *Cache) Read(ctx context.Context, r Read) error {
 		c.releaseBuffer(sealed)
 		return err
 	}
+	c.pace.noteFetch(c.cfg.Line(), fetched, time.Since(began))
 	c.hit.Add(int64(len(r.Dst) - fetched))
 	c.missed.Add(int64(fetched))
 	if sealed != nil {
@@ -54,7 +56,7 @@ func (c *Cache) loadInTime(ctx context.Context, r *Read) (from, end int) {
 	if !ok {
 		return 0, n
 	}
-	began := time.Now()
+	began, started := time.Now(), c.started.Load()
 	deadline := began.Add(maxDelay)
 	var err error
 	if !known {
@@ -71,7 +73,11 @@ func (c *Cache) loadInTime(ctx context.Context, r *Read) (from, end int) {
 			from, end = findGaps(r.Dst)
 		}
 	}
-	c.pace.endRead(n, n-(end-from), network, time.Since(began))
+	took := time.Since(began)
+	if !started { // the helper had to start, or the disk to wake
+		took = 0
+	}
+	c.pace.endRead(n, n-(end-from), network, took)
 	if err != errSilent { // pace has booked the silence
 		c.reads.noteOutcome(&c.cfg, err)
 	}
