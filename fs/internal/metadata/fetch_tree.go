@@ -17,7 +17,8 @@ import (
 //
 // The prefetch lives on credit, counted in names. Each directory that a program enters pays for as
 // many names as cost one round trip, and a prefetched directory also pays its own names back twice.
-// So a wrong guess costs at most about as much as the program has waited anyway.
+// Requests in flight may overdraw the credit fourfold. So wrong guesses stay in proportion to the
+// time that the program has waited anyway.
 const (
 	nameCost        = 20 * time.Microsecond // to read, send and verify a name with its record
 	maxNamesPerTrip = 1024

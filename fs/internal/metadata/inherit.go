@@ -36,7 +36,7 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 	j := v.journal
 	v.leases.inheritFromRecords(v.advanceClock())
 	for dir, l := range v.leases.held { // some may have come with a prefetch
-		v.fetch.spares.watchLease(dir, l, &l.used)
+		v.fetch.spares.watchLease(dir, l, func() bool { return l.used || !v.fetch.isFar() })
 	}
 	v.inheritKernelHolds()
 	var last uint64 // order of the last command

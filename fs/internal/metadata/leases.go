@@ -234,7 +234,7 @@ func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	if !write && v.fetch.isFar() {
 		for _, dir := range dirs {
 			l := v.leases.held[dir]
-			v.fetch.spares.watchLease(dir, l, &l.used)
+			v.fetch.spares.watchLease(dir, l, func() bool { return l.used })
 		}
 	}
 }

@@ -32,26 +32,45 @@ type treeRewrite struct {
 
 // changeMarks is the part of a walkedDir that concerns write leases.
 type changeMarks struct {
-	changed   bool // a program has changed an inode that its lease covers
+	wanted    bool // a program has tried to change an inode that its lease covers
+	changed   bool // it has succeeded
 	rewritten bool // a program seems to change the whole tree that begins here
 	upgraded  bool // the mount has asked for its write lease
 }
 
-// noteChange notes that a program changes n. A series goes on if the directory of n lies at most
-// two levels below an ancestor of the previous one. mu is held.
+// noteChange notes that a program has changed n. mu is held.
 func (f *fetcher) noteChange(n *Node) {
-	w := f.trees.walk
-	if w == nil || f.cache.leases.held[lcfs.WholeVolume] != nil {
-		return
+	if d := f.beginChange(n); d != nil {
+		d.changed = true
 	}
-	d, s := w.dirs[n.Rec.Home()], &w.changes
-	if d == nil || d.changed || !d.entered {
-		return
+}
+
+// beginChange notes that a program is about to change n. It returns the directory of n, or nil if no
+// walk needs its write lease. mu is held.
+func (f *fetcher) beginChange(n *Node) *walkedDir {
+	d := f.enteredHomeOf(n)
+	if d != nil && !d.wanted {
+		d.wanted = true
+		if d.upgraded || !f.cache.leases.hasWriteLease(n) { // nobody waits in a new directory
+			f.extendRewrite(d)
+		}
 	}
-	d.changed = true
-	if f.cache.leases.hasWriteLease(n) && !d.upgraded { // as in a new directory: nobody has waited
-		return
+	return d
+}
+
+func (f *fetcher) enteredHomeOf(n *Node) *walkedDir {
+	if w := f.trees.walk; w != nil && f.cache.leases.held[lcfs.WholeVolume] == nil {
+		if d := w.dirs[n.Rec.Home()]; d != nil && d.entered {
+			return d
+		}
 	}
+	return nil
+}
+
+// extendRewrite counts a changed directory. A series goes on if d lies at most two levels below an
+// ancestor of the previous one. mu is held.
+func (f *fetcher) extendRewrite(d *walkedDir) {
+	w, s := f.trees.walk, &f.trees.walk.changes
 	var before []*walkedDir
 	if s.last != nil {
 		before = f.pathToRoot(s.last)
@@ -76,16 +95,13 @@ func (f *fetcher) noteChange(n *Node) {
 // read lease asks once before its first change. If other mounts read there, the masters would
 // refuse the change, and the mount would have to fetch the names again. mu is held.
 func (f *fetcher) upgradeBeforeChange(n *Node) func(context.Context) error {
-	if f.trees.walk == nil || !f.cache.leases.hasAnyLease(n) {
+	d := f.enteredHomeOf(n)
+	if d == nil || d.wanted || !f.cache.leases.hasAnyLease(n) {
 		return nil
 	}
-	d := f.trees.walk.dirs[n.Rec.Home()]
-	if d == nil || d.changed || !d.entered {
-		return nil
-	}
-	f.noteChange(n)
+	f.beginChange(n)
 	return func(ctx context.Context) error {
-		_, _, _ = f.getIfFree(ctx, &wire.Get{Upgrade: []uint64{uint64(d.Ino)}}) // the change works without it, too
+		f.upgradeLeases(ctx, d)
 		return nil
 	}
 }
@@ -93,7 +109,7 @@ func (f *fetcher) upgradeBeforeChange(n *Node) func(context.Context) error {
 // shouldUpgrade reports whether the mount may ask for the write lease on d. mu is held.
 func (f *fetcher) shouldUpgrade(d *walkedDir) bool {
 	l := f.cache.leases.held[d.Ino]
-	return !d.upgraded && !d.changed && l != nil && !l.write
+	return !d.upgraded && !d.wanted && l != nil && !l.write
 }
 
 // requestUpgrades asks for write leases on the first of dirs. mu is held.
@@ -103,22 +119,32 @@ func (f *fetcher) requestUpgrades(ctx context.Context, requests *sync.WaitGroup,
 		return
 	}
 	t.upgrading, s.credit = t.upgrading+1, s.credit-len(dirs)
-	g := &wire.Get{}
 	for _, d := range dirs {
-		d.upgraded, g.Upgrade = true, append(g.Upgrade, uint64(d.Ino))
+		d.upgraded = true
 	}
 	requests.Go(func() {
-		_, _, _ = f.getIfFree(ctx, g) // the leases come as grants; changes work without them, too
+		f.upgradeLeases(ctx, dirs...)
 		f.cache.mu.Lock()
 		defer f.cache.mu.Unlock()
-		for _, d := range dirs {
-			if l := f.cache.leases.held[d.Ino]; l != nil && l.write {
-				f.spares.watchLease(d.Ino, l, &d.changed)
-			}
-		}
 		t.upgrading--
 		wait.Wake(t.wake)
 	})
+}
+
+// upgradeLeases asks for write leases, which come as grants. Changes work without them, too.
+func (f *fetcher) upgradeLeases(ctx context.Context, dirs ...*walkedDir) {
+	g := &wire.Get{}
+	for _, d := range dirs {
+		g.Upgrade = append(g.Upgrade, uint64(d.Ino))
+	}
+	_, _, _ = f.getIfFree(ctx, g)
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	for _, d := range dirs {
+		if l := f.cache.leases.held[d.Ino]; l != nil && l.write {
+			f.spares.watchLease(d.Ino, l, func() bool { return d.changed })
+		}
+	}
 }
 
 // spareLeases holds the leases that go back unless a program uses them. Guarded by DB.mu.
@@ -130,13 +156,13 @@ type spareLeases struct {
 type spareLease struct {
 	dir      lcfs.Ino
 	lease    *lease
-	used     *bool
+	stays    func() bool
 	deadline time.Time
 }
 
-func (s *spareLeases) watchLease(dir lcfs.Ino, l *lease, used *bool) {
+func (s *spareLeases) watchLease(dir lcfs.Ino, l *lease, stays func() bool) {
 	if dir != lcfs.WholeVolume {
-		s.queue = append(s.queue, spareLease{dir, l, used, time.Now().Add(unusedFor)})
+		s.queue = append(s.queue, spareLease{dir, l, stays, time.Now().Add(unusedFor)})
 		wait.Wake(s.wake)
 	}
 }
@@ -168,7 +194,7 @@ func (f *fetcher) takeUnusedLeases() (unused []uint64, more bool) {
 	q, now := f.spares.queue, time.Now()
 	for ; len(q) > 0 && !q[0].deadline.After(now); q = q[1:] {
 		s := q[0]
-		if *s.used || f.cache.leases.held[s.dir] != s.lease || !f.isFar() {
+		if s.stays() || f.cache.leases.held[s.dir] != s.lease {
 			continue
 		}
 		s.lease.spare, unused = true, append(unused, uint64(s.dir))

@@ -119,8 +119,10 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 		return nil, p.restartTxWhenOver(tx)
 	}
 	if tx.journaled && n != nil && !n.gone && !tx.v.leases.hasWriteLease(n) {
-		if upgrade := tx.v.fetch.upgradeBeforeChange(n); upgrade != nil {
-			return nil, tx.requestFetch(upgrade)
+		if tx.used == 0 { // an operation may only read further inodes, as rename does with ancestors
+			if upgrade := tx.v.fetch.upgradeBeforeChange(n); upgrade != nil {
+				return nil, tx.requestFetch(upgrade)
+			}
 		}
 		tx.unleased = true
 		return nil, tx.requestFetch(func(context.Context) error { return nil })
