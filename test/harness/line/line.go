@@ -20,7 +20,7 @@ const (
 
 // state is the memory that a Line shares with its relay.
 type state struct {
-	roundTrip, rate atomic.Int64
+	roundTrip, rate, loss atomic.Int64
 	// by direction: the greatest round of a packet that has arrived, and the bytes sent
 	round, bytes [2]atomic.Int64
 	drops        atomic.Int64
@@ -33,7 +33,9 @@ func mapState(fd int) (*state, error) {
 	return (*state)(p), err
 }
 
-func (s *state) shape() Shape { return Shape{time.Duration(s.roundTrip.Load()), s.rate.Load()} }
+func (s *state) shape() Shape {
+	return Shape{time.Duration(s.roundTrip.Load()), s.rate.Load(), s.loss.Load()}
+}
 
 // Line joins two namespaces. Several goroutines may use it until Close.
 type Line struct {
@@ -82,13 +84,14 @@ func Join(client, server *Namespace) (*Line, error) {
 func (l *Line) SetShape(s Shape) {
 	l.state.roundTrip.Store(int64(s.RoundTrip))
 	l.state.rate.Store(s.Rate)
+	l.state.loss.Store(s.Loss)
 }
 
 // Counts has the traffic of a line.
 type Counts struct {
 	RoundTrips int64 // sequential ones; see the package comment
 	Up, Down   int64 // bytes from and to the client, with the IP and TCP headers of each segment
-	Drops      int64 // packets that found the queue full
+	Drops      int64 // packets that found the queue full, or were lost
 }
 
 // Counts returns the traffic since Join.

@@ -18,6 +18,8 @@ func TestParseShape(t *testing.T) {
 		"20ms,100Mbit":       "20 ms, 100 Mbit/s",
 		"0.5 ms, 2.5 gbit/s": "0.5 ms, 2.5 Gbit/s",
 		"20ms":               "not a round trip and a rate",
+		"20ms,100Mbit,0.5%":  "20 ms, 100 Mbit/s, 0.5 % lost",
+		"20ms,100Mbit,5":     `"5" is not a loss`,
 		"20,100Mbit":         `"20" is not a round trip`,
 		"-1ms,100Mbit":       `"-1ms" is not a round trip`,
 		"20s,100Mbit":        `"20s" is not a round trip`,
@@ -44,7 +46,7 @@ func makeFrame(segments int) []byte {
 // TestQueue sends a burst of packets that take 20 ms each. The fourth finds the queue full.
 func TestQueue(t *testing.T) {
 	l, began := &Line{state: &state{}}, time.Now()
-	l.SetShape(Shape{10 * time.Millisecond, 8e6})
+	l.SetShape(Shape{RoundTrip: 10 * time.Millisecond, Rate: 8e6})
 	q := &queue{state: l.state, direction: up}
 	for range 4 {
 		q.push(makeFrame(20), began)

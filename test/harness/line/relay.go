@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"time"
 
@@ -103,6 +104,10 @@ func (q *queue) push(frame []byte, now time.Time) {
 		return
 	}
 	shape := q.state.shape()
+	if shape.Loss > 0 && rand.Int64N(1500e6) < shape.Loss*size { // a frame may hold many packets
+		q.state.drops.Add(1)
+		return
+	}
 	if wait := q.freeAt.Sub(now); wait < 0 {
 		q.freeAt = now
 	} else if wait > shape.longestWait() {
