@@ -30,7 +30,8 @@ type serverConn struct {
 	allowance time.Duration // see lossAllowance
 	idleSince time.Time
 
-	outOfOrder uint32 // as a watch saw it last; guarded by Data.mu
+	outOfOrder       uint32 // as a watch saw it last; guarded by Data.mu
+	outOfOrderAtRead uint32 // after the last large read; guarded by Data.mu
 }
 
 // acquireConn returns a connection to a server for one user. It reuses an idle connection unless

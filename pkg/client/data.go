@@ -50,6 +50,7 @@ type Data struct {
 
 	near, far meter
 	roundTrip atomic.Int64 // of Line; changes under mu
+	lossy     atomic.Int64 // Line.MoreReads; changes under mu
 
 	mu       sync.Mutex
 	servers  map[lcfs.ServerID]*server // guarded by mu

@@ -21,13 +21,16 @@ type Line struct {
 	// Rate is the highest recent rate of all reads together, in bytes per second. It begins
 	// low: with 2 × Rate × RoundTrip in flight, Rate doubles until the line is full.
 	Rate int64
+	// MoreReads is the number of further reads in flight that a far line needs, because it loses
+	// packets.
+	MoreReads int
 }
 
 // Line returns the line to the farthest server of the latest reads; before the first read, to the
 // nearest server. It takes no lock.
 func (d *Data) Line() Line {
 	trip := time.Duration(d.roundTrip.Load())
-	l := Line{RoundTrip: trip}
+	l := Line{RoundTrip: trip, MoreReads: int(d.lossy.Load())}
 	if m := d.meterAt(trip); m.received.Load() >= rateKnownFrom {
 		l.Rate = m.rate.Load()
 	}

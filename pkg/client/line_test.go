@@ -80,8 +80,8 @@ func wantBetween[T ~int | ~int64](t *testing.T, what string, got, least, most T)
 }
 
 func TestFullLineCausesNoSecondRead(t *testing.T) {
-	for _, l := range []Line{{lan, 100 * megabit}, {20 * ms, 100 * megabit}, {150 * ms, 100 * megabit},
-		{50 * ms, 5 * megabit}} {
+	for _, l := range []Line{{lan, 100 * megabit, 0}, {20 * ms, 100 * megabit, 0}, {150 * ms, 100 * megabit, 0},
+		{50 * ms, 5 * megabit, 0}} {
 		inBubble(t, fmt.Sprint(l), func(t *testing.T) {
 			r := newLineRig(t, l.Rate, l.RoundTrip, l.RoundTrip)
 			r.readTogether(24, 2, large)
@@ -236,4 +236,19 @@ func TestLineFollowsTheNetwork(t *testing.T) {
 		r.readAll()
 		r.want("round trip after a move", r.Line().RoundTrip, 80*ms)
 	})
+}
+
+func TestRandomLossesAddConnections(t *testing.T) {
+	const trip = 20 * time.Millisecond
+	d, c := NewData(Config{}), &serverConn{}
+	defer d.Close()
+	read := func(lost uint32, recent time.Duration) int {
+		for range 20 {
+			d.noteLosses(c, tcpState{leastTrip: trip, recentTrip: recent, outOfOrder: c.outOfOrderAtRead + lost})
+		}
+		return d.Line().MoreReads
+	}
+	if full, lossy, clean := read(5, 3*trip), read(5, trip), read(0, trip); full != 0 || lossy == 0 || clean != 0 {
+		t.Errorf("further reads: %d on a full line, %d on a lossy one, %d on a clean one", full, lossy, clean)
+	}
 }

@@ -18,8 +18,9 @@ const (
 	largeRead = 128 << 10 // bytes; a smaller read never queues behind a read of this size
 	maxQueued = 64        // requests in one pipeline; so many fit in the buffers of a socket
 
-	ratePerPipeline = 16 << 20 // bytes per second; see countLargePipelines
-	seekTime        = 16 * time.Millisecond
+	ratePerPipeline   = 16 << 20 // bytes per second; see countLargePipelines
+	maxLossyPipelines = 12       // see noteLosses
+	seekTime          = 16 * time.Millisecond
 )
 
 // request is one request that needs no chain.
@@ -116,7 +117,7 @@ func (d *Data) joinPipeline(ctx context.Context, q *request, fresh bool) (p *pip
 	trip := d.expectedRoundTrip(s)
 	shares, large := trip >= farFrom && q.isRead() && !fresh, len(q.dst) >= largeRead
 	if shares {
-		p = s.choosePipeline(large, countLargePipelines(trip, d.far.rate.Load()))
+		p = s.choosePipeline(large, countLargePipelines(trip, d.far.rate.Load())+d.lossy.Load())
 	}
 	if p == nil {
 		p = &pipeline{server: s, meter: d.meterAt(trip), shared: shares, large: large}
@@ -148,6 +149,18 @@ func (d *Data) joinPipeline(ctx context.Context, q *request, fresh bool) (p *pip
 // More help if the line is faster than a socket's buffers, or than a disk.
 func countLargePipelines(trip time.Duration, rate int64) int64 {
 	return 1 + rate/ratePerPipeline + int64(seekTime/trip)
+}
+
+// noteLosses adds connections for large reads while packets get lost on a line without a queue, as
+// on a radio link. TCP takes each loss for a full line, so one connection would stay slow. d.mu is
+// held.
+func (d *Data) noteLosses(c *serverConn, now tcpState) {
+	if now.outOfOrder > c.outOfOrderAtRead && now.recentTrip < now.leastTrip*3/2 {
+		d.lossy.Store(min(d.lossy.Load()+3, maxLossyPipelines))
+	} else {
+		d.lossy.Store(max(d.lossy.Load()-1, 0))
+	}
+	c.outOfOrderAtRead = now.outOfOrder
 }
 
 // choosePipeline returns the pipeline that a read should join, or nil if the read should begin a
@@ -274,7 +287,11 @@ func (d *Data) leavePipeline(p *pipeline, q *request, gotBytes bool) {
 	}
 	if gotBytes {
 		if s.isFar() || end.at.Sub(s.measured) >= roundTripLife {
-			d.noteRoundTrip(s, readTCPState(p.conn.socket).leastTrip, end.at)
+			state := readTCPState(p.conn.socket)
+			d.noteRoundTrip(s, state.leastTrip, end.at)
+			if p.shared && p.large {
+				d.noteLosses(p.conn, state)
+			}
 		}
 		d.noteSource(s, end.at)
 		s.noteDurations(q.waited, end.at.Sub(q.sent.at))

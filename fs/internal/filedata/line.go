@@ -19,12 +19,13 @@ const (
 type line struct {
 	RoundTrip time.Duration
 	Rate      int64
+	MoreReads int
 	local     bool // reads find their bytes on this machine, so guesses gain nothing
 }
 
 func (d *Data) line() line {
 	measured := d.cfg.Line()
-	l := line{RoundTrip: measured.RoundTrip, Rate: measured.Rate}
+	l := line{RoundTrip: measured.RoundTrip, Rate: measured.Rate, MoreReads: measured.MoreReads}
 	if l.isFar() {
 		l.Rate = cmp.Or(l.Rate, farRate)
 	} else {

@@ -109,7 +109,7 @@ func (d *Data) startQueued() {
 func (q *prefetchQueue) takeSpan(c *cache, l line, maxSpans int) (p span) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.spans >= maxSpans || q.bytes >= c.limit/2 || q.spans >= minSpans && q.bytes >= l.window() {
+	if q.spans >= maxSpans || q.bytes >= c.limit/2 || q.spans >= minSpans+l.MoreReads && q.bytes >= l.window() {
 		return nil
 	}
 	for len(q.segments) > 0 && p.mayAppend(q.segments[0], l.spanGap()) {
