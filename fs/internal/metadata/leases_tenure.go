@@ -37,9 +37,10 @@ type dirSeries struct {
 
 // countChange counts a change that is sent alone, and returns the tenure to ask for with it, or 0.
 func (t *tenures) countChange(b *batch, roundTrip time.Duration) (tenure time.Duration) {
-	if roundTrip < farRoundTrip {
+	if roundTrip == 0 {
 		return 0
 	}
+	roundTrip = max(roundTrip, farRoundTrip/2) // a change of hands also costs a flush
 	if t.series == nil || len(t.series) > maxSeries {
 		t.series = map[lcfs.Ino]dirSeries{}
 	}
