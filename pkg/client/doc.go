@@ -33,6 +33,8 @@
 // that hangs delays the reads behind it: until their hedge, or for 10 s if they have no other
 // source.
 //
+// Large reads use few connections, and more while the line loses packets without being full.
+//
 // # Hedged reads
 //
 // A read's duration says little, as it depends on the line and on all other reads. So a watch looks
