@@ -83,7 +83,7 @@ func startSite(t *testing.T, rows []Row) *Site {
 		t.Fatal(err)
 	}
 	logs := t.TempDir()
-	site, err := Start(t.Context(), Config{Program: program, Rows: rows, Logs: logs, LargeFile: 20, Shape: shape})
+	site, err := Start(t.Context(), Config{Program: program, Rows: rows, Logs: logs, Shape: shape})
 	if err != nil {
 		t.Fatal(err)
 	}

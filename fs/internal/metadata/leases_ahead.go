@@ -45,8 +45,8 @@ func (f *fetcher) noteChange(n *Node) {
 	}
 }
 
-// beginChange notes that a program is about to change n. It returns the directory of n, or nil if no
-// walk needs its write lease. mu is held.
+// beginChange notes that a program is about to change n. It returns the directory of n, or nil if
+// no walk needs its write lease. mu is held.
 func (f *fetcher) beginChange(n *Node) *walkedDir {
 	d := f.enteredHomeOf(n)
 	if d != nil && !d.wanted {

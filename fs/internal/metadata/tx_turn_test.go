@@ -42,7 +42,7 @@ func TestAskingForTenures(t *testing.T) {
 		foreign, journaled uint64 // changes in between
 		want               int
 	}{
-		"near":          {time.Millisecond, 1, worthwhile, 0},
+		"near":          {0, 1, worthwhile, 0},
 		"only writer":   {time.Minute, 0, worthwhile, 0},
 		"used":          {time.Minute, 1, worthwhile, 98},
 		"unused":        {time.Minute, 1, 0, 6},
