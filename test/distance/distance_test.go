@@ -32,8 +32,10 @@ var bounds = map[string][]bound{
 	"changing": {
 		{row: "random reads", mb: 8},
 		{row: "a file in each directory, second mount has read the tree", roundTrips: 120},
+		{row: "untar, second mount has read the tree", roundTrips: 220},
 	},
 	"taking turns": {
+		{row: "two mounts create in one directory", roundTrips: 400},
 		{row: "a create at 150 ms beside a busy near mount", roundTrips: 25},
 		{row: "an append at 150 ms beside a busy near mount", roundTrips: 25},
 	},

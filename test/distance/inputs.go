@@ -1,7 +1,6 @@
 package distance
 
 import (
-	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -97,12 +96,12 @@ func writeDataset(at place) error {
 	return nil
 }
 
-func (s *Site) largeFileMB() int { return cmp.Or(s.config.LargeFile, 200) }
+const largeFileMB = 200
 
 func writeLargeFile(at place) error {
 	block := randomBytes(1e6)
 	return useFile(at.path("file"), os.O_CREATE|os.O_WRONLY, func(f *os.File) error {
-		err := repeat(at.site.largeFileMB(), func(int) error { _, err := f.Write(block); return err })
+		err := repeat(largeFileMB, func(int) error { _, err := f.Write(block); return err })
 		return errors.Join(err, f.Sync())
 	})
 }

@@ -163,10 +163,10 @@ func readDataset(at place) error {
 }
 
 func readRandomly(at place) error {
-	random, page, mb := rand.New(rand.NewPCG(1, 1)), make([]byte, 4096), at.site.largeFileMB()
+	random, page := rand.New(rand.NewPCG(1, 1)), make([]byte, 4096)
 	return useFile(at.path("file"), os.O_RDONLY, func(f *os.File) error {
 		return repeat(200, func(int) error {
-			_, err := f.ReadAt(page, random.Int64N(int64(mb)*1e6/4096)*4096)
+			_, err := f.ReadAt(page, random.Int64N(largeFileMB*1_000_000/4096)*4096)
 			return err
 		})
 	})

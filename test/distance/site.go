@@ -25,8 +25,6 @@ type Config struct {
 	Rows    []Row
 	Env     []string // more variables for servers and mounts, as KEY=VALUE
 	Logs    string   // the directory for the logs of the servers, and of each row's mounts; "" = none
-	// LargeFile is the size of the large files in MB; 0 = 200, as the names of their rows say.
-	LargeFile int
 }
 
 const (

@@ -171,3 +171,19 @@ func TestPrefetchSparesOpenFiles(t *testing.T) {
 		}
 	})
 }
+
+// TestRenameSparesAncestors moves a directory, which only reads the ancestors of its new parent.
+func TestRenameSparesAncestors(t *testing.T) {
+	withFarPair(t, func(p *farPair) {
+		p.listDir(p.near, p.top)
+		p.beginWalk()
+		p.listDir(p.far, p.branch(1))
+		p.changeDir(p.far, p.leaf(1))
+		_, err := p.far.files.Create(bg, p.branch(1).ino, "moved", meta.TypeDir|0o755, 0, fs.Caller{})
+		must(p.T, err)
+		must(p.T, p.far.files.Rename(bg, p.branch(1).ino, "moved", p.leaf(1).ino, "moved", 0))
+		if p.listDir(p.near, p.top) {
+			p.Error("a reader has lost its lease on an ancestor")
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -204,6 +205,36 @@ func TestDeathInTurn(t *testing.T) {
 		}
 		far.kill(true)
 		s.Error("the far mount gets no turn")
+	})
+}
+
+// TestNewLeaderInTurn kills the master while a near mount waits for the turn of a far one.
+func TestNewLeaderInTurn(t *testing.T) {
+	withRivals(t, func(s *simulation, near, far *rival) {
+		disputeDir(s, far.a, far, near)
+		var lines atomic.Int64
+		appendLine := func(r *rival) error {
+			lines.Add(1)
+			return r.append()
+		}
+		stop := far.keepBusy(s, appendLine)
+		for tries, killed := 0, false; !killed; tries++ {
+			if tries == 1000 {
+				s.Error("the far mount gets no turn")
+				break
+			}
+			blocked := time.AfterFunc(farRoundTrip, func() {
+				s.masters[0].kill(false, 0)
+				s.masters[0].start()
+			})
+			must(s.T, appendLine(near))
+			killed = !blocked.Stop()
+		}
+		stop()
+		must(s.T, errors.Join(appendLine(far), appendLine(near)))
+		if a, err := far.files.GetAttr(bg, far.file.Ino); a.Size != lines.Load()*int64(len("line\n")) {
+			s.Errorf("%d appends give %d bytes, %v", lines.Load(), a.Size, err)
+		}
 	})
 }
 
