@@ -16,7 +16,7 @@ const (
 	cachedName   = 300
 	indexedName  = 120 // in a dirIndex
 	cachedExtent = 80
-	cachedWindow = 130
+	cachedWindow = 160
 )
 
 // weighedAtOnce is the number of nodes that trim visits without releasing the lock.
@@ -52,7 +52,7 @@ func (n *Node) rowBytes() int {
 		of = n.known.windows.of
 	}
 	for _, w := range of {
-		sum += cachedWindow + len(w.rows)*cachedExtent
+		sum += cachedWindow + w.rows.count*cachedExtent
 	}
 	return sum
 }

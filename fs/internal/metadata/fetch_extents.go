@@ -324,7 +324,7 @@ func (l *windowFetch) collectExtents(i uint32, rows []*wire.FileRow, key *seal.K
 		l.extents, l.read = list, v
 		return nil
 	}
-	w := &window{rows: list, loaded: true, key: key}
+	w := &window{rows: newExtentList(list), loaded: true, key: key}
 	w.stored = sumExtentBytes(list)
 	if old := l.latestWindow(0); old != nil {
 		l.rows.Sub(old.sumExtentDigests(l.fid))
@@ -368,7 +368,7 @@ func (l *windowFetch) collectWindowRecords(keys rowKeys, rows [][]byte) (next ui
 func (l *windowFetch) installIfVerified(began uint64) (done bool, err error) {
 	w, whole := l.latestWindow(l.want), false
 	if w != nil && !w.loaded {
-		read := window{rows: l.extents, key: w.key}
+		read := window{rows: newExtentList(l.extents), key: w.key}
 		whole = read.sumExtentDigests(l.fid) == w.digest
 	}
 	c, n := l.f.cache, l.n

@@ -262,10 +262,10 @@ func (c *FileChoice) FetchExtents(ctx context.Context) (list []meta.Extent) {
 	for _, ino := range c.files {
 		n := cache.nodes[ino]
 		if !n.isSmallFile() || !n.hasNoPendingChanges() || !n.listed || n.windows.of[0] == nil || n.marks.read ||
-			len(n.windows.of[0].rows) > maxPrefetchedExtents {
+			n.windows.of[0].rows.count > maxPrefetchedExtents {
 			continue
 		}
-		for _, e := range n.windows.of[0].rows {
+		for e := range n.windows.of[0].rows.all() {
 			e.Origin = cmp.Or(e.Origin, n.Rec.FID)
 			list = append(list, e)
 		}

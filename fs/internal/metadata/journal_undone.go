@@ -349,7 +349,7 @@ func (p *undoneTree) describeInode(ino lcfs.Ino) Seen {
 	s.Windows = map[uint32][]meta.Extent{}
 	for i, w := range n.windows.of {
 		if w.loaded {
-			s.Windows[i] = slices.Clone(w.rows)
+			s.Windows[i] = slices.Collect(w.rows.all())
 		} else {
 			s.Unread = append(s.Unread, i)
 		}

@@ -34,8 +34,8 @@ const countWindows = 16
 // window covers 64 MiB of a file's offsets. A window without extents may be absent. The node's sums
 // include the extents of window 0, and one item for each other window.
 type window struct {
-	rows   []meta.Extent // ascending
-	stored int64         // bytes of rows
+	rows   extentList
+	stored int64 // bytes of rows
 	loaded bool
 	digest seal.Digest // of rows; not used by window 0
 	key    *seal.Keys  // of the digest and the window's record; window 0 uses the inode's key
@@ -77,14 +77,14 @@ func (ws *windows) loadExtents(i uint32, rows []meta.Extent) {
 		for k, w := range ws.of {
 			if k > 0 && w.loaded {
 				ws.taken += lcfs.WindowSize - w.stored
-				w.rows, w.stored, w.loaded = nil, 0, false
+				w.rows, w.stored, w.loaded = extentList{}, 0, false
 			}
 		}
 		ws.read = len(rows)
 	}
 	w := ws.of[i]
 	ws.taken -= w.storedBytes()
-	w.rows, w.stored, w.loaded = rows, sumExtentBytes(rows), true
+	w.rows, w.stored, w.loaded = newExtentList(rows), sumExtentBytes(rows), true
 	ws.taken += w.stored
 }
 
@@ -119,12 +119,7 @@ func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 		if missing != nil {
 			continue
 		}
-		first := firstExtentEndingAfter(w.rows, p.Off)
-		end := first
-		for end < len(w.rows) && w.rows[end].Off < p.End() {
-			end++
-		}
-		out = append(out, w.rows[first:end]...)
+		out = slices.AppendSeq(out, w.rows.overlapping(p))
 	}
 	if missing != nil {
 		return nil, tx.requireWindows(n, missing...)
@@ -181,7 +176,7 @@ func (tx *Tx) Stored(n *Node) (int64, error) {
 // Rows returns the number of cached extents in the window that contains off.
 func (n *Node) Rows(off int64) int {
 	if w := n.windows.of[windowIndexAt(off)]; w != nil {
-		return len(w.rows)
+		return w.rows.count
 	}
 	return 0
 }
@@ -215,24 +210,13 @@ func (n *Node) extentsInRange(r lcfs.Range) Parts {
 	return p
 }
 
-// firstExtentEndingAfter returns the index of the first extent that ends after off.
-func firstExtentEndingAfter(rows []meta.Extent, off int64) int {
-	i, _ := slices.BinarySearchFunc(rows, off, func(e meta.Extent, off int64) int {
-		if e.Off+int64(e.Len) <= off {
-			return -1
-		}
-		return 1
-	})
-	return i
-}
-
 // PutExtents writes extents into a file, replacing the old ones in their ranges. This Tx must have
 // read these ranges with Extents.
 func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 	for len(extents) > 0 {
-		i, r, some := windowIndexAt(extents[0].Off), extents[0].Range(), 1
-		for ; some < len(extents) && extents[some].Off >= r.End() && windowIndexAt(extents[some].Off) == i; some++ {
-			r.Len = extents[some].Range().End() - r.Off
+		i, some := windowIndexAt(extents[0].Off), 1
+		for some < len(extents) && windowIndexAt(extents[some].Off) == i {
+			some++
 		}
 		w := n.windows.of[i]
 		if w == nil {
@@ -241,19 +225,10 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 		}
 		// only once: it needs all rows if the key has changed, which can happen at any moment
 		d := tx.editWindowDigest(n, i)
-		// a window can have thousands of extents: work on the extents in r only, so that each
-		// insertion moves few
-		rows := w.rows
-		first, end := firstExtentEndingAfter(rows, r.Off), firstExtentEndingAfter(rows, r.End())
-		if end < len(rows) && rows[end].Off < r.End() {
-			end++
-		}
-		w.rows = slices.Clone(rows[first:end])
 		for _, e := range extents[:some] {
 			tx.cutWindowRange(n, i, e.Range(), d)
 			tx.insertExtent(n, i, e, d)
 		}
-		w.rows = slices.Replace(rows, first, end, w.rows...)
 		extents = extents[some:]
 	}
 	return nil
@@ -263,8 +238,7 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
 	parts := n.extentsInRange(r)
 	for i, number := range parts.list {
-		r, rows := parts.At(i), n.windows.of[number].rows
-		if first := firstExtentEndingAfter(rows, r.Off); first < len(rows) && rows[first].Off < r.End() {
+		if r := parts.At(i); n.windows.of[number].rows.overlaps(r) {
 			tx.cutWindowRange(n, number, r, tx.editWindowDigest(n, number))
 		}
 	}
@@ -275,16 +249,10 @@ func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
 // window's digest.
 func (tx *Tx) cutWindowRange(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 	w := n.windows.of[i]
-	first := firstExtentEndingAfter(w.rows, r.Off)
-	end := first
-	for end < len(w.rows) && w.rows[end].Off < r.End() {
-		end++
-	}
-	old := slices.Clone(w.rows[first:end])
+	old := w.rows.remove(r)
 	if len(old) == 0 {
 		return
 	}
-	w.rows = slices.Delete(w.rows, first, end)
 	for _, e := range old {
 		w.stored -= int64(e.Len)
 		n.windows.taken -= int64(e.Len)
@@ -302,7 +270,7 @@ func (tx *Tx) cutWindowRange(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 // insertExtent inserts an extent into a hole.
 func (tx *Tx) insertExtent(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
 	w := n.windows.of[i]
-	w.rows = slices.Insert(w.rows, firstExtentEndingAfter(w.rows, e.Off), e)
+	w.rows.insert(e)
 	w.stored += int64(e.Len)
 	n.windows.taken += int64(e.Len)
 	d.Add(w.extentDigest(n.Rec.FID, &e))
@@ -337,8 +305,8 @@ func (w *window) extentDigest(fid lcfs.FID, e *meta.Extent) seal.Digest {
 
 // sumExtentDigests computes the digest of the window's extents.
 func (w *window) sumExtentDigests(fid lcfs.FID) (sum seal.Digest) {
-	for i := range w.rows {
-		sum.Add(w.extentDigest(fid, &w.rows[i]))
+	for e := range w.rows.all() {
+		sum.Add(w.extentDigest(fid, &e))
 	}
 	return sum
 }

@@ -22,7 +22,7 @@ func TestFileReadThrough(t *testing.T) {
 		ws.loadExtents(i, rows)
 		there, taken := 0, int64(0)
 		for _, w := range ws.of {
-			there += len(w.rows)
+			there += w.rows.count
 			taken += w.storedBytes()
 		}
 		if there > maxRead+2*len(rows) || !ws.of[i].loaded || !ws.of[0].loaded {

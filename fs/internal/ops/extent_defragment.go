@@ -212,6 +212,16 @@ func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, off int6
 func (d *defragmenter) findRunsToReseal(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent,
 	later bool, err error) {
 	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
+	if w.chunks == nil { // count first: a copy of thousands of extents is costly
+		err = d.db.ViewBytes(ctx, func(tx *metadata.Tx) error {
+			n, err := tx.Inode(w.ino)
+			later = err == nil && shouldPostpone(n.Rows(r.Off), time.Duration(d.db.Now()-n.Rec.Mtime), time.Since(w.noted))
+			return err
+		})
+		if later || err != nil {
+			return rec, nil, later, err
+		}
+	}
 	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, w.ino, r)
 	if w.chunks != nil || err != nil {
 		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
