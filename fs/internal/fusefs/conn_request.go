@@ -38,11 +38,10 @@ type request struct {
 
 	written int // bytes of the longest result so far, whose pages stay in memory
 
-	readAt   time.Time
-	kind     tally.Kind // the kind under which the tally counts it
-	changes  [2]uint64  // attrReceivers.changes when the request began
-	answered time.Time  // when the previous request in these buffers was answered
-	quick    int        // how many requests in a row came fast
+	readAt  time.Time
+	kind    tally.Kind // the kind under which the tally counts it
+	changes [2]uint64  // attrReceivers.changes when the request began
+	cadence cadence
 }
 
 // getRequest returns the buffers for a reader.

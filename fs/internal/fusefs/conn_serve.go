@@ -23,9 +23,6 @@ const (
 	patience  = 3 * time.Second      // how long a request may wait before an interrupt ends it
 	spares    = 8                    // buffers kept for later readers
 	lookEvery = 5 * time.Millisecond // how often a busy reader checks whether it needs help
-	// how long a reader polls for the next request before it sleeps
-	pollTime = 20 * time.Microsecond
-	steady   = 16 // fast requests in a row before a reader polls
 )
 
 // conn is one mount's connection with the kernel. It owns the descriptor and the reader goroutines,
@@ -182,27 +179,6 @@ func (c *conn) serveRequests(r *request) {
 	c.readers.Add(-1)
 }
 
-// pollBriefly polls for the next request. Programs usually send it at once, and a wake-up
-// by another processor costs both sides more than the polling. After one poll in vain, pollBriefly
-// stops polling until requests have come fast again.
-func (c *conn) pollBriefly(r *request, answered time.Time) {
-	if quick := answered.Sub(r.answered) < 2*pollTime; !quick {
-		r.quick = 0
-	} else if r.quick < steady {
-		r.quick++
-	}
-	r.answered = answered
-	if r.quick < steady || runtime.NumCPU() == 1 {
-		return
-	}
-	for !c.hasPendingRequest() {
-		if time.Since(answered) > pollTime {
-			r.quick = 0
-			return
-		}
-	}
-}
-
 // removeSpareReader removes a reader from the count, unless it is the only one, and reports whether
 // it did.
 func (c *conn) removeSpareReader() bool {
@@ -255,13 +231,6 @@ func (c *conn) beginCall(r *request) {
 		r.note = &r.ownNote
 		r.note.Begin(c.buffers.shared, h.Unique)
 	}
-}
-
-func (c *conn) hasPendingRequest() bool {
-	p := unix.PollFd{Fd: int32(c.fd), Events: unix.POLLIN}
-	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1,
-		uintptr(unsafe.Pointer(&unix.Timespec{})), 0, 0, 0)
-	return int(n) > 0
 }
 
 // answer sends the result or the error. It ignores a failed write: the request may have been

@@ -94,8 +94,9 @@
 //
 // Most requests are answered from memory. One goroutine, a reader, reads a request and answers it
 // before it reads the next, always in the same buffers. That costs half as much as a goroutine per
-// request, or as several goroutines that take turns. If requests come fast, the reader polls for
-// some microseconds before it sleeps. Further readers start in two cases:
+// request, or as several goroutines that take turns. If the next request is likely to come at once,
+// the reader polls for some microseconds before it sleeps (conn_poll.go). Further readers start in
+// two cases:
 //
 //   - A request has to wait. An operation that is about to wait calls Done on its context (every
 //     select does), and that call ends its goroutine's role as a reader. If the goroutine was the
