@@ -1,9 +1,11 @@
 package chunkserver
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"io"
+	"net"
 	"sync"
 	"time"
 
@@ -31,6 +33,7 @@ type chain struct {
 	key     pki.ReceiptKey
 	replica *store.Replica
 	next    *client.Chain // nil at the end of the chain
+	inbox   *client.Inbox // nil unless this process has a mount
 
 	ctx    context.Context // ends with the chain
 	syncs  chan struct{}
@@ -41,7 +44,7 @@ type chain struct {
 
 // serveChain receives the frames of a chunk that is being written, until the peer closes the chain.
 // An error ends the connection.
-func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
+func (s *Server) serveChain(socket net.Conn, conn *wire.DataConn, f wire.Frame) error {
 	if f.Length > maxOpening {
 		return lcfs.Errorf("serve", lcfs.Invalid, "a chain of %d bytes", f.Length)
 	}
@@ -51,6 +54,8 @@ func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &chain{s: s, conn: conn, frame: f, ctx: ctx, syncs: make(chan struct{}, maxSyncs)}
+	c.inbox = s.cfg.Network.Handoffs.OpenInbox(socket)
+	defer c.inbox.Close()
 	opened := make(chan struct{})
 	c.wg.Go(func() { c.sendHeartbeats(opened) })
 	err := c.open(b)
@@ -191,8 +196,12 @@ func (c *chain) receiveFrames() (wire.Frame, error) {
 		case c.hasFailed():
 			c.conn.Drain() // so that the peer reads the error and closes the connection
 			return f, io.EOF
-		case f.Op == wire.OpAppend || f.Op == wire.OpAppendRoot:
-			err = c.append(f, b)
+		case f.Op == wire.OpAppend:
+			err = c.append(f, b, nil, nil)
+		case f.Op == wire.OpAppendRoot:
+			err = c.append(f, b, nil, c.conn.Prove)
+		case f.Op == wire.OpAppendHanded:
+			err = c.appendHanded(f, b)
 		case f.Op == wire.OpSync:
 			err = c.sync(f, b)
 		default:
@@ -214,17 +223,17 @@ func (c *chain) checkCapability(op pki.Ops, end int64) error {
 
 // append forwards the bytes to the next server and writes them. It first reserves space and
 // authenticates the bytes, so that it forwards nothing that does not fit here or does not come from
-// the peer.
-func (c *chain) append(f wire.Frame, p []byte) error {
+// the peer. prove, if not nil, checks the new root.
+func (c *chain) append(f wire.Frame, p []byte, leaves []lcfs.Hash, prove func(lcfs.Hash) error) error {
 	if err := c.checkCapability(pki.OpAppend, int64(f.Offset)+int64(len(p))); err != nil {
 		return err
 	}
 	if err := c.s.cfg.Fault.At("chunkserver.append"); err != nil {
 		return err
 	}
-	root, err := c.replica.Reserve(f.Offset, p)
-	if err == nil && f.Op == wire.OpAppendRoot {
-		err = c.conn.Prove(root)
+	root, err := c.replica.Reserve(f.Offset, p, leaves...)
+	if err == nil && prove != nil {
+		err = prove(root)
 	}
 	if err != nil {
 		return err
@@ -240,6 +249,18 @@ func (c *chain) append(f wire.Frame, p []byte) error {
 	c.s.counts.appended.Add(int64(len(p)))
 	defer c.s.latency.observeSince(time.Now(), "append", c.replica)
 	return c.replica.Append(f.Offset, p)
+}
+
+// appendHanded appends the bytes that a mount in this process has put into the inbox.
+func (c *chain) appendHanded(f wire.Frame, wantRoot []byte) error {
+	return c.inbox.UseParcel(func(p client.Parcel) error {
+		return c.append(f, p.Bytes, p.Leaves, func(root lcfs.Hash) error {
+			if !bytes.Equal(root[:], wantRoot) {
+				return lcfs.Errorf("append", lcfs.Corrupt, "the bytes do not have the root of their frame")
+			}
+			return nil
+		})
+	})
 }
 
 // sync syncs this replica and those of the next servers in parallel, and answers with their

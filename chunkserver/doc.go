@@ -9,6 +9,9 @@
 // appends continue meanwhile. When the leader reports that a session has ended, the server closes
 // the session's connections and refuses new ones. No session gets all connections (data_slots.go).
 //
+// The server hashes all bytes that arrive on a connection. Only a mount in its own process may hand
+// over a buffer with its leaf hashes (client.Handoffs).
+//
 // A replica is whole or a shard. One order, Copy, makes either from any sources (copy.go,
 // copy_shards.go); the server's own earlier replica is the first source. Reads name offsets in the
 // chunk, whatever the replica is; only parity has a request of its own.

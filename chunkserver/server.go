@@ -256,7 +256,7 @@ func (s *Server) serveConnection(conn net.Conn, stranger *pki.Stranger) {
 		if err == nil {
 			switch f.Op {
 			case wire.OpOpen:
-				err = s.serveChain(c, f)
+				err = s.serveChain(conn, c, f)
 			case wire.OpRead, wire.OpReadParity, wire.OpLeaves, wire.OpParityRoots, wire.OpFile:
 				err = s.serveRead(c, f)
 			default:

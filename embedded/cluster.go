@@ -61,11 +61,12 @@ func Release(dir string) error {
 
 // Cluster is a running cluster. Cluster is safe for concurrent use.
 type Cluster struct {
-	lock   *os.File // holds the lock on the data directory
-	master *master.Master
-	cancel context.CancelCauseFunc
-	ctx    context.Context // ends with the cluster; its cause says why
-	parts  []chan struct{} // each is closed when its server has ended; in starting order
+	lock     *os.File // holds the lock on the data directory
+	master   *master.Master
+	handoffs *client.Handoffs
+	cancel   context.CancelCauseFunc
+	ctx      context.Context // ends with the cluster; its cause says why
+	parts    []chan struct{} // each is closed when its server has ended; in starting order
 }
 
 // Exists reports whether dir has an embedded cluster's data.
@@ -78,7 +79,7 @@ func Exists(dir string) bool {
 // Kinds: Busy if another process runs the cluster; VersionMismatch; Exist if the directory holds
 // other data.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
-	c := &Cluster{}
+	c := &Cluster{handoffs: client.NewHandoffs()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	err := refuseServerDir(cfg.Dir)
 	if err == nil && !cfg.Locked {
@@ -240,7 +241,11 @@ func (c *Cluster) Lock() *os.File { return c.lock }
 func (c *Cluster) Addr() string { return c.master.Addr() }
 
 // Network returns the network through which mounts in this process reach the cluster.
-func (c *Cluster) Network() client.Network { return c.master.Network() }
+func (c *Cluster) Network() client.Network {
+	n := c.master.Network()
+	n.Handoffs = c.handoffs
+	return n
+}
 
 // CID returns the cluster's id.
 func (c *Cluster) CID() lcfs.ClusterID { return c.master.CID() }

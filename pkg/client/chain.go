@@ -27,6 +27,7 @@ var (
 type Chain struct {
 	d     *Data
 	conn  *serverConn
+	inbox *Inbox // nil unless the first server is in this process
 	hops  []wire.Hop
 	keys  []replicaKey // nil in a chunkserver, which only forwards receipts
 	frame wire.Frame   // names the chunk
@@ -74,7 +75,7 @@ func (d *Data) Open(ctx context.Context, row *wire.ChunkRow) (*Chain, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.keys = keys
+	c.keys, c.inbox = keys, d.cfg.Network.Handoffs.findInbox(c.conn.socket)
 	return c, nil
 }
 

@@ -42,7 +42,7 @@ type Data struct {
 	cfg       Config
 	reporting chan struct{} // see reportBadReplica
 	files     files
-	buffers   *buf.Pool // for shards to decode from
+	buffers   *buf.Pool // for Stream, and for shards to decode from
 
 	ctx     context.Context // of the probes; ends with Close
 	cancel  context.CancelFunc
@@ -97,7 +97,7 @@ func NewData(cfg Config) *Data {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Data{cfg: cfg, reporting: make(chan struct{}, maxReporting), servers: map[lcfs.ServerID]*server{},
-		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}, buffers: buf.New(idleBuffers),
+		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*fileRequest{}}, buffers: buf.New(idleBuffers),
 		ctx: ctx, cancel: cancel}
 }
 

@@ -12,7 +12,11 @@
 // A chunkserver on this machine passes descriptors of its replicas' files over a Unix socket
 // (local.go). Read and ReadNear read synced bytes from these files (files.go). If the bytes are
 // late or wrong, Read asks the servers. A descriptor is closed after some seconds, and the next
-// read requests it again.
+// read requests it again. Stream serves large sequential reads, and keeps their ciphertext out of
+// the page cache (files_stream.go). A read of Stream that waits for the disk has a goroutine. If
+// that goroutine is late, it keeps its buffer, and Stream starts no further read until it ends.
+//
+// A chain whose first server is in this process passes its bytes in memory (handoff.go).
 //
 // Appends are not acknowledged one by one. Bytes are durable through the receipts of a sync, or
 // through a commit that carries them. A chain detects a dead server by a broken connection or by

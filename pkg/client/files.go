@@ -1,8 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"maps"
+	"io"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -36,13 +37,21 @@ const (
 )
 
 // files caches descriptors of replicas on this machine, which are read without their servers. No
-// read blocks in a system call: a disk that hangs must not delay a read that another replica can
+// caller blocks in a system call: a disk that hangs must not delay a read that another replica can
 // answer. files is safe for concurrent use.
 type files struct {
-	late atomic.Pointer[time.Time] // start of the last read that timed out on a disk
+	late      atomic.Pointer[time.Time] // start of the last read that timed out on a disk
+	abandoned atomic.Int32              // reads of Stream that still wait for a disk
 
 	mu   sync.Mutex
-	open map[lcfs.ChunkID]*file // nil: requested, or not on this machine; guarded by mu
+	open map[lcfs.ChunkID]*fileRequest // guarded by mu
+}
+
+// fileRequest is the request for the descriptor of a chunk.
+type fileRequest struct {
+	began    time.Time
+	answered chan struct{}
+	file     atomic.Pointer[file] // stays nil if no replica is on this machine; set under files.mu
 }
 
 // file is a replica's file. The replica may be gone by now, or bad.
@@ -50,6 +59,10 @@ type file struct {
 	*os.File
 	raw    syscall.RawConn
 	waited [lcfs.MaxChunkSize/region + 1]atomic.Int32 // reads that waited for the disk, by region
+
+	cold      atomic.Bool  // Stream has missed bytes in the page cache
+	overdraft atomic.Int64 // the waits of Stream less waitPerMiB, in nanoseconds
+	noStream  atomic.Bool  // Stream would fail, or the disk is too slow for it
 }
 
 // ReadNear fills dst with a chunk's bytes from offset off on, and reports whether a replica on this
@@ -64,34 +77,42 @@ func (d *Data) readFile(row *wire.ChunkRow, off uint32, dst []byte, patience tim
 	if uint64(off)+uint64(len(dst)) > uint64(row.Synced) {
 		return false
 	}
+	r := d.requestFile(row)
+	return r != nil && r.file.Load() != nil && d.files.read(r.file.Load(), int64(off), dst, patience)
+}
+
+// requestFile returns the request for a chunk's descriptor, and starts it if necessary. It returns
+// nil if there are too many.
+func (d *Data) requestFile(row *wire.ChunkRow) *fileRequest {
 	id := lcfs.ChunkID(row.Id)
 	d.files.mu.Lock()
-	f, asked := d.files.open[id]
-	if !asked && len(d.files.open) < maxFiles {
-		d.files.open[id] = nil
+	defer d.files.mu.Unlock()
+	r := d.files.open[id]
+	if r == nil && len(d.files.open) < maxFiles {
+		r = &fileRequest{began: time.Now(), answered: make(chan struct{})}
+		d.files.open[id] = r
 		time.AfterFunc(fileLife, func() { d.files.forget(id) })
-		go d.openFile(id, row)
+		go d.openFile(r, row)
 	}
-	d.files.mu.Unlock()
-	return f != nil && d.files.read(f, int64(off), dst, patience)
+	return r
 }
 
 func (fs *files) forget(id lcfs.ChunkID) {
 	fs.mu.Lock()
-	f := fs.open[id]
-	delete(fs.open, id)
-	fs.mu.Unlock()
-	f.closeInBackground()
+	defer fs.mu.Unlock()
+	if r := fs.open[id]; r != nil {
+		r.file.Load().closeInBackground()
+		delete(fs.open, id)
+	}
 }
 
 func (fs *files) close() {
 	fs.mu.Lock()
-	open := maps.Clone(fs.open)
-	clear(fs.open)
-	fs.mu.Unlock()
-	for _, f := range open {
-		f.closeInBackground()
+	defer fs.mu.Unlock()
+	for _, r := range fs.open {
+		r.file.Load().closeInBackground()
 	}
+	clear(fs.open)
 }
 
 // closeInBackground closes a file in the background: the process that sent it can make closing
@@ -103,7 +124,8 @@ func (f *file) closeInBackground() {
 }
 
 // openFile asks for the file of any replica.
-func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
+func (d *Data) openFile(request *fileRequest, row *wire.ChunkRow) {
+	defer close(request.answered)
 	h, err := seal.ParseHeader(row.GetHeader())
 	if err != nil {
 		return
@@ -114,14 +136,18 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 			continue
 		}
 		raw, err := f.SyscallConn()
+		came := &file{File: f, raw: raw}
+		if err == nil { // a read behind the end shows whether the filesystem can read without blocking
+			_, refused := came.readCached(make([]byte, 1), 2*lcfs.MaxChunkSize)
+			came.noStream.Store(refused != io.ErrUnexpectedEOF && refused != unix.EAGAIN)
+		}
 		d.files.mu.Lock()
 		defer d.files.mu.Unlock()
-		came := &file{File: f, raw: raw}
-		if old, asked := d.files.open[id]; err != nil || !asked || old != nil { // the descriptor comes too late
+		if err != nil || d.files.open[lcfs.ChunkID(row.Id)] != request { // the descriptor comes too late
 			came.closeInBackground()
 			return
 		}
-		d.files.open[id] = came
+		request.file.Store(came)
 		return
 	}
 }
@@ -165,44 +191,57 @@ func (d *Data) shareFile(r Replica) *os.File {
 
 // read takes bytes from the page cache, prefetches the missing ones, and polls for them.
 func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (ok bool) {
-	_ = f.raw.Control(func(fd uintptr) {
-		var asked time.Time
-		for pause := firstPause; len(dst) > 0; {
-			n, err := unix.Preadv2(int(fd), [][]byte{dst}, off, unix.RWF_NOWAIT)
-			switch {
-			case n > 0:
-				off, dst = off+int64(n), dst[n:]
-				continue
-			case err != unix.EAGAIN: // the file was truncated, or this filesystem always blocks
-				return
-			case !asked.IsZero() && time.Since(asked) > patience:
-				if patience > moment {
-					fs.late.Store(&asked)
-				}
-				return
-			case asked.IsZero():
-				if late := fs.late.Load(); late != nil && time.Since(*late) < suspectFor {
-					return // even a prefetch may block if the disk hangs
-				}
-				asked = time.Now()
-				f.prefetch(int(fd), off, int64(len(dst)))
+	var asked time.Time
+	for got, pause := 0, firstPause; ; {
+		n, err := f.readCached(dst[got:], off+int64(got))
+		switch got += n; {
+		case err != unix.EAGAIN:
+			if !asked.IsZero() && got >= region { // as in evictBehind
+				f.advise(off, int64(got), unix.FADV_DONTNEED)
 			}
+			return err == nil
+		case !asked.IsZero() && time.Since(asked) > patience:
 			if patience > moment {
-				_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(pause)}, nil)
-				pause = min(2*pause, lastPause)
+				fs.late.Store(new(asked))
+			}
+			return false
+		case asked.IsZero():
+			if late := fs.late.Load(); late != nil && time.Since(*late) < suspectFor {
+				return false // even a prefetch may block if the disk hangs
+			}
+			asked = time.Now()
+			f.prefetch(off+int64(got), int64(len(dst)-got))
+		}
+		if patience > moment {
+			_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(pause)}, nil)
+			pause = min(2*pause, lastPause)
+		}
+	}
+}
+
+// readCached fills dst from the page cache, and returns EAGAIN at the first missing page. After
+// another error the file is closed or too short, or its filesystem always blocks.
+func (f *file) readCached(dst []byte, off int64) (got int, err error) {
+	closed := f.raw.Control(func(fd uintptr) {
+		for n := 0; got < len(dst) && err == nil; got += max(n, 0) {
+			if n, err = unix.Preadv2(int(fd), [][]byte{dst[got:]}, off+int64(got), unix.RWF_NOWAIT); n == 0 {
+				err = io.ErrUnexpectedEOF
 			}
 		}
-		ok = true
 	})
-	return ok
+	return got, cmp.Or(closed, err)
 }
 
 // prefetch starts a prefetch from the disk, and does not wait for it.
-func (f *file) prefetch(fd int, off, size int64) {
+func (f *file) prefetch(off, size int64) {
 	end := off + size
 	if f.waited[off/region].Add(1) > regionAfter {
 		off = off / region * region
 		end = max(end, off+region)
 	}
-	_ = unix.Fadvise(fd, off, end-off, unix.FADV_WILLNEED)
+	f.advise(off, end-off, unix.FADV_WILLNEED)
+}
+
+func (f *file) advise(off, size int64, advice int) {
+	_ = f.raw.Control(func(fd uintptr) { _ = unix.Fadvise(int(fd), off, size, advice) })
 }

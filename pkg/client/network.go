@@ -19,6 +19,7 @@ type Network struct {
 	Listener func(addr string) (net.Listener, error)                  // nil = TCP
 	Dialer   func(ctx context.Context, addr string) (net.Conn, error) // nil = TCP
 	Inside   map[string]*inside.Server                                // masters in this process, by address
+	Handoffs *Handoffs                                                // to chunkservers in this process; nil = none
 }
 
 // Listen listens at HOST:PORT. If the port is taken, Listen retries for two seconds: a server that

@@ -1,6 +1,7 @@
 package merkle
 
 import (
+	"bytes"
 	"encoding/hex"
 	"math/rand/v2"
 	"testing"
@@ -176,5 +177,24 @@ func BenchmarkWrite(b *testing.B) {
 				tree.Root()
 			}
 		})
+	}
+}
+
+// TestWriteHashed has one tree follow another, with and without its hashes.
+func TestWriteHashed(t *testing.T) {
+	const leaf = lcfs.LeafSize
+	for _, algo := range []Algo{BLAKE3, SHA256} {
+		first, second := NewTree(algo), NewTree(algo)
+		for i, n := range []int{64, leaf - 64, 0, 3*leaf + 1, 5, 2 * leaf, leaf - 6, leaf, 7 * leaf / 2} {
+			p, off := bytes.Repeat([]byte{byte(i)}, n), first.Len()
+			first.Write(p)
+			leaves := append(first.LeavesBehind(off), lcfs.Hash{}) // one too many
+			if i == 5 {
+				leaves = leaves[:1]
+			}
+			if second.WriteHashed(p, leaves); second.Root() != first.Root() || second.Len() != first.Len() {
+				t.Fatalf("%v: the trees differ after write %d", algo, i)
+			}
+		}
 	}
 }

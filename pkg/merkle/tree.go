@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 
 	"lukechampine.com/blake3"
 
@@ -165,6 +166,21 @@ func (t *Tree) WriteSmall(p []byte) {
 	}
 	t.write(p, t.small)
 }
+
+// WriteHashed is Write for a caller that has the hashes of the first leaves that end in p, from
+// LeavesBehind. It trusts them, and hashes only the rest of p.
+func (t *Tree) WriteHashed(p []byte, leaves []lcfs.Hash) {
+	for _, leaf := range leaves[:min(len(leaves), (t.fill+len(p))/lcfs.LeafSize)] {
+		t.done.push(t.algo, len(t.leaves), leaf)
+		t.leaves = append(t.leaves, leaf)
+		p, t.fill = p[lcfs.LeafSize-t.fill:], 0
+	}
+	t.write(p, t.large)
+}
+
+// LeavesBehind returns the hashes of the complete leaves that end behind an offset, which is at
+// most Len. The caller owns the slice.
+func (t *Tree) LeavesBehind(off int64) []lcfs.Hash { return slices.Clone(t.leaves[off/lcfs.LeafSize:]) }
 
 // write appends p. Leaves that begin in p are hashed by h.
 func (t *Tree) write(p []byte, h leafHasher) {

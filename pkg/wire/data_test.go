@@ -55,7 +55,7 @@ func TestFramesWithForms(t *testing.T) {
 		{OpReadParity, form(6, 2, 8), "09000000" + middle + "06020800"},
 		{OpParityRoots, form(4, 1, 0), "0a000000" + middle + "04010000"},
 		{OpReply, form(2, 1, 1), "40000000" + middle + "02010100"},
-		{OpParityRoots + 1, erasure.Form{}, ""},
+		{OpAppendHanded + 1, erasure.Form{}, ""},
 		{OpReadParity, form(4, 1, 6), ""},
 		{OpReadParity, form(0, 0, 1), ""},
 		{OpReadParity, form(1, 1, 2), ""},

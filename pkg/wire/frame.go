@@ -29,6 +29,9 @@ const (
 	// OpParityRoots makes the server read and verify a whole replica. The answer has the roots of
 	// the parity shards under Form's code, 32 bytes each. Payload: capability.
 	OpParityRoots DataOp = 10
+	// OpAppendHanded is OpAppend within one process, for bytes that the server has got in memory.
+	// Payload: the chunk's root up to their end.
+	OpAppendHanded DataOp = 11
 
 	OpReply DataOp = 64 // answers the request with this ID; Kind other than 0: payload is a Failure
 	OpData  DataOp = 65 // answers OpRead; its payload is not under the tag
@@ -43,7 +46,7 @@ const (
 )
 
 func (o DataOp) valid() bool {
-	return o >= OpOpen && o <= OpParityRoots || o >= OpReply && o <= OpAlive
+	return o >= OpOpen && o <= OpAppendHanded || o >= OpReply && o <= OpAlive
 }
 
 // FrameHeaderSize is the length of an encoded Frame.

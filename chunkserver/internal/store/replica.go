@@ -179,7 +179,9 @@ func (r *Replica) create() (err error) {
 // at off, which must be the replica's end, and returns the root over the replica and p. If Append
 // does not follow, the replica takes no further append. Kinds: ChunkClosed if the replica takes no
 // appends, Conflict if it does not end at off, NoSpace, IO.
-func (r *Replica) Reserve(off uint32, p []byte) (root lcfs.Hash, err error) {
+//
+// leaves are hashes that this process has computed from p, as for merkle.Tree.WriteHashed.
+func (r *Replica) Reserve(off uint32, p []byte, leaves ...lcfs.Hash) (root lcfs.Hash, err error) {
 	const op = "append"
 	defer r.store.beginDiskWait(r.disk)()
 	r.mu.Lock()
@@ -200,7 +202,7 @@ func (r *Replica) Reserve(off uint32, p []byte) (root lcfs.Hash, err error) {
 			return root, r.noteWriteError(op, err)
 		}
 	}
-	r.hashed.Write(p)
+	r.hashed.WriteHashed(p, leaves)
 	return r.hashed.Root(), nil
 }
 

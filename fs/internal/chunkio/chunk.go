@@ -173,7 +173,7 @@ func (c *chunk) workOrWait() *failure {
 	if did, f := c.doNextAction(false); did {
 		return f
 	}
-	if len(c.out) > 0 && !c.busy && time.Since(c.used) >= sendAfter {
+	if len(c.out) > 0 && !c.busy && c.isIdle() {
 		c.idleCheckIn = 0
 		return c.sendSealed()
 	}
@@ -224,10 +224,14 @@ func (c *chunk) releaseTurn() {
 	}
 }
 
+// isIdle reports whether the chunk has had no work for a moment. Until then, sealed bytes and the
+// news of a sync wait for the next commit, which a commit of their own would delay.
+func (c *chunk) isIdle() bool { return time.Since(c.used) >= sendAfter }
+
 // scheduleIdleCheck schedules a wake-up at which the chunk's goroutine checks whether the chunk has
 // been idle.
 func (c *chunk) scheduleIdleCheck() {
-	if now := time.Now(); len(c.out) > 0 && !c.busy && !now.Before(c.idleCheckAt) {
+	if now := time.Now(); (len(c.out) > 0 || c.synced != nil) && !c.busy && !now.Before(c.idleCheckAt) {
 		c.idleCheckIn = min(max(2*c.idleCheckIn, sendAfter), maxIdleCheck)
 		c.idleCheckAt = now.Add(c.idleCheckIn)
 		time.AfterFunc(c.idleCheckIn, c.wakeUp)
@@ -254,7 +258,7 @@ func (c *chunk) nextAction() action {
 	case c.busy && (empty || full):
 		return toRest
 	case !c.busy && some && (full || c.batch.size >= c.w.cfg.CommitBytes || empty && (c.hurry || c.retired)),
-		!c.busy && !some && empty && c.synced != nil:
+		!c.busy && !some && empty && c.synced != nil && (c.retired || c.isIdle()):
 		return toCommit
 	case empty:
 		return toRest
@@ -365,8 +369,11 @@ func (c *chunk) sendSealed() *failure {
 	}
 	c.hashSealed()
 	err := c.w.cfg.Fault.At("chunkio.append")
-	if err == nil {
-		err = c.chain.AppendHashed(c.tail-uint32(len(c.out)), c.out, c.tree.Root())
+	off := c.tail - uint32(len(c.out))
+	if taker, ok := c.chain.(Taker); err == nil && ok {
+		c.out, err = taker.HandOver(off, c.out, c.tree)
+	} else if err == nil {
+		err = c.chain.AppendHashed(off, c.out, c.tree.Root())
 	}
 	c.out, c.hashed = c.out[:0], 0
 	if err != nil {

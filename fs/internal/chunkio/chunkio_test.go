@@ -333,10 +333,21 @@ func TestSyncRedo(t *testing.T) {
 		}
 		for range 2 {
 			w.SyncRedo()
-			synctest.Wait()
+			time.Sleep(100 * time.Millisecond)
 			if n := c.Count(); n.Commits != 4 || n.Synced != 1 {
 				t.Errorf("%+v", n)
 			}
+		}
+		for i := range 2 {
+			j := newJob(2, int64(i)*10, 10, done)
+			j.Wait = true
+			w.Write(j)
+			<-done
+			w.SyncRedo()
+			synctest.Wait()
+		}
+		if n := c.Count(); n.Commits != 6 || n.Synced != 2 {
+			t.Errorf("the next commit of a busy chunk must report the sync: %+v", n)
 		}
 	})
 }

@@ -89,6 +89,13 @@ type Chain interface {
 	Close()
 }
 
+// Taker is a Chain that may keep the buffer of an append, and so saves a copy and a hash.
+type Taker interface {
+	// HandOver is like AppendHashed. tree covers the chunk up to the end of p. HandOver always
+	// returns an empty buffer with the capacity of p.
+	HandOver(off uint32, p []byte, tree *merkle.Tree) ([]byte, error)
+}
+
 // Servers is the client of the chunkservers.
 type Servers interface {
 	Open(ctx context.Context, row *wire.ChunkRow) (Chain, error)
@@ -100,6 +107,11 @@ type Servers interface {
 	Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []byte, accept func([]byte) error) error
 	// ReadNear fills dst only if the bytes are available at once. It does not verify them.
 	ReadNear(row *wire.ChunkRow, off uint32, dst []byte) bool
+	// Stream passes n bytes of a replica on this machine to accept, which may change them. It calls
+	// ctx.Done only before it waits. If it returns false, Read may still succeed.
+	Stream(ctx context.Context, row *wire.ChunkRow, off uint32, n int, accept func([]byte) error) bool
+	// CanStream reports whether Stream is likely to succeed, so that a prefetch would be wasted.
+	CanStream(ctx context.Context, row *wire.ChunkRow) bool
 }
 
 // Config holds the settings and dependencies of a Writer or a Reader.

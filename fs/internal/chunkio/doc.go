@@ -18,7 +18,7 @@
 //   - Every byte that a commit names is durable: either the replicas have given receipts for it, or
 //     the commit carries it as redo. Redo is for small writes that a caller waits for. The replicas
 //     get these bytes when more have gathered or the chunk is idle, and SyncRedo has them synced
-//     within a second.
+//     within a second. The next commit reports that sync; an idle chunk makes a commit for it.
 //   - A chunk has one commit in flight at a time, and its commits come in order of length.
 //   - An extent names the key of its bytes, and the Reader opens the bytes with no other key. The
 //     chunk's header is not enough: the masters send it, and could name an old key.

@@ -82,6 +82,34 @@ func (r *Reader) ReadNear(row *wire.ChunkRow, b Blocks, buf []byte) bool {
 	return err == nil && r.cfg.Servers.ReadNear(row, b.Off, buf) && r.decryptBlocks(keys, b, buf) == nil
 }
 
+// Stream fills dst with the plaintext of blocks, without their first skip bytes, if a replica on
+// this machine has them. If it returns false, dst has arbitrary bytes, and Read may still succeed.
+func (r *Reader) Stream(ctx context.Context, row *wire.ChunkRow, b Blocks, skip int, dst []byte) bool {
+	keys, _, err := r.chunkKey(row, b.Epoch)
+	if err != nil || skip+len(dst) > b.Plain {
+		return false
+	}
+	return r.cfg.Servers.Stream(ctx, row, b.Off, int(sealedSize(int64(b.Plain), r.cfg.BlockSize)), func(p []byte) error {
+		for off := b.Off; len(dst) > 0; skip = 0 {
+			block := p[:min(len(p), r.cfg.BlockSize+lcfs.BlockOverhead)]
+			whole, into := skip == 0 && len(block)-lcfs.BlockOverhead <= len(dst), block[8:8]
+			if whole {
+				into = dst[:0]
+			}
+			plain, err := keys.Open(into, block, off, b.FID, 0)
+			if err != nil {
+				return err
+			}
+			n := len(plain)
+			if !whole {
+				n = copy(dst, plain[skip:])
+			}
+			dst, p, off = dst[n:], p[len(block):], off+uint32(len(block))
+		}
+		return nil
+	})
+}
+
 // Target holds blocks, and the buffer into which they are opened as in Read.
 type Target struct {
 	Blocks

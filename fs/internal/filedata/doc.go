@@ -28,6 +28,10 @@
 // (read_spans.go). A chunk's bytes never change, so the cache is never stale. A far mount also
 // caches the small files that it has written, and sends them early (write_far.go).
 //
+// Large sequential reads of a replica on this machine need neither cache nor prefetch: their blocks
+// are opened straight into the caller's buffer (read_stream.go). After any failure, the read takes
+// the usual way.
+//
 // # Prefetch
 //
 // Sequential, strided and dense reads prefetch in their file (read_ahead.go). Package metadata
@@ -45,9 +49,10 @@
 //
 // Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while its party
 // has its share of that half (write_budget.go, package shares). A quarter is for the cache,
-// including prefetched data. An eighth is for free buffers that await reuse. The requests being
-// handled, one or two from the kernel, can exceed each limit. While the segments in use exceed the
-// cache's limit by half, reads wait and nothing is prefetched.
+// including prefetched data. An eighth is for free buffers that await reuse, and an eighth for the
+// sealed bytes of streamed reads. The requests being handled, one or two from the kernel, can
+// exceed each limit. While the segments in use exceed the cache's limit by half, reads wait and
+// nothing is prefetched.
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.

@@ -45,6 +45,7 @@ type Data struct {
 
 	loads      slots        // requests that reads wait for
 	prefetches slots        // other requests
+	streams    slots        // calls of streamExtents; each has a buffer of up to two units
 	searches   slots        // see maxSearches
 	nearReads  atomic.Int32 // see noteNearRead
 
@@ -100,6 +101,7 @@ func New(cfg Config) *Data {
 	d.cache = newCache(d.pool, cfg.MemoryLimit/4, cfg.Chunks.BlockSize)
 	d.loads, d.searches = make(slots, maxLoads), make(slots, maxSearches)
 	d.prefetches = make(slots, min(max(d.cache.limit/2/unit, maxLoads), 4*maxLoads))
+	d.streams = make(slots, cfg.MemoryLimit/8/(2*unit))
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	return d
 }

@@ -70,6 +70,34 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 	return s.noteSequentialRead(r, size, limit)
 }
 
+// isSequential reports whether noteRead has taken r for a part of a sequential read.
+func (a *readAhead) isSequential(ino lcfs.Ino, r lcfs.Range) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.sequentialReaderOf(ino, r) != nil
+}
+
+// undoPrefetch records that nothing was prefetched for a sequential read. The next read then gets
+// the whole range again.
+func (a *readAhead) undoPrefetch(ino lcfs.Ino, r lcfs.Range) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if s := a.sequentialReaderOf(ino, r); s != nil {
+		s.asked = 0
+	}
+}
+
+// sequentialReaderOf returns the sequential reader that has just read r, or nil. mu is held.
+func (a *readAhead) sequentialReaderOf(ino lcfs.Ino, r lcfs.Range) *reader {
+	for i := range a.readers {
+		s := &a.readers[i]
+		if behind := s.last.End() - r.End(); s.ino == ino && s.steps == 0 && s.look > 0 && 0 <= behind && behind <= 2*unit {
+			return s
+		}
+	}
+	return nil
+}
+
 // unitReads counts the reads without a pattern in one unit of a file.
 type unitReads struct {
 	ino          lcfs.Ino

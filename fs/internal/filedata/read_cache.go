@@ -157,6 +157,13 @@ func (c *cache) abandonUnlessAwaited(s *segment) bool {
 	return true
 }
 
+// hasBlock reports whether block i of an extent's run is cached or on its way.
+func (c *cache) hasBlock(e *meta.Extent, i int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.blocks[c.keyOf(e, i)] != nil
+}
+
 func (c *cache) keyOf(e *meta.Extent, i int) blockKey {
 	return blockKey{e.Chunk, e.Block + uint32(i*(c.block+lcfs.BlockOverhead)), e.Epoch}
 }

@@ -31,6 +31,7 @@ const (
 	OpCommit Op = "commit"
 	OpDone   Op = "commit done" // took effect; an error is what the caller gets all the same
 	OpClose  Op = "close chunk"
+	OpStream Op = "stream" // a failure changes one of the bytes
 	OpRead   Op = "read"
 )
 
@@ -339,4 +340,21 @@ func (d Data) ReadNear(row *wire.ChunkRow, off uint32, dst []byte) bool {
 		dst[len(dst)/2]++
 	}
 	return true
+}
+
+// CanStream is for chunkio.Servers.
+func (d Data) CanStream(context.Context, *wire.ChunkRow) bool { return d.Near }
+
+// Stream is for chunkio.Servers.
+func (d Data) Stream(_ context.Context, row *wire.ChunkRow, off uint32, n int, accept func([]byte) error) bool {
+	if !d.Near || uint64(off)+uint64(n) > uint64(row.Synced) {
+		return false
+	}
+	d.mu.Lock()
+	b := slices.Clone(d.chunks[lcfs.ChunkID(row.Id)].data[off:][:n])
+	d.mu.Unlock()
+	if d.injectedError(OpStream, lcfs.ChunkID(row.Id)) != nil {
+		b[n/2]++
+	}
+	return accept(b) == nil
 }
