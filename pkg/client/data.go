@@ -97,8 +97,8 @@ func NewData(cfg Config) *Data {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Data{cfg: cfg, reporting: make(chan struct{}, maxReporting), servers: map[lcfs.ServerID]*server{},
-		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*fileRequest{}}, buffers: buf.New(idleBuffers),
-		ctx: ctx, cancel: cancel}
+		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*fileRequest{}},
+		buffers: buf.New(idleBuffers), ctx: ctx, cancel: cancel}
 }
 
 // Close closes the idle connections. A connection in use is closed when its user releases it.

@@ -228,7 +228,8 @@ func TestDescriptorOfReplacedReplica(t *testing.T) {
 				t.Fatal(err)
 			}
 			raw, _ := f.SyscallConn()
-			r.files.open[7] = &file{File: f, raw: raw}
+			r.files.open[7] = &fileRequest{}
+			r.files.open[7].file.Store(&file{File: f, raw: raw})
 			r.readAll()
 			r.want("reads", r.takeReadCounts(), "[1 1 0]")
 			r.files.forget(7)

@@ -25,6 +25,7 @@ var actions = []action{
 	{"share a directory and a log", 3, false, (*rig).shareDirectory},
 
 	{"store an archive", 2, false, (*rig).storeArchive},
+	{"stream a large file", 1, false, (*rig).streamLargeFile},
 	{"await shards", 1, true, (*rig).awaitShards},
 	{"switch coding", 1, false, (*rig).switchCoding},
 	{"change the replicas", 1, false, (*rig).changeReplicas},

@@ -1,9 +1,11 @@
 package together
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -54,6 +56,23 @@ func (r *rig) removeAll(path string) {
 }
 
 func (r *rig) storeArchive() { r.storeParts(chooseOne(r, areas...), chooseOne(r, 1, 2)) }
+
+// streamLargeFile reads a new file past the kernel's cache. A near mount then streams it from the
+// replicas' files.
+func (r *rig) streamLargeFile() {
+	path := chooseOne(r, areas...) + "/film"
+	r.storeFile(path, 3<<20+r.Rand.IntN(1<<20))
+	want := r.now().files[path].content
+	for _, mount := range r.Mounts {
+		f, err := os.OpenFile(filepath.Join(mount, path), os.O_RDONLY|syscall.O_DIRECT, 0)
+		r.Must(err)
+		got := make([]byte, len(want))
+		_, err = io.ReadFull(f, got)
+		if r.Must(errors.Join(err, f.Close())); !bytes.Equal(got, want) {
+			r.Fatalf("%s has other bytes in %s", path, mount)
+		}
+	}
+}
 
 // storeParts writes enough bytes for shards: into one chunk, or into several that a mount has to
 // merge first.

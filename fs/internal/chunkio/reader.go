@@ -89,7 +89,8 @@ func (r *Reader) Stream(ctx context.Context, row *wire.ChunkRow, b Blocks, skip 
 	if err != nil || skip+len(dst) > b.Plain {
 		return false
 	}
-	return r.cfg.Servers.Stream(ctx, row, b.Off, int(sealedSize(int64(b.Plain), r.cfg.BlockSize)), func(p []byte) error {
+	size := int(sealedSize(int64(b.Plain), r.cfg.BlockSize))
+	return r.cfg.Servers.Stream(ctx, row, b.Off, size, func(p []byte) error {
 		for off := b.Off; len(dst) > 0; skip = 0 {
 			block := p[:min(len(p), r.cfg.BlockSize+lcfs.BlockOverhead)]
 			whole, into := skip == 0 && len(block)-lcfs.BlockOverhead <= len(dst), block[8:8]

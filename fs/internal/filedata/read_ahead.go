@@ -91,7 +91,8 @@ func (a *readAhead) undoPrefetch(ino lcfs.Ino, r lcfs.Range) {
 func (a *readAhead) sequentialReaderOf(ino lcfs.Ino, r lcfs.Range) *reader {
 	for i := range a.readers {
 		s := &a.readers[i]
-		if behind := s.last.End() - r.End(); s.ino == ino && s.steps == 0 && s.look > 0 && 0 <= behind && behind <= 2*unit {
+		behind := s.last.End() - r.End()
+		if s.ino == ino && s.steps == 0 && s.look > 0 && 0 <= behind && behind <= 2*unit {
 			return s
 		}
 	}

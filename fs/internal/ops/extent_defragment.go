@@ -215,7 +215,8 @@ func (d *defragmenter) findRunsToReseal(ctx context.Context, w window) (rec meta
 	if w.chunks == nil { // count first: a copy of thousands of extents is costly
 		err = d.db.ViewBytes(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(w.ino)
-			later = err == nil && shouldPostpone(n.Rows(r.Off), time.Duration(d.db.Now()-n.Rec.Mtime), time.Since(w.noted))
+			later = err == nil &&
+				shouldPostpone(n.Rows(r.Off), time.Duration(d.db.Now()-n.Rec.Mtime), time.Since(w.noted))
 			return err
 		})
 		if later || err != nil {
