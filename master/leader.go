@@ -102,7 +102,7 @@ func (l *leader) createParts() (err error) {
 		Replicas:     l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
 		Settings: func() map[string]string { return l.admin.Settings() }}
 	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
-		Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.announceServerLeft}
+		Servers: l.servers, Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.announceServerLeft}
 	return nil
 }
 

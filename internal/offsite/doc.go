@@ -16,27 +16,29 @@
 //   - A run writes the copy's file last, after a listing has shown all its objects. It deletes an
 //     expired copy before that copy's objects. So a run may die at any moment.
 //   - No copy depends on another. Equal chunks and equal rows give equal objects, which copies
-//     share. The listing of the destination is the only memory of earlier runs.
+//     share. The destination is the only memory of earlier runs.
 //   - One run writes at a time. The masters lock out other runs of their cluster, and the file
 //     lcfs-offsite locks out other clusters. A run confirms both before it writes the copy's file,
 //     and before each batch of deletions.
 //   - A run deletes no object unless it has read every remaining copy. An incomplete copy lets no
-//     other copy expire. Numbers order the copies, because clocks jump.
+//     complete one expire. Numbers order the copies, because clocks jump.
 //   - Lists of objects lie in temporary files (table.go), so the heap does not grow with the
 //     volume.
 //
 // # A run
 //
-//  1. List the destination. An object counts as absent if its size is wrong. The run reads back an
-//     object that is newer than the last copy that names it, and a sample of the others.
+//  1. List the destination. Trust an object of the last copy if its size and time are as that copy
+//     says; otherwise read it back. Read a sample, too, and everything if that shows damage.
 //  2. Send the absent closed chunks, and skip those that vanish. Repeat that while it takes long,
 //     so that a first copy of a week holds no garbage back.
 //  3. Scan the state. From here on the masters hold all its chunks. New segments go into a
 //     temporary file, because a slow reader would make the masters' state grow.
-//  4. Send these segments, and the remaining chunks. If full disks have ended the hold and a chunk
+//  4. Send the remaining chunks, and these segments. If full disks have ended the hold and a chunk
 //     is gone, go back to step 3. If a chunk stays unreadable, the copy is incomplete.
-//  5. List again, extend the object locks, and write the copy's file.
+//  5. Extend the object locks, list again, and write the copy's file.
 //  6. Delete the expired copies, and then the objects that no copy names.
+//
+// If the destination is full, the run does step 6 first, and tries once more.
 //
 // Each function ends its goroutines before it returns. The package has no global state.
 package offsite

@@ -8585,6 +8585,616 @@ func (x *FindOriginalReply) GetMasters() []string {
 	return nil
 }
 
+type IdentifyClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentifyClusterRequest) Reset() {
+	*x = IdentifyClusterRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentifyClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentifyClusterRequest) ProtoMessage() {}
+
+func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
+func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+}
+
+type IdentifyClusterReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentifyClusterReply) Reset() {
+	*x = IdentifyClusterReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentifyClusterReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentifyClusterReply) ProtoMessage() {}
+
+func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
+func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *IdentifyClusterReply) GetCluster() []byte {
+	if x != nil {
+		return x.Cluster
+	}
+	return nil
+}
+
+func (x *IdentifyClusterReply) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+type LockOffsiteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockOffsiteRequest) Reset() {
+	*x = LockOffsiteRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockOffsiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockOffsiteRequest) ProtoMessage() {}
+
+func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
+func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+}
+
+type OffsiteLock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OffsiteLock) Reset() {
+	*x = OffsiteLock{}
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OffsiteLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OffsiteLock) ProtoMessage() {}
+
+func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
+func (*OffsiteLock) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *OffsiteLock) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+type ScanStateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanStateRequest) Reset() {
+	*x = ScanStateRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanStateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanStateRequest) ProtoMessage() {}
+
+func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
+func (*ScanStateRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *ScanStateRequest) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+// StatePart is an offsite.StatePart. Its chunks have only id, length and root.
+type StatePart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MastersKey    []byte                 `protobuf:"bytes,1,opt,name=masters_key,json=mastersKey,proto3" json:"masters_key,omitempty"`
+	Keyring       []byte                 `protobuf:"bytes,2,opt,name=keyring,proto3" json:"keyring,omitempty"`
+	Rows          []byte                 `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	Chunks        []*ChunkRow            `protobuf:"bytes,4,rep,name=chunks,proto3" json:"chunks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatePart) Reset() {
+	*x = StatePart{}
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatePart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatePart) ProtoMessage() {}
+
+func (x *StatePart) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
+func (*StatePart) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *StatePart) GetMastersKey() []byte {
+	if x != nil {
+		return x.MastersKey
+	}
+	return nil
+}
+
+func (x *StatePart) GetKeyring() []byte {
+	if x != nil {
+		return x.Keyring
+	}
+	return nil
+}
+
+func (x *StatePart) GetRows() []byte {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *StatePart) GetChunks() []*ChunkRow {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+// HoldOffsiteRequest is a state.HoldOffsite. flush: the mounts flush first, and their chunks close.
+type HoldOffsiteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	Master        string                 `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`
+	Below         uint64                 `protobuf:"varint,3,opt,name=below,proto3" json:"below,omitempty"`
+	Flush         bool                   `protobuf:"varint,4,opt,name=flush,proto3" json:"flush,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldOffsiteRequest) Reset() {
+	*x = HoldOffsiteRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldOffsiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldOffsiteRequest) ProtoMessage() {}
+
+func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
+func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+}
+
+func (x *HoldOffsiteRequest) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *HoldOffsiteRequest) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *HoldOffsiteRequest) GetBelow() uint64 {
+	if x != nil {
+		return x.Below
+	}
+	return 0
+}
+
+func (x *HoldOffsiteRequest) GetFlush() bool {
+	if x != nil {
+		return x.Flush
+	}
+	return false
+}
+
+type HoldOffsiteReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldOffsiteReply) Reset() {
+	*x = HoldOffsiteReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldOffsiteReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldOffsiteReply) ProtoMessage() {}
+
+func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
+func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *HoldOffsiteReply) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type ListChunksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChunksRequest) Reset() {
+	*x = ListChunksRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChunksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChunksRequest) ProtoMessage() {}
+
+func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
+func (*ListChunksRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *ListChunksRequest) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type ListChunksReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chunks        []*ChunkRow            `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListChunksReply) Reset() {
+	*x = ListChunksReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListChunksReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListChunksReply) ProtoMessage() {}
+
+func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
+func (*ListChunksReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *ListChunksReply) GetChunks() []*ChunkRow {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+func (x *ListChunksReply) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+type LocateChunkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chunk         uint64                 `protobuf:"varint,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocateChunkRequest) Reset() {
+	*x = LocateChunkRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocateChunkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocateChunkRequest) ProtoMessage() {}
+
+func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
+func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *LocateChunkRequest) GetChunk() uint64 {
+	if x != nil {
+		return x.Chunk
+	}
+	return 0
+}
+
+type LocateChunkReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Row           *ChunkRow              `protobuf:"bytes,1,opt,name=row,proto3" json:"row,omitempty"`    // with the replicas on live servers
+	Away          bool                   `protobuf:"varint,2,opt,name=away,proto3" json:"away,omitempty"` // a dead server has a replica
+	RedoOff       uint32                 `protobuf:"varint,3,opt,name=redo_off,json=redoOff,proto3" json:"redo_off,omitempty"`
+	Redo          []byte                 `protobuf:"bytes,4,opt,name=redo,proto3" json:"redo,omitempty"`
+	Servers       *Servers               `protobuf:"bytes,5,opt,name=servers,proto3" json:"servers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocateChunkReply) Reset() {
+	*x = LocateChunkReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocateChunkReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocateChunkReply) ProtoMessage() {}
+
+func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
+func (*LocateChunkReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *LocateChunkReply) GetRow() *ChunkRow {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+func (x *LocateChunkReply) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
+}
+
+func (x *LocateChunkReply) GetRedoOff() uint32 {
+	if x != nil {
+		return x.RedoOff
+	}
+	return 0
+}
+
+func (x *LocateChunkReply) GetRedo() []byte {
+	if x != nil {
+		return x.Redo
+	}
+	return nil
+}
+
+func (x *LocateChunkReply) GetServers() *Servers {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Alone         bool                   `protobuf:"varint,1,opt,name=alone,proto3" json:"alone,omitempty"`
@@ -8594,7 +9204,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +9216,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +9229,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -8638,7 +9248,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8650,7 +9260,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8663,7 +9273,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -8685,7 +9295,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8697,7 +9307,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8710,7 +9320,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -8744,7 +9354,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8756,7 +9366,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8769,7 +9379,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -8795,7 +9405,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8807,7 +9417,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8820,7 +9430,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -8839,7 +9449,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +9461,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +9474,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -8882,7 +9492,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8894,7 +9504,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8907,7 +9517,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 type ListTokensReply struct {
@@ -8919,7 +9529,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8931,7 +9541,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8944,7 +9554,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -8968,7 +9578,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8980,7 +9590,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8993,7 +9603,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListedToken) GetId() string {
@@ -9042,7 +9652,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9054,7 +9664,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9067,7 +9677,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -9102,7 +9712,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9114,7 +9724,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9127,7 +9737,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -9157,7 +9767,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9169,7 +9779,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9182,7 +9792,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -9223,7 +9833,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9235,7 +9845,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9248,7 +9858,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -9276,7 +9886,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9288,7 +9898,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9301,7 +9911,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -9327,7 +9937,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9339,7 +9949,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9352,7 +9962,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -9371,7 +9981,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9383,7 +9993,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9396,7 +10006,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -9416,7 +10026,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9428,7 +10038,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9441,7 +10051,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -9464,7 +10074,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9476,7 +10086,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9489,7 +10099,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -9523,7 +10133,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9535,7 +10145,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9548,7 +10158,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -9574,7 +10184,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9586,7 +10196,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9599,7 +10209,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -9619,7 +10229,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9631,7 +10241,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9644,7 +10254,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -9669,7 +10279,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9681,7 +10291,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9694,7 +10304,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -9708,7 +10318,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9720,7 +10330,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9733,7 +10343,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -9760,7 +10370,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9772,7 +10382,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9785,7 +10395,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -9812,7 +10422,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9824,7 +10434,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9837,7 +10447,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -9867,7 +10477,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9879,7 +10489,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9892,7 +10502,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -9935,7 +10545,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9947,7 +10557,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9960,7 +10570,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -9988,7 +10598,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10000,7 +10610,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10013,7 +10623,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -10038,7 +10648,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10050,7 +10660,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10063,7 +10673,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -10081,7 +10691,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10093,7 +10703,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10106,7 +10716,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -10165,7 +10775,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10177,7 +10787,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10190,7 +10800,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -10232,7 +10842,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10244,7 +10854,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10257,7 +10867,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -10294,7 +10904,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10306,7 +10916,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10319,7 +10929,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -10353,7 +10963,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10365,7 +10975,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10378,7 +10988,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -10409,7 +11019,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10421,7 +11031,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10434,7 +11044,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -10487,7 +11097,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10499,7 +11109,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10512,7 +11122,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -10530,7 +11140,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10542,7 +11152,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10555,7 +11165,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -11256,7 +11866,42 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x11FindOriginalReply\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\tR\x04addr\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
-	"\amasters\x18\x03 \x03(\tR\amasters\"%\n" +
+	"\amasters\x18\x03 \x03(\tR\amasters\"\x18\n" +
+	"\x16IdentifyClusterRequest\"H\n" +
+	"\x14IdentifyClusterReply\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\fR\acluster\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\fR\x06volume\"\x14\n" +
+	"\x12LockOffsiteRequest\"\x1f\n" +
+	"\vOffsiteLock\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\"$\n" +
+	"\x10ScanStateRequest\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\"\x85\x01\n" +
+	"\tStatePart\x12\x1f\n" +
+	"\vmasters_key\x18\x01 \x01(\fR\n" +
+	"mastersKey\x12\x18\n" +
+	"\akeyring\x18\x02 \x01(\fR\akeyring\x12\x12\n" +
+	"\x04rows\x18\x03 \x01(\fR\x04rows\x12)\n" +
+	"\x06chunks\x18\x04 \x03(\v2\x11.lcfs.v1.ChunkRowR\x06chunks\"j\n" +
+	"\x12HoldOffsiteRequest\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\x12\x16\n" +
+	"\x06master\x18\x02 \x01(\tR\x06master\x12\x14\n" +
+	"\x05below\x18\x03 \x01(\x04R\x05below\x12\x14\n" +
+	"\x05flush\x18\x04 \x01(\bR\x05flush\"(\n" +
+	"\x10HoldOffsiteReply\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\")\n" +
+	"\x11ListChunksRequest\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"P\n" +
+	"\x0fListChunksReply\x12)\n" +
+	"\x06chunks\x18\x01 \x03(\v2\x11.lcfs.v1.ChunkRowR\x06chunks\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"*\n" +
+	"\x12LocateChunkRequest\x12\x14\n" +
+	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\"\xa6\x01\n" +
+	"\x10LocateChunkReply\x12#\n" +
+	"\x03row\x18\x01 \x01(\v2\x11.lcfs.v1.ChunkRowR\x03row\x12\x12\n" +
+	"\x04away\x18\x02 \x01(\bR\x04away\x12\x19\n" +
+	"\bredo_off\x18\x03 \x01(\rR\aredoOff\x12\x12\n" +
+	"\x04redo\x18\x04 \x01(\fR\x04redo\x12*\n" +
+	"\aservers\x18\x05 \x01(\v2\x10.lcfs.v1.ServersR\aservers\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
@@ -11396,7 +12041,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xa1\r\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xc8\x10\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
@@ -11408,7 +12053,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"AwaitGuest\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12A\n" +
 	"\x0fCloseInvitation\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12>\n" +
-	"\x10AnswerInvitation\x12\x15.lcfs.v1.GuestRequest\x1a\x13.lcfs.v1.GuestReply\x12-\n" +
+	"\x10AnswerInvitation\x12\x15.lcfs.v1.GuestRequest\x1a\x13.lcfs.v1.GuestReply\x12Q\n" +
+	"\x0fIdentifyCluster\x12\x1f.lcfs.v1.IdentifyClusterRequest\x1a\x1d.lcfs.v1.IdentifyClusterReply\x12B\n" +
+	"\vLockOffsite\x12\x1b.lcfs.v1.LockOffsiteRequest\x1a\x14.lcfs.v1.OffsiteLock0\x01\x12<\n" +
+	"\tScanState\x12\x19.lcfs.v1.ScanStateRequest\x1a\x12.lcfs.v1.StatePart0\x01\x12E\n" +
+	"\vHoldOffsite\x12\x1b.lcfs.v1.HoldOffsiteRequest\x1a\x19.lcfs.v1.HoldOffsiteReply\x12B\n" +
+	"\n" +
+	"ListChunks\x12\x1a.lcfs.v1.ListChunksRequest\x1a\x18.lcfs.v1.ListChunksReply\x12E\n" +
+	"\vLocateChunk\x12\x1b.lcfs.v1.LocateChunkRequest\x1a\x19.lcfs.v1.LocateChunkReply\x12-\n" +
 	"\x03Set\x12\x13.lcfs.v1.SetRequest\x1a\x11.lcfs.v1.SetReply\x127\n" +
 	"\x06Backup\x12\x16.lcfs.v1.BackupRequest\x1a\x13.lcfs.v1.BackupPart0\x01\x12E\n" +
 	"\vBeginBackup\x12\x1b.lcfs.v1.BeginBackupRequest\x1a\x19.lcfs.v1.BeginBackupReply\x12?\n" +
@@ -11439,7 +12091,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 149)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 161)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -11550,47 +12202,59 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*UnderstandsReply)(nil),         // 106: lcfs.v1.UnderstandsReply
 	(*FindOriginalRequest)(nil),      // 107: lcfs.v1.FindOriginalRequest
 	(*FindOriginalReply)(nil),        // 108: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 109: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 110: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 111: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 112: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 113: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 114: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 115: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 116: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 117: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 118: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 119: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 120: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 121: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 122: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 123: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 124: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 125: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 126: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 127: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 128: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 129: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 130: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 131: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 132: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 133: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 134: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 135: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 136: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 137: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 138: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 139: lcfs.v1.Tally
-	(*Operations)(nil),               // 140: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 141: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 142: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 143: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 144: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 145: lcfs.v1.DashboardReply
-	nil,                              // 146: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 147: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 148: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 149: lcfs.v1.SetReply.ValuesEntry
+	(*IdentifyClusterRequest)(nil),   // 109: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 110: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 111: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 112: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 113: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 114: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 115: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 116: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 117: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 118: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 119: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 120: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 121: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 122: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 123: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 124: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 125: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 126: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 127: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 128: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 129: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 130: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 131: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 132: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 133: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 134: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 135: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 136: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 137: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 138: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 139: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 140: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 141: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 142: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 143: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 144: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 145: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 146: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 147: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 148: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 149: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 150: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 151: lcfs.v1.Tally
+	(*Operations)(nil),               // 152: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 153: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 154: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 155: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 156: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 157: lcfs.v1.DashboardReply
+	nil,                              // 158: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 159: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 160: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 161: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -11641,7 +12305,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	73,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	67,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	139, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	151, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -11706,81 +12370,97 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	26,  // 110: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 111: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	61,  // 112: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	146, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	158, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	63,  // 114: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	147, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	117, // 116: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	120, // 117: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	120, // 118: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	148, // 119: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	149, // 120: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	140, // 121: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	143, // 122: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 123: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 124: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 125: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 126: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 127: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	109, // 128: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	111, // 129: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	113, // 130: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	113, // 131: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	115, // 132: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	118, // 133: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	118, // 134: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	118, // 135: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	121, // 136: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	123, // 137: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	125, // 138: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	127, // 139: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	129, // 140: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	131, // 141: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	133, // 142: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	137, // 143: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	135, // 144: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 145: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 146: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 147: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 148: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	144, // 149: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 150: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	107, // 151: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	141, // 152: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 153: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 154: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 155: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 156: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 157: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	110, // 158: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	112, // 159: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	114, // 160: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	114, // 161: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	116, // 162: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	119, // 163: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	119, // 164: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	119, // 165: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	122, // 166: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	124, // 167: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	126, // 168: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	128, // 169: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	130, // 170: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	132, // 171: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	134, // 172: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	138, // 173: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	136, // 174: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 175: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 176: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 177: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 178: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	145, // 179: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	106, // 180: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	108, // 181: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	142, // 182: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	153, // [153:183] is the sub-list for method output_type
-	123, // [123:153] is the sub-list for method input_type
-	123, // [123:123] is the sub-list for extension type_name
-	123, // [123:123] is the sub-list for extension extendee
-	0,   // [0:123] is the sub-list for field type_name
+	159, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	24,  // 116: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 117: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 118: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 119: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	129, // 120: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	132, // 121: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	132, // 122: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	160, // 123: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	161, // 124: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	152, // 125: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	155, // 126: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 127: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 128: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 129: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 130: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	77,  // 131: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	121, // 132: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	123, // 133: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	125, // 134: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	125, // 135: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	127, // 136: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	130, // 137: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	130, // 138: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	130, // 139: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	133, // 140: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	109, // 141: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	111, // 142: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	113, // 143: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	115, // 144: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	117, // 145: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	119, // 146: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	135, // 147: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	137, // 148: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	139, // 149: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	141, // 150: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	143, // 151: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	145, // 152: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	149, // 153: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	147, // 154: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	97,  // 155: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	99,  // 156: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	101, // 157: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	103, // 158: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	156, // 159: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	105, // 160: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	107, // 161: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	153, // 162: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 163: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 164: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 165: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 166: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	87,  // 167: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	122, // 168: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	124, // 169: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	126, // 170: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	126, // 171: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	128, // 172: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	131, // 173: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	131, // 174: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	131, // 175: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	134, // 176: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	110, // 177: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	112, // 178: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	114, // 179: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	116, // 180: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	118, // 181: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	120, // 182: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	136, // 183: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	138, // 184: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	140, // 185: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	142, // 186: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	144, // 187: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	146, // 188: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	150, // 189: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	148, // 190: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	98,  // 191: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	100, // 192: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	102, // 193: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	104, // 194: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	157, // 195: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	106, // 196: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	108, // 197: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	154, // 198: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	163, // [163:199] is the sub-list for method output_type
+	127, // [127:163] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -11877,7 +12557,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   149,
+			NumMessages:   161,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

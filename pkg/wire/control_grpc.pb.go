@@ -414,6 +414,12 @@ const (
 	Admin_AwaitGuest_FullMethodName        = "/lcfs.v1.Admin/AwaitGuest"
 	Admin_CloseInvitation_FullMethodName   = "/lcfs.v1.Admin/CloseInvitation"
 	Admin_AnswerInvitation_FullMethodName  = "/lcfs.v1.Admin/AnswerInvitation"
+	Admin_IdentifyCluster_FullMethodName   = "/lcfs.v1.Admin/IdentifyCluster"
+	Admin_LockOffsite_FullMethodName       = "/lcfs.v1.Admin/LockOffsite"
+	Admin_ScanState_FullMethodName         = "/lcfs.v1.Admin/ScanState"
+	Admin_HoldOffsite_FullMethodName       = "/lcfs.v1.Admin/HoldOffsite"
+	Admin_ListChunks_FullMethodName        = "/lcfs.v1.Admin/ListChunks"
+	Admin_LocateChunk_FullMethodName       = "/lcfs.v1.Admin/LocateChunk"
 	Admin_Set_FullMethodName               = "/lcfs.v1.Admin/Set"
 	Admin_Backup_FullMethodName            = "/lcfs.v1.Admin/Backup"
 	Admin_BeginBackup_FullMethodName       = "/lcfs.v1.Admin/BeginBackup"
@@ -449,6 +455,13 @@ type AdminClient interface {
 	AwaitGuest(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
 	CloseInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
 	AnswerInvitation(ctx context.Context, in *GuestRequest, opts ...grpc.CallOption) (*GuestReply, error)
+	// The calls of an offsite run. LockOffsite sends one message, and the lock ends with the stream.
+	IdentifyCluster(ctx context.Context, in *IdentifyClusterRequest, opts ...grpc.CallOption) (*IdentifyClusterReply, error)
+	LockOffsite(ctx context.Context, in *LockOffsiteRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[OffsiteLock], error)
+	ScanState(ctx context.Context, in *ScanStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StatePart], error)
+	HoldOffsite(ctx context.Context, in *HoldOffsiteRequest, opts ...grpc.CallOption) (*HoldOffsiteReply, error)
+	ListChunks(ctx context.Context, in *ListChunksRequest, opts ...grpc.CallOption) (*ListChunksReply, error)
+	LocateChunk(ctx context.Context, in *LocateChunkRequest, opts ...grpc.CallOption) (*LocateChunkReply, error)
 	Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetReply, error)
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error)
 	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupReply, error)
@@ -567,6 +580,84 @@ func (c *adminClient) AnswerInvitation(ctx context.Context, in *GuestRequest, op
 	return out, nil
 }
 
+func (c *adminClient) IdentifyCluster(ctx context.Context, in *IdentifyClusterRequest, opts ...grpc.CallOption) (*IdentifyClusterReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(IdentifyClusterReply)
+	err := c.cc.Invoke(ctx, Admin_IdentifyCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) LockOffsite(ctx context.Context, in *LockOffsiteRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[OffsiteLock], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_LockOffsite_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[LockOffsiteRequest, OffsiteLock]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_LockOffsiteClient = grpc.ServerStreamingClient[OffsiteLock]
+
+func (c *adminClient) ScanState(ctx context.Context, in *ScanStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StatePart], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_ScanState_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ScanStateRequest, StatePart]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_ScanStateClient = grpc.ServerStreamingClient[StatePart]
+
+func (c *adminClient) HoldOffsite(ctx context.Context, in *HoldOffsiteRequest, opts ...grpc.CallOption) (*HoldOffsiteReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldOffsiteReply)
+	err := c.cc.Invoke(ctx, Admin_HoldOffsite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ListChunks(ctx context.Context, in *ListChunksRequest, opts ...grpc.CallOption) (*ListChunksReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListChunksReply)
+	err := c.cc.Invoke(ctx, Admin_ListChunks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) LocateChunk(ctx context.Context, in *LocateChunkRequest, opts ...grpc.CallOption) (*LocateChunkReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LocateChunkReply)
+	err := c.cc.Invoke(ctx, Admin_LocateChunk_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetReply)
@@ -579,7 +670,7 @@ func (c *adminClient) Set(ctx context.Context, in *SetRequest, opts ...grpc.Call
 
 func (c *adminClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_Backup_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_Backup_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -618,7 +709,7 @@ func (c *adminClient) EndBackup(ctx context.Context, in *EndBackupRequest, opts 
 
 func (c *adminClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_Drain_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_Drain_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -647,7 +738,7 @@ func (c *adminClient) Remove(ctx context.Context, in *RemoveRequest, opts ...grp
 
 func (c *adminClient) Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScrubProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_Scrub_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[4], Admin_Scrub_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -666,7 +757,7 @@ type Admin_ScrubClient = grpc.ServerStreamingClient[ScrubProgress]
 
 func (c *adminClient) ReplaceAuthority(ctx context.Context, in *ReplaceAuthorityRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceAuthorityProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_ReplaceAuthority_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[5], Admin_ReplaceAuthority_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -780,6 +871,13 @@ type AdminServer interface {
 	AwaitGuest(context.Context, *InviterRequest) (*InviterReply, error)
 	CloseInvitation(context.Context, *InviterRequest) (*InviterReply, error)
 	AnswerInvitation(context.Context, *GuestRequest) (*GuestReply, error)
+	// The calls of an offsite run. LockOffsite sends one message, and the lock ends with the stream.
+	IdentifyCluster(context.Context, *IdentifyClusterRequest) (*IdentifyClusterReply, error)
+	LockOffsite(*LockOffsiteRequest, grpc.ServerStreamingServer[OffsiteLock]) error
+	ScanState(*ScanStateRequest, grpc.ServerStreamingServer[StatePart]) error
+	HoldOffsite(context.Context, *HoldOffsiteRequest) (*HoldOffsiteReply, error)
+	ListChunks(context.Context, *ListChunksRequest) (*ListChunksReply, error)
+	LocateChunk(context.Context, *LocateChunkRequest) (*LocateChunkReply, error)
 	Set(context.Context, *SetRequest) (*SetReply, error)
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error
 	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupReply, error)
@@ -834,6 +932,24 @@ func (UnimplementedAdminServer) CloseInvitation(context.Context, *InviterRequest
 }
 func (UnimplementedAdminServer) AnswerInvitation(context.Context, *GuestRequest) (*GuestReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AnswerInvitation not implemented")
+}
+func (UnimplementedAdminServer) IdentifyCluster(context.Context, *IdentifyClusterRequest) (*IdentifyClusterReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method IdentifyCluster not implemented")
+}
+func (UnimplementedAdminServer) LockOffsite(*LockOffsiteRequest, grpc.ServerStreamingServer[OffsiteLock]) error {
+	return status.Error(codes.Unimplemented, "method LockOffsite not implemented")
+}
+func (UnimplementedAdminServer) ScanState(*ScanStateRequest, grpc.ServerStreamingServer[StatePart]) error {
+	return status.Error(codes.Unimplemented, "method ScanState not implemented")
+}
+func (UnimplementedAdminServer) HoldOffsite(context.Context, *HoldOffsiteRequest) (*HoldOffsiteReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldOffsite not implemented")
+}
+func (UnimplementedAdminServer) ListChunks(context.Context, *ListChunksRequest) (*ListChunksReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListChunks not implemented")
+}
+func (UnimplementedAdminServer) LocateChunk(context.Context, *LocateChunkRequest) (*LocateChunkReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method LocateChunk not implemented")
 }
 func (UnimplementedAdminServer) Set(context.Context, *SetRequest) (*SetReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
@@ -1062,6 +1178,100 @@ func _Admin_AnswerInvitation_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).AnswerInvitation(ctx, req.(*GuestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_IdentifyCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(IdentifyClusterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).IdentifyCluster(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_IdentifyCluster_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).IdentifyCluster(ctx, req.(*IdentifyClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_LockOffsite_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(LockOffsiteRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).LockOffsite(m, &grpc.GenericServerStream[LockOffsiteRequest, OffsiteLock]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_LockOffsiteServer = grpc.ServerStreamingServer[OffsiteLock]
+
+func _Admin_ScanState_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ScanStateRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).ScanState(m, &grpc.GenericServerStream[ScanStateRequest, StatePart]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_ScanStateServer = grpc.ServerStreamingServer[StatePart]
+
+func _Admin_HoldOffsite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldOffsiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).HoldOffsite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_HoldOffsite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).HoldOffsite(ctx, req.(*HoldOffsiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ListChunks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListChunksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListChunks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListChunks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListChunks(ctx, req.(*ListChunksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_LocateChunk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LocateChunkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).LocateChunk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_LocateChunk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).LocateChunk(ctx, req.(*LocateChunkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1370,6 +1580,22 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_AnswerInvitation_Handler,
 		},
 		{
+			MethodName: "IdentifyCluster",
+			Handler:    _Admin_IdentifyCluster_Handler,
+		},
+		{
+			MethodName: "HoldOffsite",
+			Handler:    _Admin_HoldOffsite_Handler,
+		},
+		{
+			MethodName: "ListChunks",
+			Handler:    _Admin_ListChunks_Handler,
+		},
+		{
+			MethodName: "LocateChunk",
+			Handler:    _Admin_LocateChunk_Handler,
+		},
+		{
 			MethodName: "Set",
 			Handler:    _Admin_Set_Handler,
 		},
@@ -1419,6 +1645,16 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "LockOffsite",
+			Handler:       _Admin_LockOffsite_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ScanState",
+			Handler:       _Admin_ScanState_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "Backup",
 			Handler:       _Admin_Backup_Handler,

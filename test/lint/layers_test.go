@@ -33,6 +33,7 @@ var layers = []struct {
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
+	{folders: []string{"internal/offsite"}},
 	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
 	{folders: []string{"pkg/keys", "internal/status", "internal/keydir", "internal/rundir"}},
@@ -40,7 +41,7 @@ var layers = []struct {
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units",
-		"internal/version"}, sealed: true},
+		"internal/version", "internal/retention"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {

@@ -15,6 +15,12 @@ var elsewhere = map[string][2]string{
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
+	// The simulation makes no offsite copies.
+	"offsite: no hold":                      {"master/internal/state", "TestOffsiteHold"},
+	"offsite: no redo":                      {"test/offsite", "TestRunReadsOpenChunk"},
+	"offsite: the copy is written first":    {"internal/offsite", "TestRunFailsAtEachRequest"},
+	"offsite: freeing ignores a copy":       {"internal/offsite", "TestRunFailsAtEachRequest"},
+	"offsite: expired copies may come back": {"internal/offsite", "TestRunFailsAtEachRequest"},
 	// These harm only mounts that wait or sleep, which the simulation allows.
 	"tree: a lease is upgraded beside open files": {"test/sim", "TestPrefetchSparesOpenFiles"},
 	"tree: a prefetch recalls write leases":       {"test/sim", "TestPrefetchEndsNoSession"},
@@ -87,6 +93,21 @@ var elsewhere = map[string][2]string{
 const store, state, consensus = "chunkserver/internal/store/", "master/internal/state/", "master/internal/consensus/"
 
 var plants = []plant{
+	{"offsite: no hold", "master/internal/state/backup.go",
+		"b.Offsite && c.Length > 0", "b.Offsite && c.Length > 0 && !PLANTED"},
+	{"offsite: no redo", "internal/offsite/cluster.go",
+		"row := at.GetRow()", "row := at.GetRow(); if PLANTED { at.Redo = nil }"},
+	{"offsite: the copy is written first", "internal/offsite/run.go",
+		"vanished, err := r.sendScannedObjects(ctx, &s)", `if PLANTED {
+			err := r.putCopy(ctx, Copy{Number: r.lastNumber() + 1, Time: s.time, Owner: r.Claim.Owner}, &s.objects, &s.state)
+			if err == nil { _, err = r.sendScannedObjects(ctx, &s) }
+			return err
+		}
+		vanished, err := r.sendScannedObjects(ctx, &s)`},
+	{"offsite: freeing ignores a copy", "internal/offsite/run_expire.go",
+		"if !expired[c.Name] ||", "if !expired[c.Name] && (!PLANTED || c.Name == r.Copy.Name) ||"},
+	{"offsite: expired copies may come back", "internal/offsite/run_expire.go",
+		"err = r.Destination.Sync(ctx)", "if !PLANTED { err = r.Destination.Sync(ctx) }"},
 	{"chunkservers do not sync chunks", store + "replica.go",
 		"err = fdatasync(file)", "if !PLANTED { err = fdatasync(file) }"},
 	{"chunkservers give receipts before they sync", "chunkserver/data_chain.go",

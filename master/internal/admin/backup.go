@@ -42,13 +42,7 @@ func Backup(self *local.Master, w io.Writer) error {
 // if there is no volume yet.
 func WriteBackup(self *local.Master, w io.Writer) error {
 	const op = "back up"
-	var ring state.Keyring
-	var formatted bool
-	self.State.View(func(v *state.View) { ring, formatted = v.Keyring() })
-	if !formatted {
-		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
-	}
-	k, err := keys.ParseKeyring(ring.Data)
+	k, err := readKeyring(self)
 	if err != nil {
 		return err
 	}
@@ -71,6 +65,17 @@ func WriteBackup(self *local.Master, w io.Writer) error {
 		return lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	return nil
+}
+
+// readKeyring returns the keyring in a master's state. Kind NotFound if there is no volume yet.
+func readKeyring(self *local.Master) (*keys.Keyring, error) {
+	var ring state.Keyring
+	var formatted bool
+	self.State.View(func(v *state.View) { ring, formatted = v.Keyring() })
+	if !formatted {
+		return nil, lcfs.Errorf("back up", lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
+	}
+	return keys.ParseKeyring(ring.Data)
 }
 
 // OpenBackup decrypts a backup. It returns the masters' key and a reader of the state's snapshot.

@@ -13,7 +13,8 @@
 //     package report gathers the status.
 //
 // backup.go writes and opens backups of the masters' state. hold.go tells the leader of them, so
-// that the chunks of the newest backups stay.
+// that the chunks of the newest backups stay. offsite_run.go gives a run of package offsite its
+// lock, the state, and the places of the chunks.
 //
 // The package has no goroutines and no locks of its own.
 package admin

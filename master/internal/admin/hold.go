@@ -62,13 +62,21 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 			return 0, err
 		}
 	}
-	for s.Self.State.AppliedIndex() < r.Number {
-		if wait.Sleep(ctx, appliedEvery) != nil {
-			_ = s.endHold(ctx, r.Number, false) // otherwise the hold ends with its time
-			return 0, lcfs.Errorf("begin backup", lcfs.Unavailable, "%s lags behind the leader", s.Self.ID)
-		}
+	if err := s.awaitApplied(ctx, r.Number); err != nil {
+		_ = s.endHold(ctx, r.Number, false) // otherwise the hold ends with its time
+		return 0, err
 	}
 	return r.Number, nil
+}
+
+// awaitApplied waits until this master's state has an entry of the log. Kind Unavailable.
+func (s *Service) awaitApplied(ctx context.Context, index uint64) error {
+	for s.Self.State.AppliedIndex() < index {
+		if wait.Sleep(ctx, appliedEvery) != nil {
+			return lcfs.Errorf("begin backup", lcfs.Unavailable, "%s lags behind the leader", s.Self.ID)
+		}
+	}
+	return nil
 }
 
 // endHold is EndBackup, also after ctx has ended. It does nothing for the number 0.

@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/access"
+	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/mounts"
 	"lcfs/master/internal/replicas"
@@ -35,6 +37,8 @@ type Service struct {
 	Greeted func() string
 	// Local is set for the service on the control socket.
 	Local bool
+
+	hasOffsiteRun atomic.Bool // a call of LockOffsite has the lock, or is taking it
 }
 
 // Leader carries out the operator's commands during one term.
@@ -42,6 +46,7 @@ type Leader struct {
 	Term      *term.Term
 	Self      *local.Master
 	Mounts    *mounts.Mounts
+	Servers   *chunkservers.Servers
 	Replicas  *replicas.Manager
 	Snapshots *snapshots.Manager
 	Issuer    *access.Issuer

@@ -76,14 +76,19 @@ func (all *Servers) ParityRoots(c *state.Chunk, p state.Replica, code erasure.Co
 // CheckDecoding decodes some leaves of a chunk from these shards, as a mount would, and compares
 // them with the committed hashes. Kinds: Corrupt, Unavailable.
 func (all *Servers) CheckDecoding(c *state.Chunk, shards []state.Replica) error {
-	row := &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced, Root: c.Root[:],
-		State: uint32(c.State), Code: codeToWire(c.Code)}
-	for _, p := range shards {
-		row.Replicas = append(row.Replicas, all.describeSource(c, p))
-	}
 	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
 	defer cancel()
-	return all.peers.CheckDecoding(ctx, row)
+	return all.peers.CheckDecoding(ctx, all.describeChunk(c, shards))
+}
+
+// describeChunk returns a row with which to read a chunk from some of its replicas.
+func (all *Servers) describeChunk(c *state.Chunk, sources []state.Replica) *wire.ChunkRow {
+	row := &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced, Root: c.Root[:],
+		State: uint32(c.State), Code: codeToWire(c.Code)}
+	for _, p := range sources {
+		row.Replicas = append(row.Replicas, all.describeSource(c, p))
+	}
+	return row
 }
 
 // replicaForReading names a replica for this master's own requests.

@@ -36,7 +36,10 @@ type holdReleaser struct {
 	due  chan struct{}
 	held atomic.Pointer[Held] // as of the last scan
 
-	released time.Time // when a chunk was last released; only run uses it
+	// Only run uses these.
+	released time.Time    // when a chunk was last released
+	offsite  state.Backup // the last row of an offsite run
+	renewed  time.Time    // when that row was first seen
 }
 
 func newHoldReleaser(m *Manager) *holdReleaser {
@@ -83,8 +86,8 @@ func (h *holdReleaser) runRound() error {
 		backups, limit = v.Backups(), v.TimeOption(OptionBackupHold, DefaultBackupHold)
 	})
 	for _, b := range backups {
-		if !b.Lapsed && time.Since(time.Unix(0, b.Began)) > limit {
-			if err := h.endHold(&b); err != nil {
+		if h.isOverdue(&b, limit) {
+			if err := h.endHold(&state.EndBackup{Number: b.Number}); err != nil {
 				return err
 			}
 		}
@@ -93,17 +96,34 @@ func (h *holdReleaser) runRound() error {
 	if err != nil || oldest == nil || !h.lacksRoom() {
 		return err
 	}
-	if err := h.endHold(oldest); err != nil {
-		return err
+	if oldest.Offsite { // the run keeps its lock, and scans again
+		h.m.log.Warn("disks run full: deleted data is no longer kept for the running offsite copy")
+		err = h.endHold(&state.HoldOffsite{Number: oldest.Number, Below: state.NoChunks})
+	} else {
+		h.m.log.Warn("disks run full: files that have moved since a backup of the masters are no longer kept for it",
+			"backup", time.Unix(0, oldest.Began))
+		err = h.endHold(&state.EndBackup{Number: oldest.Number})
 	}
-	h.m.log.Warn("disks run full: files that have moved since a backup of the masters are no longer kept for it",
-		"backup", time.Unix(0, oldest.Began))
-	wait.Wake(h.due)
-	return nil
+	if err == nil {
+		wait.Wake(h.due)
+	}
+	return err
 }
 
-func (h *holdReleaser) endHold(b *state.Backup) error {
-	if _, err := h.m.term.Propose(&state.EndBackup{Number: b.Number}); lcfs.KindOf(err) != lcfs.NotFound {
+// isOverdue reports whether a hold has had its time. The lease of an offsite run counts from when
+// this leader saw its renewal, because the masters' clocks differ and jump.
+func (h *holdReleaser) isOverdue(b *state.Backup, limit time.Duration) bool {
+	if !b.Offsite {
+		return !b.Lapsed && time.Since(time.Unix(0, b.Began)) > limit
+	}
+	if h.offsite != *b {
+		h.offsite, h.renewed = *b, time.Now()
+	}
+	return time.Since(h.renewed) > state.OffsiteLease
+}
+
+func (h *holdReleaser) endHold(cmd state.Command) error {
+	if _, err := h.m.term.Propose(cmd); lcfs.KindOf(err) != lcfs.NotFound {
 		return err
 	}
 	return nil // a newer backup has replaced it
@@ -120,7 +140,8 @@ func (h *holdReleaser) lacksRoom() bool {
 }
 
 // releaseUnneededChunks scans the held chunks, releases those that no backup needs, and counts the
-// others. It returns the oldest backup that needs one, or nil.
+// others. It returns the oldest backup that needs one, or nil. An offsite run counts as the oldest,
+// because it can scan again.
 func (h *holdReleaser) releaseUnneededChunks() (oldest *state.Backup, err error) {
 	held, scan := &Held{}, chunkScan{lists: []chunkList{listOfClass(byDead, state.ClassHeld)}}
 	for !scan.isOver() && !h.m.term.Over() {
@@ -140,7 +161,7 @@ func (h *holdReleaser) releaseUnneededChunks() (oldest *state.Backup, err error)
 			}
 			held.Chunks, held.Bytes = held.Chunks+1, held.Bytes+int64(c.Length)
 			b := &holds.Backups[slices.IndexFunc(holds.Backups, func(b state.Backup) bool { return b.Needs(c) })]
-			if oldest == nil || b.Number < oldest.Number {
+			if oldest == nil || b.Offsite || !oldest.Offsite && b.Number < oldest.Number {
 				oldest = b
 			}
 		}

@@ -115,8 +115,10 @@ func (t *tx) putSecrets(sealed []byte) *Result {
 	c, _ := t.cluster()
 	c.Secrets = sealed
 	t.putRecord(tableKey(tCluster), &c)
-	for _, b := range t.backups() { // the members would refuse a master with the old secrets
-		t.endBackupHold(&b)
+	for _, b := range t.backups() {
+		if !b.Offsite { // the members would refuse a master with the old secrets
+			t.endBackupHold(&b)
+		}
 	}
 	return &Result{}
 }
@@ -142,6 +144,8 @@ func (t *tx) applyReplicaCommand(cmd Command) *Result {
 		return replicaChanger{t}.adoptReplica(k)
 	case *BeginBackup:
 		return t.beginBackup(k)
+	case *HoldOffsite:
+		return t.holdOffsite(k)
 	case *EndBackup:
 		return t.endBackup(k)
 	case *ReleaseChunks:

@@ -12,6 +12,8 @@ import (
 // later, the old chunk must outlive its last extent, or a restore would lose files that no program
 // has changed. So the state holds a chunk as long as a backup has the chunk, and bytes have moved
 // out of it since that backup. A held chunk stays CLOSED, and is repaired like any other.
+//
+// An offsite run must read all chunks of its state, so its row holds every chunk: see HoldOffsite.
 
 // maxBackups is the greatest number of rows in tBackup.
 const maxBackups = 64
@@ -25,6 +27,7 @@ type Backup struct {
 	Below     lcfs.ChunkID  // the backup has no chunk from this one on
 	Saved     bool
 	Lapsed    bool // the state holds no chunks for the backup any more
+	Offsite   bool // the row is that of an offsite run: never Saved, and Began is its last renewal
 }
 
 func (b *Backup) fields(c *codec) {
@@ -35,10 +38,16 @@ func (b *Backup) fields(c *codec) {
 	u64Field(c, &b.Below)
 	c.boolField(&b.Saved)
 	c.boolField(&b.Lapsed)
+	if c.hasOptionalField(b.Offsite) {
+		c.boolField(&b.Offsite)
+	}
 }
 
-// Needs reports whether a restore of the backup may need a chunk for files that have not changed.
-func (b *Backup) Needs(c *Chunk) bool { return !b.Lapsed && c.ID < b.Below && c.Moved > b.Number }
+// Needs reports whether a restore of the backup may need a chunk for files that have not changed,
+// or an offsite run may have to send it.
+func (b *Backup) Needs(c *Chunk) bool {
+	return !b.Lapsed && c.ID < b.Below && (c.Moved > b.Number || b.Offsite && c.Length > 0)
+}
 
 // supersedes reports whether b makes an older row useless. Each master's newest automatic backup
 // counts, since it may be the only one that survives.
@@ -88,7 +97,7 @@ func (v *View) Backups() []Backup { return v.r.backups() }
 func (r *reader) backups() []Backup { return readAllRows(r, tableKey(tBackup), parseRecord[Backup]) }
 
 // IsHeld reports whether a stored chunk exists only for backups.
-func (k *Chunk) IsHeld() bool { return k.State == ChunkClosed && k.Live == 0 && k.Kept == 0 }
+func (k *Chunk) IsHeld() bool { return k.State == ChunkClosed && !k.IsUsed() }
 
 // Holds decides which chunks without extents stay.
 type Holds struct {
@@ -102,15 +111,16 @@ func (v *View) Holds() Holds { return v.r.backupHolds() }
 func (r *reader) backupHolds() Holds { return Holds{r.backups(), r.m.totals.Counters.Live} }
 
 // Keeps reports whether a chunk stays for a backup. The chunk is of no use once its servers have
-// left, or all files are deleted. A stale replica may still have most of its bytes.
+// left; a stale replica may still have most of its bytes. Once all files are deleted, only an
+// offsite run needs chunks.
 func (h Holds) Keeps(c *Chunk) bool {
-	return h.live > 0 && len(c.Replicas) > 0 &&
-		slices.ContainsFunc(h.Backups, func(b Backup) bool { return b.Needs(c) })
+	return len(c.Replicas) > 0 &&
+		slices.ContainsFunc(h.Backups, func(b Backup) bool { return (h.live > 0 || b.Offsite) && b.Needs(c) })
 }
 
 // holdOrDoom handles a closed chunk without extents.
 func (cs *chunkSet) holdOrDoom(c *Chunk) {
-	if c.Moved == 0 || !cs.backupHolds().Keeps(c) {
+	if !cs.backupHolds().Keeps(c) {
 		cs.doomChunk(c)
 		return
 	}
@@ -176,7 +186,7 @@ func (t *tx) beginBackup(k *BeginBackup) *Result {
 		return refuseCommand(lcfs.Busy, "the masters have yet to build their indexes")
 	}
 	if rows := t.backups(); len(rows) >= maxBackups {
-		unsaved := slices.IndexFunc(rows, func(b Backup) bool { return !b.Saved })
+		unsaved := slices.IndexFunc(rows, func(b Backup) bool { return !b.Saved && !b.Offsite })
 		t.del(idKey(tBackup, rows[max(unsaved, 0)].Number))
 	}
 	t.putBackup(&Backup{Number: t.index, Began: t.now, Master: k.Master, Automatic: k.Automatic, Below: math.MaxUint64})
@@ -188,7 +198,7 @@ func (t *tx) endBackup(k *EndBackup) *Result {
 	if !ok {
 		return refuseCommand(lcfs.NotFound, "the masters have ended the hold of this backup")
 	}
-	if !k.Saved {
+	if !k.Saved || b.Offsite {
 		t.endBackupHold(&b)
 		return &Result{}
 	}

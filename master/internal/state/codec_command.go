@@ -85,6 +85,7 @@ var commands = [...]func() Command{
 	kindEndBackup:           emptyCommand[EndBackup],
 	kindReleaseChunks:       emptyCommand[ReleaseChunks],
 	kindCountMetadata:       emptyCommand[CountMetadata],
+	kindHoldOffsite:         emptyCommand[HoldOffsite],
 }
 
 func emptyCommand[T any, P interface {

@@ -63,6 +63,7 @@ const (
 	kindEndBackup
 	kindReleaseChunks
 	kindCountMetadata
+	kindHoldOffsite
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

@@ -135,5 +135,7 @@ func metadataRecords() []record {
 		&totals{Applied: 1, format: metadataFormat, Projects: 2, Counted: "d"},
 		&Project{ID: 1, Metadata: 2},
 		&entry{Time: 1, Cmd: &CountMetadata{}},
+		&entry{Time: 1, Cmd: &HoldOffsite{Number: 2, Master: "m", Below: 3}},
+		&Backup{Number: 1, Began: 2, Master: "m", Below: 3, Offsite: true},
 	}
 }

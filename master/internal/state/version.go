@@ -30,9 +30,11 @@ const (
 	WithBackupHolds = ClusterVersion(kindReleaseChunks)
 	// WithMetadataCounts counts the metadata of projects (lcfs 0.4).
 	WithMetadataCounts = ClusterVersion(kindCountMetadata)
+	// WithOffsite adds the lock and the hold of offsite runs (lcfs 0.4).
+	WithOffsite = ClusterVersion(kindHoldOffsite)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = WithMetadataCounts
+	NewestVersion = WithOffsite
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
