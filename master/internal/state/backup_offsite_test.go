@@ -49,7 +49,7 @@ func TestOffsiteLock(t *testing.T) {
 	s.mustApply(&EndBackup{Number: second})
 	want(lcfs.NotFound, HoldOffsite{Number: second})
 	want(0, HoldOffsite{Master: "b"})
-	s.mustApply(&BeginIncarnation{Incarnation: 2, Term: 9})
+	s.mustApply(&BeginIncarnation{Incarnation: 9, Term: 9})
 	want(0, HoldOffsite{Master: "a"})
 }
 
