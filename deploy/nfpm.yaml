@@ -14,7 +14,7 @@ description: |
 # Of lcfs and of the modules in the program. scripts/licences checks the list, and the image has it as a label.
 license: Apache-2.0 AND BSD-3-Clause AND MIT AND MPL-2.0
 umask: 0o022
-recommends: [fuse3]
+recommends: [fuse3, ca-certificates]
 contents:
   - {src: bin/package/lcfs, dst: /usr/bin/lcfs}
   - {src: /usr/bin/lcfs, dst: /usr/sbin/mount.lcfs, type: symlink}
@@ -22,6 +22,7 @@ contents:
   - {src: /usr/bin/lcfs, dst: /usr/sbin/umount.fuse.lcfs, type: symlink}
   - {src: /usr/bin/lcfs, dst: /usr/lib/systemd/system-generators/lcfs-fstab-generator, type: symlink}
   - {src: deploy/*.service, dst: /usr/lib/systemd/system/}
+  - {src: deploy/*.timer, dst: /usr/lib/systemd/system/}
   - {src: ../lcfs-sleep.service, dst: /usr/lib/systemd/system/sleep.target.wants/lcfs-sleep.service, type: symlink}
   - {src: bin/package/man/, dst: /usr/share/man/man1/}
   - {src: deploy/mount.lcfs.8, dst: /usr/share/man/man8/mount.lcfs.8}

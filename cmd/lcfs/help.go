@@ -15,6 +15,7 @@ var groups = []struct{ title, commands string }{
 	{"Files:", "mount umount sync snapshot project restore-files clone info verify warm cache csi"},
 	{"Keys and access:", "key format"},
 	{"Servers:", "cluster master chunkserver token"},
+	{"Backups:", "offsite backup restore"},
 	{"The cluster:", ""},
 }
 

@@ -17,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/hint"
 	"lcfs/cmd/lcfs/internal/keycmd"
 	"lcfs/cmd/lcfs/internal/mountcmd"
+	"lcfs/cmd/lcfs/internal/offsitecmd"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/projectcmd"
 	"lcfs/cmd/lcfs/internal/servercmd"
@@ -72,7 +73,7 @@ state-dir, cache-dir and master from there. An option on the command line overri
 	c.SetFlagErrorFunc(cli.ExplainBadFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.Configure(cmd) }
 	c.AddCommand(slices.Concat(mountcmd.Commands(), servercmd.Commands(newRootCommand), admincmd.Commands(),
-		projectcmd.Commands(), filecmd.Commands(), keycmd.Commands())...)
+		projectcmd.Commands(), filecmd.Commands(), keycmd.Commands(), offsitecmd.Commands())...)
 	c.AddCommand(manualCommand(), cli.VersionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)

@@ -207,6 +207,24 @@ groups:
           description: >-
             Without their data all files are lost. Run 'lcfs backup FILE' on a master, and look why it is no longer done each day.
 
+      - alert: LcfsOffsiteOverdue
+        expr: max by (destination) (lcfs_cluster_offsite_overdue) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The offsite copy in {{ $labels.destination }} is overdue"
+          description: >-
+            Two periods have passed without a complete copy. 'lcfs status' shows the last error, and 'lcfs offsite run' tries now.
+
+      - alert: LcfsOffsiteFailing
+        # the timer tries again within this time
+        expr: max by (destination) (lcfs_cluster_offsite_failed) == 1
+        for: 8h
+        labels: { severity: warning }
+        annotations:
+          summary: "Offsite runs to {{ $labels.destination }} fail"
+          description: "'lcfs status' shows the last error and its remedy."
+
       - alert: LcfsCertificateEnds
         # Certificates last ten years and are renewed each year. Remove this alert if 'lcfs master --certificate-life' is below 60 days.
         expr: min by (name, role) (lcfs_cluster_certificate_end_timestamp_seconds) - time() < 30 * 86400

@@ -155,6 +155,33 @@ tests:
               summary: Project 0000000000d4 uses 96% of its quota of metadata
               description: *nearlyFull
 
+  - name: offsite runs fail across a change of the leader, until the copy is overdue
+    interval: 5m
+    input_series:
+      - { series: 'lcfs_cluster_offsite_failed{instance="a",destination="/usb"}', values: "1x47 stale" }
+      - { series: 'lcfs_cluster_offsite_failed{instance="b",destination="/usb"}', values: "_x48 1x83 0x24" }
+      - { series: 'lcfs_cluster_offsite_overdue{instance="b",destination="/usb"}', values: "_x48 0x59 1x23 0x24" }
+    alert_rule_test:
+      - { alertname: LcfsOffsiteFailing, eval_time: 7h }
+      - { alertname: LcfsOffsiteOverdue, eval_time: 9h }
+      - alertname: LcfsOffsiteFailing
+        eval_time: 9h
+        exp_alerts:
+          - exp_labels: { severity: warning, destination: /usb }
+            exp_annotations:
+              summary: Offsite runs to /usb fail
+              description: "'lcfs status' shows the last error and its remedy."
+      - alertname: LcfsOffsiteOverdue
+        eval_time: 10h
+        exp_alerts:
+          - exp_labels: { severity: warning, destination: /usb }
+            exp_annotations:
+              summary: The offsite copy in /usb is overdue
+              description: >-
+                Two periods have passed without a complete copy. 'lcfs status' shows the last error, and 'lcfs offsite run' tries now.
+      - { alertname: LcfsOffsiteFailing, eval_time: 12h }
+      - { alertname: LcfsOffsiteOverdue, eval_time: 12h }
+
   - name: no master at all
     interval: 1m
     input_series:

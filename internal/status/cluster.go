@@ -33,6 +33,7 @@ type Cluster struct {
 	Coding       Coding        `json:"coding"`
 	Snapshots    Snapshots     `json:"snapshots"`
 	Backups      Backups       `json:"backups"`
+	Offsite      []Offsite     `json:"offsite"`
 	Projects     []Project     `json:"projects"`
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
@@ -59,7 +60,8 @@ type Leaderless struct {
 func New() *Cluster {
 	return &Cluster{Masters: []Master{}, Chunkservers: []Chunkserver{}, Mounts: []Mount{}, Reasons: []Reason{},
 		Chunks: Chunks{ByReplicas: []uint64{}}, Repair: Repair{Waits: []Wait{}}, Projects: []Project{},
-		Coding: Coding{Uncoded: []Uncoded{}}, Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}}}
+		Coding: Coding{Uncoded: []Uncoded{}}, Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}},
+		Offsite: []Offsite{}}
 }
 
 // Leader returns the name of the master that leads, or "".

@@ -7,7 +7,9 @@ import (
 
 // Count formats a count with its noun, in the singular or the plural.
 func Count[N int | int64 | uint64](n N, noun string) string {
-	if n != 1 {
+	if n != 1 && noun == "copy" {
+		noun = "copies"
+	} else if n != 1 {
 		noun += "s"
 	}
 	return fmt.Sprint(n, " ", noun)

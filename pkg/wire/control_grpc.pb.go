@@ -433,6 +433,7 @@ const (
 	Admin_DeleteSnapshot_FullMethodName    = "/lcfs.v1.Admin/DeleteSnapshot"
 	Admin_ScheduleSnapshots_FullMethodName = "/lcfs.v1.Admin/ScheduleSnapshots"
 	Admin_Dashboard_FullMethodName         = "/lcfs.v1.Admin/Dashboard"
+	Admin_RecordOffsite_FullMethodName     = "/lcfs.v1.Admin/RecordOffsite"
 	Admin_Understands_FullMethodName       = "/lcfs.v1.Admin/Understands"
 	Admin_FindOriginal_FullMethodName      = "/lcfs.v1.Admin/FindOriginal"
 	Admin_Events_FullMethodName            = "/lcfs.v1.Admin/Events"
@@ -477,6 +478,7 @@ type AdminClient interface {
 	DeleteSnapshot(ctx context.Context, in *DeleteSnapshotRequest, opts ...grpc.CallOption) (*DeleteSnapshotReply, error)
 	ScheduleSnapshots(ctx context.Context, in *ScheduleSnapshotsRequest, opts ...grpc.CallOption) (*ScheduleSnapshotsReply, error)
 	Dashboard(ctx context.Context, in *DashboardRequest, opts ...grpc.CallOption) (*DashboardReply, error)
+	RecordOffsite(ctx context.Context, in *RecordOffsiteRequest, opts ...grpc.CallOption) (*RecordOffsiteReply, error)
 	Understands(ctx context.Context, in *UnderstandsRequest, opts ...grpc.CallOption) (*UnderstandsReply, error)
 	FindOriginal(ctx context.Context, in *FindOriginalRequest, opts ...grpc.CallOption) (*FindOriginalReply, error)
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error)
@@ -824,6 +826,16 @@ func (c *adminClient) Dashboard(ctx context.Context, in *DashboardRequest, opts 
 	return out, nil
 }
 
+func (c *adminClient) RecordOffsite(ctx context.Context, in *RecordOffsiteRequest, opts ...grpc.CallOption) (*RecordOffsiteReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordOffsiteReply)
+	err := c.cc.Invoke(ctx, Admin_RecordOffsite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) Understands(ctx context.Context, in *UnderstandsRequest, opts ...grpc.CallOption) (*UnderstandsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UnderstandsReply)
@@ -893,6 +905,7 @@ type AdminServer interface {
 	DeleteSnapshot(context.Context, *DeleteSnapshotRequest) (*DeleteSnapshotReply, error)
 	ScheduleSnapshots(context.Context, *ScheduleSnapshotsRequest) (*ScheduleSnapshotsReply, error)
 	Dashboard(context.Context, *DashboardRequest) (*DashboardReply, error)
+	RecordOffsite(context.Context, *RecordOffsiteRequest) (*RecordOffsiteReply, error)
 	Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error)
 	FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error)
 	Events(context.Context, *EventsRequest) (*EventsReply, error)
@@ -989,6 +1002,9 @@ func (UnimplementedAdminServer) ScheduleSnapshots(context.Context, *ScheduleSnap
 }
 func (UnimplementedAdminServer) Dashboard(context.Context, *DashboardRequest) (*DashboardReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Dashboard not implemented")
+}
+func (UnimplementedAdminServer) RecordOffsite(context.Context, *RecordOffsiteRequest) (*RecordOffsiteReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordOffsite not implemented")
 }
 func (UnimplementedAdminServer) Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Understands not implemented")
@@ -1482,6 +1498,24 @@ func _Admin_Dashboard_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_RecordOffsite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordOffsiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RecordOffsite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RecordOffsite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RecordOffsite(ctx, req.(*RecordOffsiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_Understands_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(UnderstandsRequest)
 	if err := dec(in); err != nil {
@@ -1630,6 +1664,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Dashboard",
 			Handler:    _Admin_Dashboard_Handler,
+		},
+		{
+			MethodName: "RecordOffsite",
+			Handler:    _Admin_RecordOffsite_Handler,
 		},
 		{
 			MethodName: "Understands",

@@ -13,7 +13,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +22,7 @@ import (
 
 	"lcfs/test/cluster"
 	"lcfs/test/harness/machine"
+	"lcfs/test/harness/s3"
 )
 
 const s3Address = "127.0.0.1:7070"
@@ -63,16 +63,10 @@ rclone sync --s3-upload-cutoff 5M tree lcfs:first/tree; rclone check --download 
 // network, so the host builds the program, once.
 func buildVersitygw(t *testing.T) string {
 	words := strings.Fields(codeBlocks(t, "gateways/s3.md", "Install versitygw", "sh")[0])
-	path, version, _ := strings.Cut(words[len(words)-1], "@")
-	var said strings.Builder
-	build := exec.Command("bash", "-ec", `. scripts/lib.sh; need_go; CGO_ENABLED=0 go_tool versitygw "$0" "$1"`,
-		version, path)
-	build.Dir, build.Stderr = "../..", &said
-	program, err := build.Output()
-	if err != nil {
-		t.Fatalf("build versitygw: %v\n%s", err, &said)
+	if installed := words[len(words)-1]; installed != s3.Source {
+		t.Fatalf("the page installs %s, but the tests use %s", installed, s3.Source)
 	}
-	return strings.TrimSpace(string(program))
+	return s3.Program(t)
 }
 
 // s3Gateway is a client of the gateway on a machine.

@@ -24,12 +24,14 @@ var layers = []struct {
 }{
 	{folders: []string{"test"}},
 	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
-	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "hint", "complete"), sealed: true},
+	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "offsitecmd",
+		"hint", "complete"), sealed: true},
 	{folders: commandFolders("target")},
+	{folders: commandFolders("destination")},
 	{folders: commandFolders("membership")},
 	{folders: commandFolders("settings", "process"), sealed: true},
 	{folders: commandFolders("cli")},
-	{folders: commandFolders("csi", "daemon", "holder", "host", "suspend", "systemd", "treecopy")},
+	{folders: commandFolders("bucket", "csi", "daemon", "holder", "host", "suspend", "systemd", "treecopy")},
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
@@ -60,6 +62,7 @@ var soleImporters = map[string][]string{
 	"go.etcd.io/bbolt":          {"master/internal/state/boltstore"},
 	"github.com/hashicorp/serf": {"pkg/member"},
 	"filippo.io/age":            {"pkg/keys"},
+	"github.com/minio/minio-go": {"cmd/lcfs/internal/bucket", "test/harness/s3"},
 	"google.golang.org/grpc": {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session",
 		"cmd/lcfs/internal/csi"},
 	"lcfs/master/internal/consensus/logstore":     {"master/internal/consensus"}, // its methods are raft's

@@ -88,6 +88,7 @@ func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fac
 	f.addMissingReplicas()
 	f.addRebalancing()
 	f.addCoding()
+	f.addOffsite()
 	f.addHealth()
 	return f.list
 }

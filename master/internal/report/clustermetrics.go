@@ -37,6 +37,7 @@ type clusterMetrics struct {
 	coding   codingMetrics
 	projects projectMetrics
 	backups  backupMetrics
+	offsite  offsiteMetrics
 	tally    *tally.Metrics
 }
 
@@ -56,6 +57,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.describeCoding()
 	c.describeProjects()
 	c.describeBackups()
+	c.describeOffsite()
 	c.closed = c.newGauge("lcfs_cluster_master_unreachable",
 		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
 	c.certificate = c.newGauge("lcfs_cluster_certificate_end_timestamp_seconds",
@@ -133,6 +135,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	c.coding.collect(ch, &s.Coding)
 	c.projects.collect(ch, s.Projects)
 	c.backups.collect(ch, &s.Backups)
+	c.offsite.collect(ch, s.Offsite)
 	c.collectMounts(ch, s.Mounts)
 	c.tally.Collect(r.Mounts.Tally(), ch)
 }

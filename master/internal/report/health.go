@@ -51,7 +51,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
 		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
 		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
-		d.checkBackups())
+		d.checkBackups(), d.checkDestinations())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})

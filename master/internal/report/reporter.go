@@ -109,6 +109,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	r.Term.View(func(v *state.View) {
 		n, tally, rows, s.Snapshots = v.Counters(), v.ExpectedTally(firstNew), v.Servers(), sumSnapshots(v)
 		s.ServerClients = access.ListServerClients(v)
+		s.Offsite = ListDestinations(v, time.Now())
 	})
 	r.addServers(s, rows)
 	r.carryOverClosedPorts(s)

@@ -94,6 +94,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printSpace(w)
 	s.printSnapshots(w)
 	s.printBackups(w, time.Now())
+	s.printOffsite(w, time.Now())
 	s.printProjects(w)
 	if r := s.KeyRenewal; r != nil {
 		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories",

@@ -43,3 +43,18 @@ func (s *statusReport) printBackups(w io.Writer, now time.Time) {
 		fmt.Fprintln(w, "backups of the masters:", strings.Join(parts, "; "))
 	}
 }
+
+// printOffsite prints a line for each destination. Its last error is among the reasons.
+func (s *statusReport) printOffsite(w io.Writer, now time.Time) {
+	for _, o := range s.Offsite {
+		copies, schedule := "no complete copy yet", "no schedule"
+		if !o.LastCopy.IsZero() {
+			copies = fmt.Sprintf("%s old, %s, %s", units.RoughDuration(max(0, now.Sub(o.LastCopy))), cli.Size(o.Bytes),
+				units.Count(int(o.Copies), "copy"))
+		}
+		if o.Every() > 0 {
+			schedule = "every " + units.RoughDuration(o.Every())
+		}
+		fmt.Fprintf(w, "offsite %s: %s; %s\n", cli.Escape(o.Address), copies, schedule)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/settings"
 )
 
@@ -24,6 +25,12 @@ var arguments = map[string]cobra.CompletionFunc{
 	"cluster remove":    limitToFirst(offerNames(listMachines)),
 	"key remove":        offerNames(listLabels),
 	"key rename":        limitToFirst(offerNames(listLabels)),
+	"offsite add":       limitToFirst(completeDestination),
+	"offsite remove":    limitToFirst(completeDestination),
+	"offsite run":       limitToFirst(completeDestination),
+	"offsite list":      limitToFirst(completeDestination),
+	"offsite check":     limitToFirst(completeDestination),
+	"offsite fetch":     limitToFirst(completeDestination),
 	"snapshot create":   cobra.NoFileCompletions,
 	"snapshot delete":   offerNames(listSnapshots),
 	"snapshot diff":     completeDiff,
@@ -101,6 +108,15 @@ func limitToFirst(f cobra.CompletionFunc) cobra.CompletionFunc {
 		}
 		return f(cmd, args, begun)
 	}
+}
+
+// completeDestination offers the saved names, or directories if no name fits.
+func completeDestination(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+	names := slices.DeleteFunc(destination.ListNames(), func(name string) bool { return !strings.HasPrefix(name, begun) })
+	if len(names) == 0 {
+		return cli.CompleteDir(cmd, args, begun)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
 func completeDiff(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {

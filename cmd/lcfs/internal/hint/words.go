@@ -45,6 +45,7 @@ var synonyms = map[string]string{
 	"sync":        "flush fsync commit",
 	"info":        "inspect describe fileinfo locate where stat",
 	"backup":      "dump export",
+	"offsite":     "remote cloud mirror replicate destination",
 }
 
 // Advice that several tables give.
@@ -70,6 +71,7 @@ var groupAdvice = map[string]string{
 	"key":      "'lcfs key invite' lets a machine in",
 	"server":   "'lcfs status' lists the servers, and 'lcfs cluster join' adds a machine",
 	"cluster":  "'lcfs status' shows the cluster",
+	"offsite":  "'lcfs offsite add DEST' saves a destination, and 'lcfs offsite run DEST' makes a copy now",
 }
 
 // pathAdvice answers an unknown command that comes with a path.
@@ -146,6 +148,11 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"backup schedule|enable|disable|daily", "'lcfs set backup-every=1d' says how often the masters back up"},
 	{"backup verify|check|test", "docs/09-backups.md says how to try a backup"},
 	{"backups, backup list", "'lcfs status' shows the newest backups, and 'lcfs backup FILE' makes one"},
+	{"offsite now|start|sync|push|send|copy|backup|upload", "did you mean 'lcfs offsite run'?"},
+	{"offsite verify|test|scrub", "did you mean 'lcfs offsite check'?"},
+	{"offsite init|setup|set|schedule|enable", "'lcfs offsite add DEST --every 1d' saves a destination, or changes it"},
+	{"offsite prune|forget|expire|keep", "each run deletes the expired copies; 'lcfs offsite run DEST --keep daily=7' changes the rule"},
+	{"offsite restore|mount", "'lcfs restore DEST' brings back a cluster, and 'lcfs mount --offsite DEST DIR' shows the files of a copy"},
 	{"cat|put|upload|download|mkdir|find|touch|rmr|encrypt|decrypt|send|receive",
 		"'lcfs mount DIR' gives an ordinary directory, which encrypts its files; use cp, cat and the like there"},
 	{"metrics|prometheus", "servers have /metrics at their --http address, mounts with 'lcfs mount --metrics ADDRESS'"},

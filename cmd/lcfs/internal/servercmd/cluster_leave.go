@@ -14,11 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/host"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	volume "lcfs/fs"
+	"lcfs/master"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -127,7 +129,7 @@ func (d *departure) leaveCluster(ctx context.Context) error {
 		}
 	}()
 	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseMembers, d.refuseMounts,
-		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.resetSettings} {
+		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.endOffsiteSchedules, d.resetSettings} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -267,6 +269,28 @@ func (d *departure) eraseDirs(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// endOffsiteSchedules ends the schedules whose master is erased. Their credentials stay, as the
+// copies may be all that is left.
+func (d *departure) endOffsiteSchedules(ctx context.Context) error {
+	all, _ := destination.ListSaved() // a broken file makes no copies
+	if len(all) == 0 || len(d.dirs) == 0 && len(d.machine.kept) == 0 {
+		return nil
+	}
+	for _, s := range all {
+		if s.Every == 0 || master.Exists(s.DataDir) || master.Exists(filepath.Join(s.DataDir, "master")) {
+			continue
+		}
+		s.Every = 0
+		if err := s.Save(); err != nil {
+			return err
+		}
+		d.note("This machine sends no more copies to %s: add it on another master. "+
+			"'lcfs offsite remove %s' deletes its settings and credentials here.", s.Address, s.Name)
+	}
+	_, err := destination.UpdateTimer(ctx)
+	return err
 }
 
 // resetSettings undoes savePlan. It spares the settings of a machine that is yet to join.

@@ -44,6 +44,9 @@ type Master struct {
 // it.
 func MasterIn(cmd *cobra.Command, dataDir string) *Master { return &Master{cmd: cmd, dataDir: dataDir} }
 
+// DataDir returns the data directory that the flags have chosen.
+func (a *Master) DataDir() string { return a.dataDir }
+
 // MasterOfFlags returns the master that cmd would ask with its present flags. mount, if not empty,
 // stands for --mount.
 func MasterOfFlags(cmd *cobra.Command, mount string) (*Master, error) {

@@ -20,6 +20,12 @@ function lastBackup({ status: { backups: { automatic, manual }, masters }, time:
     fact(name, "not known", "recorded once all masters run 0.4");
 }
 
+function offsiteCopy(o, now) {
+  const value = o.last_copy ? age(o.last_copy, now) : "none yet";
+  return fact("Last offsite copy", o.overdue ? el("span.warn", value) : value,
+    dotted(o.address, o.last_copy && bytes(o.bytes), o.copies > 0 && copies(o.copies)), o.error && el("div.warn", "the last run has failed"));
+}
+
 function facts(now) {
   const s = now.status, { total, healthy, unknown } = s.chunks, complete = total === healthy || now.local && s.health === "HEALTHY";
   const sum = field => s.chunkservers.reduce((n, c) => n + (c.state === "dead" ? 0 : c[field]), 0);
@@ -30,7 +36,7 @@ function facts(now) {
     fact(hasShards(s) ? "Chunks as safe as wanted" : "Chunks with all copies",
       unknown ? "not known yet" : !total ? "none yet" : complete ? `all ${number(total)}` : el("span.warn", `${number(healthy)} of ${number(total)}`),
       s.coding.chunks > 0 ? `${bytes(s.coding.bytes)} coded, which has freed ${bytes(s.coding.freed)}` : !now.local && `${copies(s.chunks.wanted_copies)} wanted`),
-    lastBackup(now)];
+    lastBackup(now), ...(s.offsite ?? []).map(o => offsiteCopy(o, now))];
 }
 
 const takeover = t => el(t.recent_crashes > 0 ? "div.warn" : "div.soft", "process replaced ", time(t.at),

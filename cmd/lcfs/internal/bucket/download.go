@@ -1,0 +1,98 @@
+package bucket
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"lcfs/pkg/lcfs"
+)
+
+// download reads a range of an object, over as many connections as that takes.
+type download struct {
+	ctx           context.Context
+	bucket        *bucket
+	name, version string
+	off, end      int64         // the bytes that are still to come
+	etag          string        // of the first answer
+	body          io.ReadCloser // nil between two connections
+}
+
+func (b *bucket) Get(ctx context.Context, name, version string, off, length int64) (io.ReadCloser, error) {
+	d := &download{ctx: ctx, bucket: b, name: name, version: version,
+		off: off, end: off + min(length, math.MaxInt64-off)}
+	if err := b.retry(ctx, "read "+name, d.connect); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// connect asks for the rest of the range.
+func (d *download) connect() error {
+	b, options := d.bucket, minio.GetObjectOptions{VersionID: d.version}
+	options.Set("Range", fmt.Sprintf("bytes=%d-%d", d.off, d.end-1))
+	body, info, header, err := b.client.GetObject(d.ctx, b.Bucket, b.Prefix+d.name, options)
+	if answerIn(err).StatusCode == http.StatusRequestedRangeNotSatisfiable && d.etag == "" {
+		d.end, d.body = d.off, http.NoBody // the object ends before the range
+		return nil
+	}
+	switch {
+	case answerIn(err).Code == "InvalidRequest" && mentions(answerIn(err), "encryption"):
+		// Ransomware overwrites objects with SSE-C. This Kind makes the caller try earlier versions.
+		return lcfs.Errorf(op, lcfs.Corrupt, "another program has encrypted %s with its own key", d.name).
+			WithRemedy("replace the credentials, and run 'lcfs offsite check'")
+	case err != nil:
+		return err
+	case d.off > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", d.off)):
+		body.Close()
+		return lcfs.Errorf(op, lcfs.IO, "%s does not send the wanted part of %s", b.Host, d.name).
+			WithRemedy("check that no proxy drops the header Range")
+	case d.etag != "" && info.ETag != d.etag:
+		body.Close()
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s was replaced while it was read", d.name).WithRemedy("try again")
+	}
+	d.body, d.etag = body, info.ETag
+	var first, last int64
+	if _, err := fmt.Sscanf(header.Get("Content-Range"), "bytes %d-%d", &first, &last); err == nil {
+		d.end = min(d.end-1, last) + 1
+	} else if info.Size >= 0 {
+		d.end = min(d.end, d.off+info.Size)
+	}
+	return nil
+}
+
+func (d *download) Read(p []byte) (n int, err error) {
+	if d.off >= d.end {
+		return 0, io.EOF
+	}
+	p = p[:min(int64(len(p)), d.end-d.off)]
+	err = d.bucket.retry(d.ctx, "read "+d.name, func() (err error) {
+		if d.body == nil {
+			if err := d.connect(); err != nil {
+				return err
+			}
+		}
+		if n, err = d.body.Read(p); err != nil {
+			d.Close()
+		}
+		if n > 0 {
+			return nil
+		}
+		return err
+	})
+	d.off += int64(n)
+	return n, err
+}
+
+func (d *download) Close() error {
+	if d.body != nil {
+		d.body.Close()
+		d.body = nil
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"lcfs/internal/wait"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	op           = "use the bucket"
+	checkAddress = "check the address, which has the form s3://HOST/BUCKET/PREFIX"
+	maxMessage   = 200 // characters of a server's message
+	maxPause     = 15 * time.Second
+)
+
+// patience says when a call gives up.
+type patience struct {
+	silence time.Duration // ends a connection
+	retries time.Duration // counts from the first fault of a call
+	tries   int           // at least, as one upload may take longer than that
+}
+
+var (
+	hasty   = patience{silence: 6 * time.Second, retries: time.Second}
+	patient = patience{silence: time.Minute, retries: 5 * time.Minute, tries: 5}
+)
+
+func (b *bucket) patience() patience {
+	if b.hasWorked.Load() {
+		return patient
+	}
+	return hasty
+}
+
+// retry calls try until it succeeds, or fails for good. action is for the error: "write NAME".
+func (b *bucket) retry(ctx context.Context, action string, try func() error) error {
+	var firstFault time.Time
+	for n, pause := 1, 100*time.Millisecond; ; n, pause = n+1, min(2*pause, maxPause) {
+		err := try()
+		if err == nil || answerIn(err).Code == "NoSuchKey" {
+			b.hasWorked.Store(true)
+		}
+		if err == nil {
+			return nil
+		}
+		firstFault = cmp.Or(firstFault, time.Now())
+		if p := b.patience(); !b.mayPass(err) || n >= p.tries && time.Since(firstFault) >= p.retries ||
+			wait.Sleep(ctx, pause/2+rand.N(pause)) != nil {
+			return cmp.Or(ctx.Err(), b.explainError(action, err))
+		}
+	}
+}
+
+// answerIn returns the server's refusal in err, or the zero value.
+func answerIn(err error) minio.ErrorResponse {
+	answer, _ := errors.AsType[minio.ErrorResponse](err)
+	return answer
+}
+
+func hasType[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
+func isSilence(err error) bool {
+	e, ok := errors.AsType[*net.OpError](err)
+	return ok && e.Timeout() || errors.Is(err, context.DeadlineExceeded)
+}
+
+func isBusy(status int) bool {
+	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
+		status >= 500 && status != http.StatusNotImplemented && status != http.StatusInsufficientStorage
+}
+
+// isFull knows the words of several servers, as S3 itself is never full.
+func isFull(a minio.ErrorResponse) bool {
+	return a.StatusCode == http.StatusInsufficientStorage || strings.Contains(a.Code, "QuotaExceeded") ||
+		mentions(a, "storage cap") || mentions(a, "no space left")
+}
+
+func mentions(a minio.ErrorResponse, words string) bool {
+	return strings.Contains(strings.ToLower(a.Code+" "+a.Message), words)
+}
+
+func hidesVersions(err error) bool {
+	a := answerIn(err)
+	return a.Code == "AccessDenied" || a.StatusCode == http.StatusNotImplemented ||
+		a.StatusCode == http.StatusMethodNotAllowed
+}
+
+// mayPass reports whether a repetition may cure a fault.
+func (b *bucket) mayPass(err error) bool {
+	switch a := answerIn(err); a.Code {
+	case "":
+		return !hasType[*lcfs.Error](err) && (b.hasWorked.Load() || !isSilence(err))
+	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
+		return true
+	default:
+		return isBusy(a.StatusCode) && !isFull(a)
+	}
+}
+
+// explainError gives a fault its Kind and its remedy. The text has no credentials, even if the
+// server repeats them: it goes to the masters.
+func (b *bucket) explainError(action string, err error) error {
+	if explained, ok := errors.AsType[*lcfs.Error](err); ok {
+		return explained
+	}
+	a := answerIn(err)
+	if a.Code == "" {
+		why, remedy := b.explainConnection(err)
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s %s", b.Host, why).WithRemedy("%s", remedy)
+	}
+	kind, why, remedy := b.explainAnswer(a)
+	return lcfs.Errorf(op, kind, "%s does not %s: %s (%s)", b.Host, action, why, b.cleanText(a.Code)).
+		WithRemedy("%s", remedy)
+}
+
+func (b *bucket) cleanText(text string) string {
+	for _, secret := range []string{b.SessionToken, b.SecretKey, b.AccessKey} {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "…")
+		}
+	}
+	return fmt.Sprintf("%.*s", maxMessage, strings.TrimSuffix(text, "."))
+}
+
+func (b *bucket) explainConnection(err error) (why, remedy string) {
+	const checkLine = "check the address and its port, that the server runs, and the network"
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err
+	}
+	switch {
+	case hasType[*net.DNSError](err):
+		return "is not a known host", checkAddress
+	case hasType[*tls.CertificateVerificationError](err):
+		return "is not trusted: " + b.cleanText(err.Error()),
+			"check the host's name and this machine's clock, or add the server's authority to this machine's certificates"
+	case hasType[tls.RecordHeaderError](err), errors.Is(err, http.ErrSchemeMismatch):
+		return "does not speak TLS", "check the port, or write s3+http:// for a server without TLS"
+	case errors.Is(err, errNotS3):
+		return "does not answer like an S3 server", "check the host and the port, and write s3:// for a server with TLS"
+	case isSilence(err):
+		return "does not answer", checkLine
+	}
+	return "cannot be reached: " + b.cleanText(err.Error()), checkLine
+}
+
+func (b *bucket) explainAnswer(a minio.ErrorResponse) (kind lcfs.Kind, why, remedy string) {
+	switch a.Code {
+	case "NoSuchKey", "NoSuchVersion":
+		return lcfs.NotFound, "the file is missing", "'lcfs offsite check' shows which copies are whole"
+	case "NoSuchBucket", "InvalidBucketName":
+		return lcfs.Unavailable, "there is no bucket " + b.Bucket, "create the bucket, or " + checkAddress
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken":
+		return lcfs.AccessDenied, "the credentials are wrong or have expired",
+			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; 'lcfs offsite add' replaces saved credentials"
+	case "RequestTimeTooSkewed":
+		return lcfs.AccessDenied, "its clock differs from this machine's", "set the clock: see 'timedatectl'"
+	case "AuthorizationHeaderMalformed", "InvalidRegion", "PermanentRedirect", "TemporaryRedirect":
+		return lcfs.Unavailable, "the bucket is in another region",
+			"set AWS_REGION to " + cmp.Or(b.cleanText(a.Region), "that region") + ", and use that region's host"
+	case "InvalidObjectState":
+		return lcfs.Corrupt, "the file is in an archive", "move the files to a storage class that can be read at once"
+	}
+	why = cmp.Or(b.cleanText(a.Message), "it gives no reason")
+	switch {
+	case isFull(a):
+		return lcfs.NoSpace, "the bucket is full", "raise its quota, or make room on its server"
+	case a.StatusCode == http.StatusForbidden, a.StatusCode == http.StatusUnauthorized:
+		return lcfs.AccessDenied, why, "check the credentials, and give them the policy in docs/reference/offsite.md"
+	case mentions(a, "objectlock"), mentions(a, "object lock"):
+		return lcfs.Unsupported, "the bucket has no object lock", "create a bucket with object lock, or leave out --lock"
+	case a.StatusCode == http.StatusNotImplemented:
+		return lcfs.Unsupported, why, "leave out --lock, or choose another server"
+	case isBusy(a.StatusCode):
+		return lcfs.Unavailable, why, "try again later, or see the server's log"
+	}
+	return lcfs.IO, why, "see the server's log, or its provider's manual"
+}

@@ -1,0 +1,98 @@
+package offsitecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/destination"
+	"lcfs/internal/offsite"
+	"lcfs/internal/units"
+)
+
+type checkJSON struct {
+	Address       string     `json:"address"`
+	Intact        bool       `json:"intact"`
+	Copies        []copyJSON `json:"copies"`
+	Objects       uint64     `json:"objects"`
+	ReadBytes     uint64     `json:"read_bytes"`
+	BadObjects    uint64     `json:"bad_objects"`
+	HiddenObjects uint64     `json:"hidden_objects"`
+	Examples      []string   `json:"examples"`
+}
+
+func checkCommand() *cobra.Command {
+	var all, asJSON bool
+	cmd := &cobra.Command{
+		Use: "check [DEST]", Short: "Check the copies in a destination, without a key",
+		Long: `Checks that DEST, or each saved destination, has every object of its copies, and verifies a random sample of up to 70 MB.
+The sample finds damage in 1 % of the data with a certainty of 99.9 %. This needs no cluster and no key, and changes nothing.
+
+Exit status 4: a file is missing or damaged. Exit status 3: there is no copy, or the newest one is incomplete.`,
+		Example: "  lcfs offsite check s3://s3.example.com/bucket/team\n  lcfs offsite check /media/usb/lcfs --all",
+		Args:    cli.ArgsBetween(0, 1, "at most one DEST"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return forEachDestination(cmd, args, func(ctx context.Context, s destination.Saved) error {
+				found, err := checkDestination(ctx, cmd, s.Spec, all)
+				if err != nil {
+					return cli.Fail("check "+s.Address, err, "")
+				}
+				if asJSON {
+					return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), found), found.explainFindings())
+				}
+				if err = cmp.Or(printCopies(cmd.OutOrStdout(), s, found.Copies), found.explainFindings()); err == nil {
+					cli.PrintSuccess(cmd, "The check found no damage: it looked for %s, and verified %s.",
+						units.Count(found.Objects, "object"), cli.Size(found.ReadBytes))
+				}
+				return err
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "read and verify every byte")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func checkDestination(ctx context.Context, cmd *cobra.Command, s destination.Spec, all bool) (*checkJSON, error) {
+	d, err := openForReading(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	progress, end := showSteps(cmd)
+	defer end()
+	r, err := offsite.Check(ctx, d, all, progress)
+	found := &checkJSON{Address: s.Address, Intact: r.IsIntact(), Copies: make([]copyJSON, len(r.Copies)),
+		Objects: r.Objects, ReadBytes: r.ReadBytes, BadObjects: r.BadObjects, HiddenObjects: r.HiddenObjects,
+		Examples: append([]string{}, r.Examples...)}
+	for i, c := range r.Copies {
+		found.Copies[i] = describeCopy(c.Copy)
+		found.Copies[i].BadObjects = c.BadObjects
+	}
+	return found, err
+}
+
+// explainFindings returns the worst finding as an error, or nil.
+func (c *checkJSON) explainFindings() error {
+	f := &cli.Failure{What: "check " + c.Address, Status: cli.ExitDamaged,
+		Remedy: cli.QuoteCommand("lcfs offsite run --check-all", c.Address) + " on a master makes a whole copy"}
+	switch {
+	case c.BadObjects > 0:
+		f.Why = fmt.Sprintf("the destination has lost or changed %s, such as %s",
+			units.Count(c.BadObjects, "object"), c.Examples[0])
+	case c.HiddenObjects > 0:
+		f.Why = fmt.Sprintf("another program has deleted or overwritten %s, and the copies last only as long as "+
+			"the bucket's earlier versions", units.Count(c.HiddenObjects, "file"))
+		f.Remedy = "replace the credentials; then " + f.Remedy
+	case !c.Intact:
+		f.Why = "the file of a copy cannot be read"
+	case len(c.Copies) == 0 || c.Copies[len(c.Copies)-1].MissingChunks > 0:
+		f.Why, f.Status = "no run has finished, or the last one has made an incomplete copy", cli.ExitDegraded
+		f.Remedy = "see 'lcfs status', and run " + cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master"
+	default:
+		return nil
+	}
+	return f
+}

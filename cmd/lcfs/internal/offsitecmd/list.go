@@ -1,0 +1,141 @@
+package offsitecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/destination"
+	"lcfs/internal/offsite"
+	"lcfs/internal/units"
+)
+
+const minuteFormat = "2006-01-02 15:04"
+
+type copyJSON struct {
+	Number        uint64    `json:"number"`
+	File          string    `json:"file"`
+	Time          time.Time `json:"time,omitzero"`
+	Volume        string    `json:"volume,omitempty"`
+	Cluster       string    `json:"cluster,omitempty"`
+	Objects       uint64    `json:"objects"`
+	Bytes         uint64    `json:"bytes"`
+	MissingChunks uint64    `json:"missing_chunks"`
+	LockedUntil   time.Time `json:"locked_until,omitzero"`
+	Deleted       bool      `json:"deleted,omitempty"`
+	Error         string    `json:"error,omitempty"`
+	BadObjects    uint64    `json:"bad_objects,omitempty"` // only a check finds them
+}
+
+func describeCopy(c offsite.Copy) copyJSON {
+	j := copyJSON{Number: c.Number, File: c.Name, Time: c.Time, Objects: c.Objects, Bytes: c.Bytes,
+		MissingChunks: c.MissingChunks, LockedUntil: c.LockedUntil, Deleted: c.Deleted}
+	if c.Err != nil {
+		j.Error = cli.Reason(c.Err)
+	} else {
+		j.Volume, j.Cluster = c.Volume.String(), c.Cluster.String()
+	}
+	return j
+}
+
+func listCommand() *cobra.Command {
+	var withDeleted, asJSON bool
+	cmd := &cobra.Command{
+		Use: "list [DEST]", Short: "List the copies in a destination",
+		Long: `Lists the copies in DEST, or in each saved destination, the oldest first. This needs no cluster and no key. Copies share
+their objects, so together they take less room than the sum of their sizes.`,
+		Example: "  lcfs offsite list\n  lcfs offsite list s3://s3.example.com/bucket/team --deleted",
+		Args:    cli.ArgsBetween(0, 1, "at most one DEST"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return forEachDestination(cmd, args, func(ctx context.Context, s destination.Saved) error {
+				var all []offsite.Copy
+				d, err := openForReading(ctx, s.Spec)
+				if err == nil {
+					all, err = offsite.ListCopies(ctx, d)
+				}
+				if err != nil {
+					return cli.Fail("list "+s.Address, err, "")
+				}
+				copies := selectCopies(cmd, all, withDeleted)
+				if asJSON {
+					return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"name": s.Name, "address": s.Address, "copies": copies})
+				}
+				return printCopies(cmd.OutOrStdout(), s, copies)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&withDeleted, "deleted", false, "also list the copies that only the bucket's earlier versions have")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func openForReading(ctx context.Context, s destination.Spec) (offsite.Destination, error) {
+	if err := s.CompleteCredentials(ctx); err != nil {
+		return nil, err
+	}
+	return s.Open()
+}
+
+// selectCopies always keeps the deleted copies behind the last present one, and warns of them.
+func selectCopies(cmd *cobra.Command, all []offsite.Copy, withDeleted bool) []copyJSON {
+	copies, seenPresent := []copyJSON{}, false
+	for _, c := range slices.Backward(all) {
+		if !c.Deleted || withDeleted || !seenPresent {
+			copies = append(copies, describeCopy(c))
+		}
+		seenPresent = seenPresent || !c.Deleted
+	}
+	if len(copies) > 0 && copies[0].Deleted {
+		printWarning(cmd, "the newest copy is deleted, which lcfs never does; the bucket's earlier versions still have it: "+
+			"replace the credentials, and suspend the rule that expires those versions")
+	}
+	slices.Reverse(copies)
+	return copies
+}
+
+func printCopies(w io.Writer, s destination.Saved, copies []copyJSON) error {
+	title := cli.Escape(s.Address)
+	if s.Name != "" {
+		title += " (" + s.Name + ")"
+	}
+	if len(copies) == 0 {
+		_, err := fmt.Fprintln(w, title+" has no copy yet")
+		return err
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, title+"\nCOPY\tTIME\tSIZE\tSTATE")
+	for _, c := range copies {
+		when, size := c.Time.Local().Format(minuteFormat), cli.Size(c.Bytes)
+		if c.Error != "" {
+			when, size = "-", "-"
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, c.describeState())
+	}
+	return t.Flush()
+}
+
+func (c *copyJSON) describeState() string {
+	parts := []string{"complete"}
+	switch {
+	case c.Error != "":
+		parts[0] = cli.Escape(c.Error)
+	case c.BadObjects > 0:
+		parts[0] = "damaged in " + units.Count(c.BadObjects, "object")
+	case c.MissingChunks > 0:
+		parts[0] = "lacks " + units.Count(c.MissingChunks, "chunk")
+	}
+	if c.Deleted {
+		parts = append(parts, "deleted")
+	}
+	if c.LockedUntil.After(time.Now()) {
+		parts = append(parts, "locked until "+c.LockedUntil.Local().Format(minuteFormat))
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,269 @@
+package offsite
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	opDirectory    = "use the directory"
+	maxFolderDepth = 8 // a listing ignores deeper folders; lcfs makes two levels
+)
+
+// directory is a Destination on any filesystem that can rename: it needs no links, locks, owners or
+// modes. Only regular files in real folders count, so a FIFO blocks nothing, and a symbolic link
+// leads nowhere.
+type directory struct {
+	path   string
+	limit  *Limiter
+	device atomic.Uint64 // of the first Put
+}
+
+// NewDirectory returns the Destination in a directory, which it never creates. limit may be nil.
+func NewDirectory(path string, limit *Limiter) Destination {
+	return &directory{path: path, limit: limit}
+}
+
+// openRoot opens the directory for one call, so that the next call notices its absence.
+func (d *directory) openRoot(ctx context.Context) (*os.Root, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	root, err := os.OpenRoot(d.path + "/") // the slash refuses a FIFO
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil, lcfs.Errorf(opDirectory, lcfs.Unavailable, "there is no directory %s", d.path).
+			WithRemedy("mount its disk, or correct the path")
+	}
+	return root, d.explainError(err)
+}
+
+// explainError gives an error of the system its Kind and its remedy.
+func (d *directory) explainError(err error) error {
+	if _, ok := errors.AsType[syscall.Errno](err); !ok {
+		return err
+	}
+	kind, remedy := lcfs.IO, "check its disk: see 'dmesg'"
+	switch {
+	case lcfs.KindOf(err) == lcfs.NoSpace:
+		kind, remedy = lcfs.NoSpace, "make room on its disk, or choose a larger one"
+	case errors.Is(err, fs.ErrPermission):
+		kind, remedy = lcfs.AccessDenied, "run this as the owner of the directory, or change its permissions"
+	case errors.Is(err, syscall.EROFS):
+		kind, remedy = lcfs.AccessDenied, "mount its disk for writing"
+	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR), errors.Is(err, fs.ErrExist):
+		remedy = "move that entry away, as lcfs has not made it"
+	}
+	// no %w: a vanished folder must not look like a missing file
+	return lcfs.Errorf(opDirectory, kind, "in %s, %v", d.path, err).WithRemedy("%s", remedy)
+}
+
+// checkFolder refuses a folder that is missing, or has anything but directories in its path.
+func checkFolder(root *os.Root, folder string) error {
+	if folder == "." || folder == "/" {
+		return nil
+	}
+	if err := checkFolder(root, path.Dir(folder)); err != nil {
+		return err
+	}
+	info, err := root.Lstat(folder)
+	if err == nil && !info.IsDir() {
+		return &fs.PathError{Op: "open", Path: folder, Err: syscall.ENOTDIR}
+	}
+	return err
+}
+
+func makeFolder(root *os.Root, folder string) error {
+	if err := checkFolder(root, folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return root.MkdirAll(folder, 0o755)
+}
+
+func (d *directory) Put(ctx context.Context, name string, body *io.SectionReader, lockUntil time.Time) error {
+	if !lockUntil.IsZero() {
+		return d.Lock(ctx, name, lockUntil)
+	}
+	root, err := d.openRoot(ctx)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err := d.checkDevice(root); err != nil {
+		return err
+	}
+	partial := PartialFolder + rand.Text()
+	if err := cmp.Or(makeFolder(root, path.Dir(partial)), makeFolder(root, path.Dir(name))); err != nil {
+		return d.explainError(err)
+	}
+	f, err := root.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return d.explainError(err)
+	}
+	from := d.limit.Pace(ctx, io.NewSectionReader(body, 0, body.Size()))
+	// The wrapper hides File.ReadFrom, which would write in pieces of 32 KiB.
+	if _, err = io.CopyBuffer(struct{ io.Writer }{f}, from, make([]byte, min(body.Size()+1, 512<<10))); err == nil {
+		err = f.Sync()
+	}
+	if err = cmp.Or(err, f.Close()); err == nil {
+		err = root.Rename(partial, name)
+	}
+	if err != nil {
+		_ = root.Remove(partial) // or else the next run does
+	}
+	return d.explainError(err)
+}
+
+// checkDevice keeps a run from filling the disk below a mount point whose own disk has gone.
+func (d *directory) checkDevice(root *os.Root) error {
+	info, err := root.Stat(".")
+	if err != nil {
+		return d.explainError(err)
+	}
+	device := uint64(info.Sys().(*syscall.Stat_t).Dev)
+	if !d.device.CompareAndSwap(0, device) && d.device.Load() != device {
+		return lcfs.Errorf(opDirectory, lcfs.Unavailable, "the disk of %s was unmounted", d.path).
+			WithRemedy("mount it, and run this again")
+	}
+	return nil
+}
+
+func (d *directory) Get(ctx context.Context, name, version string, off, length int64) (io.ReadCloser, error) {
+	root, err := d.openRoot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	info, err := root.Lstat(name)
+	err = cmp.Or(checkFolder(root, path.Dir(name)), err)
+	var f *os.File
+	if err == nil && info.Mode().IsRegular() && version == "" {
+		f, err = root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	}
+	switch {
+	case f != nil:
+		return &fileRange{d, f, io.NewSectionReader(f, off, length)}, nil
+	case err == nil, errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return nil, lcfs.Errorf(opDirectory, lcfs.NotFound, "%s has no file %s", d.path, name).
+			WithRemedy("'lcfs offsite check' shows which copies are whole")
+	}
+	return nil, d.explainError(err)
+}
+
+type fileRange struct {
+	dir *directory
+	io.Closer
+	section *io.SectionReader
+}
+
+func (r *fileRange) Read(p []byte) (int, error) {
+	n, err := r.section.Read(p)
+	return n, r.dir.explainError(err)
+}
+
+func (d *directory) List(ctx context.Context, folder string, f func(File) error) error {
+	return d.readFolder(ctx, path.Clean(folder), func(name string, info fs.FileInfo) error {
+		switch {
+		case info.Mode().IsRegular():
+			return f(File{Name: name, Size: info.Size(), Modified: info.ModTime()})
+		case info.IsDir() && strings.Count(name, "/") < maxFolderDepth:
+			return d.List(ctx, name, f)
+		}
+		return nil
+	})
+}
+
+// openFolder returns nil for a missing folder.
+func (d *directory) openFolder(ctx context.Context, folder string) (dir *os.File, err error) {
+	root, err := d.openRoot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	if err = checkFolder(root, folder); err == nil {
+		dir, err = root.OpenFile(folder, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return dir, d.explainError(err)
+}
+
+// readFolder calls f for each entry of a folder.
+func (d *directory) readFolder(ctx context.Context, folder string, f func(string, fs.FileInfo) error) error {
+	dir, err := d.openFolder(ctx, folder)
+	if dir == nil {
+		return err
+	}
+	defer dir.Close()
+	for ctx.Err() == nil {
+		entries, err := dir.Readdir(256)
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return d.explainError(err)
+		}
+		for _, info := range entries {
+			if err := f(path.Join(folder, info.Name()), info); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+func (d *directory) ListVersions(context.Context, string, func(File) error) error { return nil }
+
+func (d *directory) Delete(ctx context.Context, name string) error {
+	root, err := d.openRoot(ctx)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err = checkFolder(root, path.Dir(name)); err == nil {
+		err = root.Remove(name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return d.explainError(err)
+}
+
+func (d *directory) Lock(context.Context, string, time.Time) error {
+	return lcfs.Errorf(opDirectory, lcfs.Unsupported, "a directory has no object lock").
+		WithRemedy("leave out --lock, or choose a bucket")
+}
+
+// Sync syncs all folders of lcfs, because a process that has died may have changed any of them.
+func (d *directory) Sync(ctx context.Context) error {
+	err := d.readFolder(ctx, "objects", func(name string, info fs.FileInfo) error {
+		if !info.IsDir() {
+			return nil
+		}
+		return d.syncFolder(ctx, name)
+	})
+	return cmp.Or(err, d.syncFolder(ctx, "objects"), d.syncFolder(ctx, "copies"), d.syncFolder(ctx, "."))
+}
+
+func (d *directory) syncFolder(ctx context.Context, folder string) error {
+	dir, err := d.openFolder(ctx, folder)
+	if dir == nil {
+		return err
+	}
+	defer dir.Close()
+	if err = dir.Sync(); errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil // some network filesystems cannot sync a directory
+	}
+	return d.explainError(err)
+}

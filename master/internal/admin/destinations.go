@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/report"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	opRecord        = "record the destination"
+	maxDestinations = 16
+	maxRunError     = 600 // characters; with JSON's longest escapes, a record still fits an option
+)
+
+// RecordOffsite keeps the schedule of a destination and the outcome of its last run for the status.
+func (s *Service) RecordOffsite(ctx context.Context, q *wire.RecordOffsiteRequest) (*wire.RecordOffsiteReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.RecordOffsite, q, func(l *Leader) (*wire.RecordOffsiteReply, error) {
+		return l.recordDestination(q, time.Now())
+	})
+}
+
+// recordDestination takes no lock. Of two changes at the same moment one may be lost, which the
+// next run mends.
+func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) (*wire.RecordOffsiteReply, error) {
+	if q.Address == "" || len(q.Address) > status.MaxOffsiteAddress || q.Every < 0 {
+		return nil, lcfs.Errorf(opRecord, lcfs.Invalid, "the address or the schedule is not valid")
+	}
+	if !l.Term.ClusterReaches(state.WithSnapshots) {
+		return nil, lcfs.Errorf(opRecord, lcfs.VersionMismatch, "%s runs an lcfs older than 0.2, or does not answer",
+			l.Term.OlderMaster())
+	}
+	var all []status.Offsite
+	l.Term.View(func(v *state.View) { all = report.ListDestinations(v, now) })
+	var old status.Offsite
+	i := slices.IndexFunc(all, func(o status.Offsite) bool { return o.Address == q.Address })
+	if i >= 0 {
+		old = all[i]
+	}
+	next := updateDestination(old, q, now)
+	reply := &wire.RecordOffsiteReply{Known: i >= 0, Due: next.IsDue(now)}
+	switch {
+	case q.Forget:
+		return reply, l.storeDestination(q.Address, nil)
+	case reply.Known && next == old:
+		return reply, nil
+	case !reply.Known && !q.Adds && q.Every == 0 && q.Outcome.GetCopyTime() == 0:
+		return reply, nil // a mistyped address does not stay in the status
+	case !reply.Known && len(all) >= maxDestinations:
+		if err := l.evictDestination(all); err != nil {
+			return nil, err
+		}
+	}
+	next.Address, next.Overdue = "", false // ListDestinations fills them in
+	record, err := json.Marshal(next)
+	if err != nil {
+		return nil, err
+	}
+	return reply, l.storeDestination(q.Address, record)
+}
+
+func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.Time) status.Offsite {
+	if o.EverySeconds == 0 && q.Every > 0 {
+		o.Since = now
+	}
+	if o.EverySeconds == 0 || q.Adds {
+		o.EverySeconds = q.Every / int64(time.Second)
+	}
+	run := q.Outcome
+	if run == nil {
+		return o
+	}
+	o.LastRun, o.Error = now, fmt.Sprintf("%.*s", maxRunError, run.Error)
+	if run.CopyTime != 0 {
+		o.Copies, o.MissingChunks = run.Copies, run.MissingChunks
+		if run.MissingChunks == 0 {
+			o.LastCopy, o.Bytes = time.Unix(0, run.CopyTime), run.Bytes
+		}
+	}
+	return o
+}
+
+// evictDestination forgets the destination without a schedule that was used longest ago.
+func (l *Leader) evictDestination(all []status.Offsite) error {
+	all = slices.DeleteFunc(all, func(o status.Offsite) bool { return o.EverySeconds > 0 })
+	if len(all) == 0 {
+		return lcfs.Errorf(opRecord, lcfs.Limit, "the cluster has %d destinations already", maxDestinations).
+			WithRemedy("take one out with 'lcfs offsite remove'")
+	}
+	oldest := slices.MinFunc(all, func(a, b status.Offsite) int { return a.LastRun.Compare(b.LastRun) })
+	return l.storeDestination(oldest.Address, nil)
+}
+
+func (l *Leader) storeDestination(address string, record []byte) error {
+	_, err := l.Term.Propose(&state.SetOption{Name: report.OptionDestination + address, Value: string(record)})
+	return err
+}
