@@ -34,7 +34,8 @@ type CopyReport struct {
 
 // IsIntact reports whether the check has found every file as it was written.
 func (r *Report) IsIntact() bool {
-	return r.BadObjects+r.HiddenObjects == 0 && !slices.ContainsFunc(r.Copies, func(c CopyReport) bool { return c.Err != nil })
+	return r.BadObjects+r.HiddenObjects == 0 &&
+		!slices.ContainsFunc(r.Copies, func(c CopyReport) bool { return c.Err != nil })
 }
 
 // verifier reads objects back.

@@ -192,16 +192,21 @@ func (c *lockedCluster) readAroundDamage(ctx context.Context, row *wire.ChunkRow
 		return false
 	}
 	for _, r := range row.Replicas {
-		from := client.Replica{Chunk: h.Chunk, Salt: h.Salt.Tag(), Server: lcfs.ServerID(r.Server), Capability: r.Capability}
+		from := client.Replica{Chunk: h.Chunk, Salt: h.Salt.Tag(), Server: lcfs.ServerID(r.Server),
+			Capability: r.Capability}
 		algo, length, leaves, err := c.data.ReplicaLeaves(ctx, from, wire.LeavesNoted)
-		if root := merkle.RootOf(tree, leaves); err == nil && length == row.Length && string(root[:]) == string(row.Root) {
+		if root := merkle.RootOf(tree, leaves); err == nil && length == row.Length &&
+			string(root[:]) == string(row.Root) {
 			reader, buffer := c.data.NewLeafReader(row, algo, leaves, nil), make([]byte, readSize)
 			return readInPieces(dst, func(off int, piece []byte) error {
 				defer copy(piece, buffer) // the piece may end within a leaf
 				return reader.Read(ctx, off/lcfs.LeafSize, buffer[:min(readSize, int(length)-off)])
 			}) == nil && accept()
 		}
-		err = readInPieces(dst, func(off int, piece []byte) error { return c.data.ReadReplica(ctx, from, uint32(off), piece) })
+		err = readInPieces(dst, func(off int,
+			piece []byte) error {
+			return c.data.ReadReplica(ctx, from, uint32(off), piece)
+		})
 		if err == nil && accept() {
 			return true
 		}

@@ -92,7 +92,8 @@ func TestDamagedObjects(t *testing.T) {
 			if err := w.restore(c); !isDamage(err) {
 				t.Errorf("%s: the restore returns %v", how, err)
 			}
-			if r := w.check(false); r.IsIntact() || r.Copies[0].BadObjects != 1 || !slices.Equal(r.Examples, []string{name}) {
+			if r := w.check(false); r.IsIntact() || r.Copies[0].BadObjects != 1 ||
+				!slices.Equal(r.Examples, []string{name}) {
 				t.Errorf("%s: the check finds %+v", how, r)
 			}
 			r := w.run()
@@ -140,7 +141,8 @@ func TestDamagedCopyStopsExpiry(t *testing.T) {
 		first := w.run().Copy
 		w.replaceLastChunk()
 		second := w.run().Copy
-		if w.bucket.damageFile(second.Name, how, first.Name); !isDamage(w.restore(second)) || w.check(false).IsIntact() {
+		if w.bucket.damageFile(second.Name, how, first.Name); !isDamage(w.restore(second)) ||
+			w.check(false).IsIntact() {
 			t.Errorf("%s: the copy counts as intact", how)
 		}
 		w.wantRunError(lcfs.Corrupt)

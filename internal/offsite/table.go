@@ -113,7 +113,8 @@ func (t *table) sort() (err error) {
 		return err
 	}
 	t.unmap()
-	t.sorted, err = unix.Mmap(int(t.spool.file.Fd()), 0, int(t.spool.size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	t.sorted, err = unix.Mmap(int(t.spool.file.Fd()), 0, int(t.spool.size), unix.PROT_READ|unix.PROT_WRITE,
+		unix.MAP_SHARED)
 	sort.Sort(t.sorted)
 	return t.spool.noteError(err)
 }

@@ -88,7 +88,8 @@ func (r Rule) String() string {
 // rule without a count above 0.
 func Parse(text string) (r Rule, err error) {
 	unused := r.clauses()
-	words := strings.FieldsFunc(strings.ToLower(text), func(c rune) bool { return c == ',' || c == '=' || unicode.IsSpace(c) })
+	words := strings.FieldsFunc(strings.ToLower(text),
+		func(c rune) bool { return c == ',' || c == '=' || unicode.IsSpace(c) })
 	for pair := range slices.Chunk(words, 2) {
 		i := slices.IndexFunc(unused, func(c clause) bool { return c.name == pair[0] })
 		n, err := strconv.ParseUint(pair[len(pair)-1], 10, 32)

@@ -26,7 +26,8 @@ func TestListExpired(t *testing.T) {
 		{Weekly: 4}:           {1, 33, 40},
 		{Last: 2, Monthly: 9}: {1, 20, 33, 34},
 	} {
-		got := ListExpired(rule, days, func(day int) time.Time { return time.Date(2026, 1, day, 12, 0, 0, 0, time.UTC) })
+		got := ListExpired(rule, days,
+			func(day int) time.Time { return time.Date(2026, 1, day, 12, 0, 0, 0, time.UTC) })
 		if !slices.Equal(got, want) {
 			t.Errorf("%q lets %v expire, want %v", rule, got, want)
 		}
@@ -34,7 +35,8 @@ func TestListExpired(t *testing.T) {
 }
 
 func TestTwoClocks(t *testing.T) {
-	got := ListExpired(Rule{Hourly: 3}, []int64{1, 2, 9, 2, 9}, func(hour int64) time.Time { return time.Unix(hour*3600, 0) })
+	got := ListExpired(Rule{Hourly: 3}, []int64{1, 2, 9, 2, 9},
+		func(hour int64) time.Time { return time.Unix(hour*3600, 0) })
 	if !slices.Equal(got, []int64{2, 9}) {
 		t.Errorf("two masters with different clocks let %v expire", got)
 	}

@@ -79,7 +79,8 @@ func (s *Service) beginOffsiteRun(ctx context.Context) (run uint64, err error) {
 }
 
 // holdPatiently repeats HoldOffsite while the masters elect a leader.
-func (s *Service) holdPatiently(ctx context.Context, q *wire.HoldOffsiteRequest, patience time.Duration) (uint64, error) {
+func (s *Service) holdPatiently(ctx context.Context, q *wire.HoldOffsiteRequest,
+	patience time.Duration) (uint64, error) {
 	timeout := holdTimeout
 	if q.Flush {
 		timeout = flushTimeout
@@ -108,8 +109,9 @@ func (s *Service) HoldOffsite(ctx context.Context, q *wire.HoldOffsiteRequest) (
 			l.Snapshots.Flush(ctx) // a silent mount must not prevent the copy
 			l.closeOpenChunks()
 		}
-		result, err := l.Term.Propose(&state.HoldOffsite{Number: q.Run, Master: lcfs.ServerID(state.CleanText(q.Master)),
-			Below: lcfs.ChunkID(q.Below)})
+		result, err := l.Term.Propose(&state.HoldOffsite{Number: q.Run,
+			Master: lcfs.ServerID(state.CleanText(q.Master)),
+			Below:  lcfs.ChunkID(q.Below)})
 		if err != nil {
 			return nil, err
 		}
@@ -146,7 +148,8 @@ func (s *Service) ScanState(q *wire.ScanStateRequest, stream grpc.ServerStreamin
 }
 
 func (s *Service) scanState(ctx context.Context, run uint64, send func(*wire.StatePart) error) error {
-	index, err := s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run, Below: math.MaxUint64, Flush: true}, renewWithin)
+	index, err := s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run, Below: math.MaxUint64, Flush: true},
+		renewWithin)
 	if err != nil {
 		return err
 	}
@@ -162,7 +165,8 @@ func (s *Service) scanState(ctx context.Context, run uint64, send func(*wire.Sta
 	defer snapshot.Release()
 	var next lcfs.ChunkID
 	s.Self.State.View(func(v *state.View) { next = v.NextChunk() })
-	if _, err := s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run, Below: uint64(next)}, renewWithin); err != nil {
+	if _, err := s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run, Below: uint64(next)},
+		renewWithin); err != nil {
 		return err
 	}
 	k, err := readKeyring(s.Self)

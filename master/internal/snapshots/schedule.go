@@ -37,5 +37,6 @@ func isSnapshotDue(s state.Schedule, last, first, now time.Time) bool {
 // last snapshot of each of the most recent periods that have any. A schedule that is off drops
 // nothing. list holds the scheduled snapshots, oldest first.
 func expiredSnapshots(s state.Schedule, list []state.Snapshot, in *time.Location) []state.Snapshot {
-	return retention.ListExpired(ruleOf(s), list, func(s state.Snapshot) time.Time { return time.Unix(0, s.Taken).In(in) })
+	return retention.ListExpired(ruleOf(s), list,
+		func(s state.Snapshot) time.Time { return time.Unix(0, s.Taken).In(in) })
 }
