@@ -114,12 +114,15 @@ func (b *bucket) Lock(ctx context.Context, name string, until time.Time) error {
 // confirmLock returns an error unless a file is locked until then.
 func (b *bucket) confirmLock(ctx context.Context, name string, until time.Time) error {
 	return b.retry(ctx, "show the lock of "+name, func() error {
-		mode, end, err := b.client.GetObjectRetention(ctx, b.Bucket, b.Prefix+name, "")
+		// not GetObjectRetention, whose XML differs between servers
+		info, err := b.client.StatObject(ctx, b.Bucket, b.Prefix+name, minio.StatObjectOptions{})
 		if err != nil {
 			return err
 		}
-		if mode == nil || *mode != minio.Compliance || end == nil || end.Before(until) {
-			return minio.ErrorResponse{Code: "NoSuchObjectLockConfiguration"}
+		end, _ := time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date"))
+		if info.Metadata.Get("X-Amz-Object-Lock-Mode") != string(minio.Compliance) || end.Before(until) {
+			return lcfs.Errorf(op, lcfs.Unsupported, "%s shows no object lock on %s", b.Host, name).
+				WithRemedy("give the credentials the right s3:GetObjectRetention, or leave out --lock")
 		}
 		b.hasLocked.Store(true)
 		return nil
