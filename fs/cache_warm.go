@@ -213,7 +213,7 @@ func (w *warmer) fetchRuns(ctx context.Context, row *wire.ChunkRow, runs []run) 
 	for _, r := range runs {
 		end, bytes = max(end, r.end), bytes+int64(r.end-r.Off)
 	}
-	read := dataPlane{w.v.servers}.describeRead(ctx, row, off, make([]byte, end-off), func(p []byte) error {
+	read := w.v.planeWithFallback().describeRead(ctx, row, off, make([]byte, end-off), func(p []byte) error {
 		var blocks []byte
 		for _, r := range runs {
 			blocks = append(blocks[:0], p[r.Off-off:r.end-off]...)

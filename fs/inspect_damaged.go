@@ -11,7 +11,7 @@ import (
 // Damaged lists the files at or below path that have unreadable bytes in one of the chunks. Pass
 // the chunks that Verify reports as lost. Damaged bypasses the block cache.
 func (in *inspector) Damaged(ctx context.Context, path string, chunks []lcfs.ChunkID) (files []string, err error) {
-	reader := chunkio.NewReader(chunkio.Config{Master: in.chunks, Servers: dataPlane{in.servers}, Keys: in.keys,
+	reader := chunkio.NewReader(chunkio.Config{Master: in.chunks, Servers: dataPlane{Data: in.servers}, Keys: in.keys,
 		BlockSize: in.params.BlockSize})
 	return in.filesWithExtents(ctx, path, chunks, func(fid lcfs.FID, e meta.Extent) bool {
 		err := in.readExtentBlocks(ctx, reader, fid, e)

@@ -49,6 +49,7 @@ type Config struct {
 	MemoryLimit int64          // bytes for file data; metadata takes half as much again; 0 = 256 MiB for each
 	Network     client.Network // zero = TCP
 	Cache       CacheConfig    // zero = no disk cache
+	Fallback    Fallback       // has chunks that the chunkservers lack; nil = none
 	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
 	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap
@@ -261,7 +262,7 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			v.snapshots},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,
-			Servers: cachedPlane{dataPlane{v.servers}, v.cache},
+			Servers: cachedPlane{v.planeWithFallback(), v.cache},
 			Keys:    ring.Keys, BlockSize: p.BlockSize, Tree: p.Tree, Log: v.cfg.Log,
 			Fault: v.cfg.Fault,
 		},

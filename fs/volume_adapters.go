@@ -16,7 +16,10 @@ import (
 )
 
 // dataPlane adapts the chunkserver client to chunkio.Servers.
-type dataPlane struct{ *client.Data }
+type dataPlane struct {
+	*client.Data
+	fallbackOf *Volume // nil = only the chunkservers count
+}
 
 func (d dataPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain, error) {
 	c, err := d.Data.Open(ctx, row)

@@ -1,9 +1,8 @@
 package master
 
 import (
-	"errors"
+	"cmp"
 	"io"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -23,103 +22,146 @@ import (
 //
 // Kinds: Exist if the directory is not empty; Unauthenticated if the backup is not for owner;
 // NotPermitted without the root key; Corrupt, VersionMismatch.
-func Restore(c Config, owner *keys.Identity, backup io.Reader) (err error) {
-	if err := c.Validate(); err != nil {
-		return err
-	}
-	if c.ID == "" {
-		return lcfs.Errorf("restore master", lcfs.Invalid, "no id")
-	}
+func Restore(c Config, owner *keys.Identity, backup io.Reader) error {
 	key, snapshot, err := admin.OpenBackup(owner, backup)
 	if err != nil {
 		return err
 	}
-	d, err := datadir.Create(c.Dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	defer func() {
-		if err != nil { // leftovers would block a second attempt
-			err = errors.Join(err, os.RemoveAll(d.File(datadir.LogDir)), os.RemoveAll(d.File(datadir.StateFile)),
-				os.RemoveAll(d.File(datadir.StateFile+".new")))
+	r := restoration{Config: c, key: key}
+	r.fill = func(m *state.Machine) error {
+		if err := m.Restore(snapshot); err != nil {
+			return err
 		}
-	}()
-	cluster, id, err := c.restoreFromSnapshot(owner, snapshot)
-	if err != nil {
-		return err
+		if _, err := r.beginIncarnation(m, owner); err != nil {
+			return err
+		}
+		return r.dismissOtherMasters(m)
 	}
-	s, err := secrets.Open(key, cluster.Secrets)
-	if err != nil {
-		return err
-	}
-	identity, err := s.CA.WithLife(c.CertificateLife).NewIdentity(lcfs.RoleMaster, string(id), time.Now())
-	if err != nil {
-		return err
-	}
-	return d.Finish(identity, key, nil)
+	return r.run()
 }
 
-// restoreFromSnapshot creates the state and the log from a snapshot. It begins a new incarnation
-// and marks the other masters as left. If c.ID is the name of a server that has left, the master
-// gets another name.
-func (c Config) restoreFromSnapshot(owner *keys.Identity,
-	snapshot io.Reader) (cluster state.Cluster, id lcfs.ServerID, err error) {
-	m, err := state.Open(state.Config{Dir: c.Dir, Log: c.logger(), Fault: c.Fault})
+// restoration makes the directory of a first master whose state does not start empty.
+type restoration struct {
+	Config
+	key      secrets.Key
+	fill     func(*state.Machine) error
+	prepared func() error // called before the last step; may be nil
+	term     uint64       // set by beginIncarnation
+}
+
+const restoring = "restore master"
+
+func (r *restoration) run() error {
+	if err := r.Validate(); err != nil {
+		return err
+	}
+	if r.ID == "" {
+		return lcfs.Errorf(restoring, lcfs.Invalid, "no id")
+	}
+	return datadir.Restore(r.Dir, func(d *datadir.Dir) error {
+		cluster, err := r.writeStateAndLog()
+		if err != nil {
+			return err
+		}
+		s, err := secrets.Open(r.key, cluster.Secrets)
+		if err != nil {
+			return err
+		}
+		identity, err := s.CA.WithLife(r.CertificateLife).NewIdentity(lcfs.RoleMaster, string(r.ID), time.Now())
+		if err == nil && r.prepared != nil {
+			err = r.prepared()
+		}
+		if err != nil {
+			return err
+		}
+		return d.Finish(identity, r.key, nil)
+	})
+}
+
+func (r *restoration) writeStateAndLog() (cluster state.Cluster, err error) {
+	m, err := state.Open(state.Config{Dir: r.Dir, Log: r.logger(), Fault: r.Fault})
 	if err != nil {
-		return cluster, "", err
+		return cluster, err
 	}
 	defer func() {
-		if e := m.Close(); err == nil {
-			err = e
+		if p := recover(); p != nil { // the state trusts its rows, but these came from outside
+			err = lcfs.Errorf(restoring, lcfs.Corrupt, "the rows contradict one another: %v", p)
 		}
+		err = cmp.Or(err, m.Close())
 	}()
-	if err := m.Restore(snapshot); err != nil {
-		return cluster, "", err
+	if err := r.fill(m); err != nil {
+		return cluster, err
 	}
-	var ring state.Keyring
-	var servers []state.Server
-	m.View(func(v *state.View) {
-		cluster, _ = v.Cluster()
-		ring, _ = v.Keyring()
-		servers = v.Servers()
-		if s, _ := v.Server(c.ID); s.State == state.ServerLeft {
-			c.ID = lcfs.ServerID(access.FreeName(v, lcfs.RoleMaster))
-		}
-	})
-	k, err := keys.ParseKeyring(ring.Data)
-	if err != nil {
-		return cluster, "", err
-	}
-	next, err := k.RestoredAfter(c.Keyring, owner)
-	if err != nil {
-		return cluster, "", err
-	}
-	// The term must exceed those of any earlier restore from the same backup.
-	began := uint64(time.Now().Unix())
-	commands := []state.Command{&state.BeginIncarnation{Incarnation: cluster.Incarnation + 1, Term: began,
-		Keyring: state.Keyring{Serial: next.Serial(), Data: next.Bytes()}}}
-	for _, s := range servers {
-		if s.Role == lcfs.RoleMaster && s.ID != c.ID && s.State != state.ServerLeft {
-			s.State = state.ServerLeft
-			commands = append(commands, &state.PutServer{Server: s})
-		}
-	}
-	for _, cmd := range commands {
-		entry, err := state.Encode(time.Now().UnixNano(), cmd)
-		if err != nil {
-			return cluster, "", err
-		}
-		results := m.Apply([]consensus.Entry{{Index: m.AppliedIndex() + 1, Data: entry}})
-		if err := results[0].(*state.Result).Err(); err != nil {
-			return cluster, "", err
-		}
-	}
+	m.View(func(v *state.View) { cluster, _ = v.Cluster() })
 	now, err := m.Snapshot()
 	if err != nil {
-		return cluster, "", err
+		return cluster, err
 	}
 	defer now.Release()
-	return cluster, c.ID, consensus.Seed(consensus.Config{ID: c.ID, Dir: filepath.Join(c.Dir, datadir.LogDir),
-		Log: c.logger(), Fault: c.Fault}, m.AppliedIndex(), began, now.Stream)
+	return cluster, consensus.Seed(consensus.Config{ID: r.ID, Dir: filepath.Join(r.Dir, datadir.LogDir),
+		Log: r.logger(), Fault: r.Fault}, m.AppliedIndex(), r.term, now.Stream)
+}
+
+// beginIncarnation begins a new incarnation, and a new generation of the keyring. It returns the
+// cluster as it was before.
+func (r *restoration) beginIncarnation(m *state.Machine, owner *keys.Identity) (old state.Cluster, err error) {
+	var ring state.Keyring
+	var version state.ClusterVersion
+	m.View(func(v *state.View) {
+		old, _ = v.Cluster()
+		ring, _ = v.Keyring()
+		version = v.ClusterVersion()
+	})
+	if version > state.NewestVersion {
+		return old, lcfs.Errorf(restoring, lcfs.VersionMismatch, "the cluster had version %d, this lcfs knows %d",
+			version, state.NewestVersion)
+	}
+	k, err := keys.ParseKeyring(ring.Data)
+	if err == nil { // the root key must sign no slot that a forger has added
+		err = k.Verify(cmp.Or(owner.Volume, k.VID()), 0, 0)
+	}
+	if err != nil {
+		return old, lcfs.E(restoring, lcfs.Corrupt, err)
+	}
+	next, err := k.RestoredAfter(r.Keyring, owner)
+	if err != nil {
+		return old, err
+	}
+	// The term must exceed those of any earlier restore from the same backup.
+	r.term = uint64(time.Now().Unix())
+	return old, applyWithoutLog(m, &state.BeginIncarnation{Incarnation: old.Incarnation + 1, Term: r.term,
+		Keyring: state.Keyring{Serial: next.Serial(), Data: next.Bytes()}})
+}
+
+// dismissOtherMasters marks the other masters as left. If r.ID is the name of a server that has
+// left, this master gets another name.
+func (r *restoration) dismissOtherMasters(m *state.Machine) error {
+	var servers []state.Server
+	m.View(func(v *state.View) {
+		servers = v.Servers()
+		if s, _ := v.Server(r.ID); s.State == state.ServerLeft {
+			r.ID = lcfs.ServerID(access.FreeName(v, lcfs.RoleMaster))
+		}
+	})
+	for _, s := range servers {
+		if s.Role == lcfs.RoleMaster && s.ID != r.ID && s.State != state.ServerLeft {
+			s.State = state.ServerLeft
+			if err := applyWithoutLog(m, &state.PutServer{Server: s}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// applyWithoutLog applies a command that every sound state accepts.
+func applyWithoutLog(m *state.Machine, cmd state.Command) error {
+	entry, err := state.Encode(time.Now().UnixNano(), cmd)
+	if err == nil {
+		err = m.Apply([]consensus.Entry{{Index: m.AppliedIndex() + 1, Data: entry}})[0].(*state.Result).Err()
+	}
+	if err != nil {
+		return lcfs.E(restoring, lcfs.Corrupt, err)
+	}
+	return nil
 }

@@ -89,6 +89,12 @@ func (id *Identity) text() string {
 	return b.String()
 }
 
+// EncodeIdentity returns the content of id's file, which is secret.
+func EncodeIdentity(id *Identity) []byte { return []byte(id.text()) }
+
+// DecodeIdentity is the inverse of EncodeIdentity. Kind Invalid.
+func DecodeIdentity(b []byte) (*Identity, error) { return parseIdentity(string(b)) }
+
 // parseIdentity parses the output of Identity.text. Errors never quote the text, which is secret.
 func parseIdentity(text string) (*Identity, error) {
 	lines := bufio.NewScanner(strings.NewReader(text))

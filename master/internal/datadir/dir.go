@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -56,7 +57,16 @@ func Exists(dir string) bool {
 
 // Create locks an empty directory for a new master, and makes the directory if it is missing.
 // Kinds: Exist if the directory holds data, Busy.
-func Create(path string) (*Dir, error) {
+func Create(path string) (*Dir, error) { return create(path, isLeftover) }
+
+// isLeftover reports whether a directory without an id file has this name from an interrupted
+// attempt.
+func isLeftover(name string) bool {
+	return slices.Contains([]string{lockFile, versionFile, keyFile, GenesisFile, mastersFile, "lost+found"}, name) ||
+		strings.Contains(name, ".tmp-") || strings.HasPrefix(name, pki.IdentityFile)
+}
+
+func create(path string, mayStay func(name string) bool) (*Dir, error) {
 	const op = "create data directory"
 	undo, err := disk.MkdirUndo(path)
 	if err != nil {
@@ -66,14 +76,11 @@ func Create(path string) (*Dir, error) {
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
-	// Without an id file, these files are leftovers of an interrupted attempt.
-	own := map[string]bool{lockFile: true, versionFile: true, keyFile: true, GenesisFile: true, mastersFile: true,
-		pki.IdentityFile: true, "lost+found": true}
 	for _, e := range entries {
 		if Exists(path) {
 			break // reported below, after the check for a running master
 		}
-		if !own[e.Name()] && !strings.Contains(e.Name(), ".tmp-") && !strings.HasPrefix(e.Name(), pki.IdentityFile) {
+		if !mayStay(e.Name()) {
 			return nil, lcfs.Errorf(op, lcfs.Exist, "%s is not empty: it has %q", path, e.Name())
 		}
 	}

@@ -49,6 +49,8 @@ type State struct {
 	PID       int    `json:"pid,omitempty"`
 	HolderPID int    `json:"holder_pid,omitempty"` // 0 while a holder that has died is not replaced yet
 	Version   string `json:"version,omitempty"`
+	// IsCopy says that the mounts show an offsite copy.
+	IsCopy bool `json:"is_copy,omitempty"`
 }
 
 // Request is the body of all other calls.
@@ -262,7 +264,7 @@ func (s *Server) state() State {
 	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters,
 		Lineage: s.lineage, PID: os.Getpid(), HolderPID: s.cfg.Holder.HolderPID(), Version: s.cfg.Version}
 	if s.cfg.Cluster != nil {
-		is.DataDir = s.cfg.DataDir
+		is.DataDir, is.IsCopy = s.cfg.DataDir, s.cfg.DiscardCopy != nil
 	}
 	for n, m := range s.mounts {
 		if s.life.mounts[n] == shown {

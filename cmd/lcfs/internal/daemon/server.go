@@ -50,6 +50,9 @@ type Config struct {
 
 	Cluster *embedded.Cluster // the embedded cluster, which the server stops; nil if there is none
 	DataDir string            // Cluster's directory, by which other processes find this one
+	// DiscardCopy is set if Cluster only serves a mounted offsite copy. It is called once Cluster
+	// has stopped.
+	DiscardCopy func()
 
 	Show  Showing           // for the first mount, and for mounts that older releases request
 	Given map[string]string // the settings among the first mount's -o options, for a remount
@@ -203,6 +206,9 @@ func (s *Server) stopCluster() {
 	}
 	if err := s.cfg.Cluster.Stop(); err != nil {
 		s.log.Error("the cluster ended badly", "err", err)
+	}
+	if s.cfg.DiscardCopy != nil {
+		s.cfg.DiscardCopy()
 	}
 	s.cfg.Holder.Process().Drop(dataLock)
 }

@@ -60,7 +60,7 @@ var optionAdvice = []struct{ commands, names, advice string }{
 	{"cluster create,cluster join,format", "replicas copies", "run 'lcfs set replicas=N' afterwards"},
 	{"cluster create", "name", "a cluster has no name; leave it out"},
 	{"cluster create", "nodes masters servers hosts", aboutJoining},
-	{"restore", "from snapshot target to include path dry-run", aboutRestoring},
+	{"restore", "snapshot target to include path dry-run", aboutRestoring},
 	{"restore-files", "target to dest output o", "files come back in place; for another place, copy them from .snapshots/NAME"},
 	{"snapshot delete,snapshot create", "keep keep-last keep-daily keep-hourly keep-weekly older-than ttl expire", aboutRetention},
 	{"snapshot create", "path dir r recursive project", "a snapshot always has the whole volume; leave it out"},

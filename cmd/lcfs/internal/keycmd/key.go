@@ -112,6 +112,20 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 	return all, nil
 }
 
+// keepOneForEachVolume drops the further memberships that a volume has after the restore of an
+// offsite copy. The creator's key stays.
+func keepOneForEachVolume(all []*membership.Membership) (kept []*membership.Membership) {
+	for _, m := range all {
+		i := slices.IndexFunc(kept, func(k *membership.Membership) bool { return k.Keys.Volume == m.Keys.Volume })
+		if i < 0 || m.Keys.Volume == (lcfs.VolumeID{}) {
+			kept = append(kept, m)
+		} else if m.Keys.HasRoot() && !kept[i].Keys.HasRoot() {
+			kept[i] = m
+		}
+	}
+	return kept
+}
+
 const goodPassphrase = 12 // characters
 
 func keyRecoveryCommand(stateDir *string) *cobra.Command {
@@ -128,7 +142,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if err != nil {
 				return err
 			}
-			if len(all) > 1 {
+			if all = keepOneForEachVolume(all); len(all) > 1 {
 				return cli.Fail("make a recovery copy", fmt.Errorf("this machine has the keys of %d volumes", len(all)),
 					"choose one: lcfs key recovery "+all[0].Keys.Volume.String()[:12])
 			}

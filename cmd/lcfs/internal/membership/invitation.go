@@ -48,6 +48,9 @@ func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, sl
 	if err := m.MarkJoined(); err != nil {
 		return nil, err
 	}
+	if err := m.replaceLostClusters(ctx); err != nil {
+		return nil, cli.Fail("keep identity", err, "")
+	}
 	defer time.AfterFunc(3*time.Second, slow).Stop()
 	return m, m.awaitAdmission(ctx, i)
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // Join enrols this machine with a token, and saves the new membership. It writes nothing if
-// the token is refused.
+// the token is refused. The machine keeps a key that it has for the volume from another cluster.
 func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 	if err := CheckClientToken(t); err != nil {
 		return nil, err
@@ -30,7 +30,11 @@ func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 		return nil, cli.Fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", dir),
 			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
 	}
-	return Enrol(ctx, dir, t)
+	m, err := enrol(ctx, dir, t, (*Membership).inheritKey)
+	if err != nil {
+		return nil, err
+	}
+	return m, cli.Fail("keep identity", m.replaceLostClusters(ctx), "")
 }
 
 // hasJoined reports whether dir has a certificate that the token's cluster still accepts. A machine
@@ -53,6 +57,20 @@ func CheckClientToken(t pki.Token) error {
 // Enrol gets a certificate, and saves it in dir with the other files of a membership. It keeps a
 // key that is there.
 func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+	return enrol(ctx, dir, t, (*Membership).makeKey)
+}
+
+// makeKey gives m a new key.
+func (m *Membership) makeKey(volume lcfs.VolumeID) (err error) {
+	if m.Keys, err = keys.NewIdentity(); err != nil {
+		return err
+	}
+	m.Keys.Volume = volume
+	return m.SaveKeys(m.Keys)
+}
+
+func enrol(ctx context.Context, dir string, t pki.Token,
+	getKey func(*Membership, lcfs.VolumeID) error) (*Membership, error) {
 	if err := refuseFullDisk(dir); err != nil { // before the token is used up
 		return nil, cli.Fail("keep a key in "+dir, cli.WithoutPath(err), "make room on that disk, and run this again")
 	}
@@ -67,10 +85,7 @@ func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 	}
 	path := filepath.Join(m.Dir, KeyFile)
 	if m.Keys, err = keys.LoadIdentity(path); errors.Is(err, lcfs.NotFound) {
-		if m.Keys, err = keys.NewIdentity(); err == nil {
-			m.Keys.Volume = t.VID
-			err = m.Keys.Save(path)
-		}
+		err = getKey(m, t.VID)
 	}
 	if err == nil {
 		err = m.SaveMasters(m.Masters)

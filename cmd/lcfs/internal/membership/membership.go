@@ -79,7 +79,7 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 		}
 		return nil, cli.Fail("reach a master", err, "")
 	}
-	if !slices.Contains(found, filepath.Join(dir, cid)) {
+	if !slices.Contains(settings.ListAllMembershipDirs(dir), filepath.Join(dir, cid)) {
 		return nil, cli.Fail("reach a master",
 			fmt.Errorf("%s is of a cluster that this machine has not joined", masters[0]),
 			cli.Remedies[lcfs.Unauthenticated])

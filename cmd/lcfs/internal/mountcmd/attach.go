@@ -29,6 +29,10 @@ func (s *mountSettings) attachToRunning(ctx context.Context) (done bool, err err
 		if owner == nil {
 			return false, nil
 		}
+		if s.Offsite != nil && !owner.Ending {
+			return true, cli.Fail("mount at "+s.point, errors.New("only the first mount of a local volume takes --offsite"),
+				"unmount the other mounts of "+s.dataDir+" first")
+		}
 		err := target.WarnIfSlow(owner).AddMount(ctx, s.point, s.Show)
 		if errors.Is(err, daemon.ErrOlder) {
 			return true, cli.Fail("mount at "+s.point, daemon.ErrOlder,

@@ -39,6 +39,9 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 	if err := o.parseSnapshots(cmd); err != nil {
 		return err
 	}
+	if err := o.parseOffsite(cmd); err != nil {
+		return err
+	}
 	if o.remount {
 		return o.remountAt(cmd, point)
 	}
@@ -70,13 +73,19 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 		}
 	}
 	o.Verbose, _ = cmd.Flags().GetBool("verbose")
+	switch {
+	case o.offsite.mountsCopy:
+		return o.mountCopy(cmd, mount)
+	case o.offsite.arg != "":
+		return o.mountWithFallback(cmd, mount)
+	}
 	return mount()
 }
 
 // confirmDoubtfulMount asks before a mount that is valid, but seldom meant.
 func (o *mountOptions) confirmDoubtfulMount(cmd *cobra.Command) error {
 	switch outer := daemon.MountAround(o.point); {
-	case o.foreground || o.Show.Source != "" || cmd.Flags().Changed("data-dir"):
+	case o.foreground || o.Show.Source != "" || cmd.Flags().Changed("data-dir") || o.offsite.mountsCopy:
 	case outer != "":
 		return cli.ConfirmDoubt(cmd, fmt.Sprintf("%s is a directory of the mount %s, so you can use it as it is. "+
 			"This mounts a whole volume on top of it.", o.point, outer))
@@ -133,6 +142,9 @@ func (o *mountOptions) check(cmd *cobra.Command) error {
 		return err
 	}
 	process.LiftLimits(cmd.ErrOrStderr())
+	if o.offsite.mountsCopy {
+		return process.CheckFileSizeLimit("mount at " + o.point)
+	}
 	if o.keysFrom != "" {
 		return o.useKeyDir()
 	}

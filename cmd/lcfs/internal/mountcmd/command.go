@@ -20,6 +20,7 @@ type mountOptions struct {
 	// The checks turn these into settings.
 	ifNew     bool // join only if this machine has not joined yet
 	keysFrom  string
+	offsite   offsiteOptions
 	memory    string
 	cacheSize string
 	snapshots string // on or off; see parseSnapshots
@@ -41,12 +42,7 @@ type mountOptions struct {
 	workerFD   int  // the socket of a holder that a worker has started
 }
 
-func mountCommand() *cobra.Command {
-	o := &mountOptions{}
-	cmd := &cobra.Command{
-		Use:   "mount MOUNTPOINT",
-		Short: "Mount the filesystem",
-		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
+const mountHelp = `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
 missing directory in /mnt, /media or your home directory is created.
 
 To get into a cluster's volume, run 'lcfs key invite' on the machine that made it, and paste the invitation into
@@ -66,15 +62,27 @@ still takes snapshots, and other mounts show them.
 If you have the uid 1000 on other machines and 1001 on this one, mount with --map-user 1000:1001. Your files are then
 yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000.
 
+With --offsite, the mount shows an offsite copy with all its snapshots, read-only, and needs no cluster. It keeps the
+copy's metadata in $TMPDIR or /var/tmp until the unmount. Together with --master, --join or --data-dir, the command
+mounts that cluster as usual, and reads only missing chunks from the copies, as during 'lcfs offsite fetch'.
+
 A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
 programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
 way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a local
-volume is only named, as its data cannot go back to an older version.`,
+volume is only named, as its data cannot go back to an older version.`
+
+func mountCommand() *cobra.Command {
+	o := &mountOptions{}
+	cmd := &cobra.Command{
+		Use:   "mount MOUNTPOINT",
+		Short: "Mount the filesystem",
+		Long:  mountHelp,
 		Example: `  lcfs mount ~/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
   lcfs mount --master host-a:9400,host-b:9400 /mnt/team
   lcfs mount --snapshots=off /mnt/export
+  lcfs mount --offsite /media/usb --key lcfs-recovery.txt --from yesterday /mnt/old
   lcfs mount --replace /mnt/team`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if o.replace || o.all {

@@ -11,7 +11,8 @@
 // command writes it to the standard input of the first worker. With -f the typed command is the
 // holder, which stays small, so the first worker checks. A successor reads the settings that the
 // first worker has left with the holder. If another process runs the cluster in the data directory,
-// attach.go asks that process to mount instead.
+// attach.go asks that process to mount instead. For an offsite copy, the checks end with a restore
+// into a temporary data directory (offsite.go).
 //
 // Holders of earlier releases start this program as a worker, and the reverse. So the hidden flags
 // stay, the holder's command line gains no flag, and the JSON of mountSettings only gains fields.

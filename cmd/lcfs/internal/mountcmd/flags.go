@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
@@ -26,6 +27,9 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	membership.DeclareJoin(cmd, &o.Join, lcfs.RoleClient)
 	settings.DeclareIfNew(cmd, &o.ifNew, "--join")
 	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
+	f.StringVar(&o.offsite.arg, "offsite", "", "mount an offsite copy from this bucket or directory, read-only")
+	f.StringVar(&o.offsite.key, "key", "", "with --offsite: the recovery copy or volume.key; empty: the keys in --state-dir")
+	f.StringVar(&o.offsite.from, "from", "", destination.FromUsage)
 	f.StringVar(&o.Zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
 	f.StringVar(&o.cacheSize, "cache-size", "auto", "limit of the disk cache, such as 20G; 0 turns it off")

@@ -42,6 +42,7 @@ type mountSettings struct {
 	Metrics     string            `json:"metrics,omitempty"`
 	Pprof       string            `json:"pprof,omitempty"`
 	Verbose     bool              `json:"verbose,omitempty"`
+	Offsite     *offsiteSettings  `json:"offsite,omitempty"`
 
 	// Only the first worker gets these.
 	stateDir string

@@ -132,6 +132,9 @@ func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daem
 	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
 		args = append(args, "--map-user=1:1")
 	}
+	if w.Offsite != nil {
+		args = append(args, "--offsite=/")
+	}
 	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", w.point)...)
 	var said bytes.Buffer
 	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(kept), &said

@@ -36,6 +36,7 @@ import (
 	"lcfs/internal/plainhttp"
 	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/tally"
@@ -52,7 +53,9 @@ type worker struct {
 	log      *slog.Logger
 	faults   *fault.Set
 	counters *fs.Metrics
-	messages io.Writer // for the person who has mounted
+	messages io.Writer      // for the person who has mounted
+	fallback fs.Fallback    // nil without --offsite
+	copyKey  *keys.Identity // opens a mounted copy
 }
 
 // newWorker prepares this process to serve mounts with the settings s.
@@ -67,7 +70,7 @@ func newWorker(cmd *cobra.Command, link *holder.Link, s mountSettings) (w *worke
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2)
 	}
 	w.faults, err = process.ReadFaults()
-	return w, err
+	return w, cmp.Or(err, w.openOffsite())
 }
 
 func (w *worker) say(format string, args ...any) { fmt.Fprintf(w.messages, format+"\n", args...) }
@@ -353,7 +356,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 	} else if t, e := cluster.ClientToken(); e != nil {
 		err = e
 	} else {
-		m, err = membership.Join(ctx, w.stateDir, t)
+		m, err = membership.Enrol(ctx, dir, t)
 	}
 	if err == nil {
 		m.KeepDataDir(w.dataDir)
@@ -388,6 +391,7 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 	} else if len(w.Masters) == 0 {
 		c.Volume.Masters = m.Masters
 	}
+	w.configureOffsite(&c)
 	return c
 }
 

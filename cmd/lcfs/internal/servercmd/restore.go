@@ -1,9 +1,7 @@
 package servercmd
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/master"
-	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -28,67 +27,109 @@ If no old master had this machine's address, run this on each machine with a chu
 Delete that line once the chunkserver is alive. Then mount again, with --master THIS-MACHINE.
 `
 
+// restoreOptions holds the flags of 'lcfs restore'.
+type restoreOptions struct {
+	master              master.Config
+	stateDir, key, from string
+	mastersOnly         bool
+}
+
 func restoreCommand() *cobra.Command {
-	c := master.Default()
-	var stateDir, key, id string
+	o := &restoreOptions{master: master.Default()}
+	c := &o.master
+	var id string
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Restore a cluster that has lost all its masters",
-		Long: `Recreates the first master of a cluster in an empty data directory, from a file that 'lcfs backup'
-wrote. The command needs the key that made the volume. If the master then starts at the address of an old master,
+		Use: "restore DEST|FILE", Short: "Restore a cluster from an offsite copy, or its masters from a backup",
+		Long: `Makes a first master in an empty data directory. The command needs the key that made the volume.
+
+DEST is a bucket or directory with offsite copies. The command makes a new cluster with the same volume, and prints the
+commands that start the cluster and fetch the content. The old cluster may still run. The master's data goes into the
+folder 'master' of --data-dir, unless that has this name.
+
+FILE is a backup that 'lcfs backup' wrote, for a cluster that has lost all its masters but has its chunkservers.
+If the master then starts at the address of an old master,
 chunkservers and mounts reconnect by themselves. Otherwise start them again with its address as --master.
 Files are as they were at the time of the backup. Chunkservers move later data into quarantine on their disks, and do
 not delete it. Make sure that none of the old masters still runs.`,
-		Example: "  lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master", Args: cli.ExactArgs(1, "one FILE"),
+		Example: `  lcfs restore s3://s3.example.com/bucket/team --key lcfs-recovery.txt
+  lcfs restore /media/usb --key lcfs-recovery.txt --from yesterday
+  lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("from") && len(args) == 1 && !meansCopies(args[0]) {
+				return cli.UsageError(cmd, "--from chooses an offsite copy, and %q is no destination; your own files come "+
+					"back with 'lcfs restore-files PATH --from WHEN'", args[0])
+			}
+			return cli.ExactArgs(1, "one FILE or DEST")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Log, c.ID = process.NewLog(cmd), lcfs.ServerID(id)
 			if !cmd.Flags().Changed("data-dir") {
 				c.Dir = cmp.Or(settings.ServiceDir(cmd), c.Dir)
 			}
-			what := "restore " + args[0]
-			f, err := openBackup(args[0])
-			if err != nil {
-				return cli.Fail(what, cli.WithoutPath(err),
-					"give a file of 'lcfs backup'; your own files come back with 'lcfs restore-files PATH --from WHEN', a key with 'lcfs key restore'")
+			if meansCopies(args[0]) {
+				return o.restoreCopy(cmd, args[0])
 			}
-			defer f.Close()
-			owners, seen, err := loadOwnerKeys(cmd.Context(), stateDir, key)
-			if err != nil {
-				return err
-			}
-			for i, owner := range owners {
-				c.Keyring = seen[i]
-				if _, err = f.Seek(0, io.SeekStart); err == nil {
-					err = master.Restore(c, owner, f)
-				}
-				if kind := lcfs.KindOf(err); kind != lcfs.Unauthenticated && kind != lcfs.NotPermitted {
-					break
-				}
-			}
-			switch lcfs.KindOf(err) {
-			case lcfs.Exist:
-				return cli.Fail(what, err, "choose an empty --data-dir")
-			case lcfs.Unauthenticated, lcfs.NotPermitted:
-				return cli.Fail(what, errors.New("no key on this machine opens the backup"),
-					"give --key with the recovery copy, or the volume.key of the machine that made the volume")
-			}
-			if err != nil {
-				return cli.Fail(what, err, "")
-			}
-			if c.Keyring == nil {
-				cmd.PrintErrln(
-					"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, cli.QuoteForShell(c.Dir))
-			return err
+			return o.restoreBackup(cmd, args[0])
 		},
 	}
-	settings.DeclareStateDir(cmd, &stateDir)
+	settings.DeclareStateDir(cmd, &o.stateDir)
 	f := cmd.Flags()
-	f.StringVar(&key, "key", "",
+	f.StringVar(&o.key, "key", "",
 		"the recovery copy or volume.key to use; empty: the keys in --state-dir")
+	f.StringVar(&o.from, "from", "", destination.FromUsage)
+	f.BoolVar(&o.mastersOnly, "masters-only", false, "use an offsite copy like a FILE, for chunkservers that have survived")
 	f.StringVar(&id, "id", "master-1", "name of the master")
 	f.StringVar(&c.Dir, "data-dir", settings.DefaultDataDir()+"/master", "empty directory for the master; the master's data-dir in the configuration file replaces the default")
 	return cmd
+}
+
+// meansCopies reports whether arg is a destination. With a directory in a mount that has no copies,
+// the user means 'lcfs restore-files'.
+func meansCopies(arg string) bool {
+	full, _ := filepath.Abs(arg)
+	_, missing := os.Stat(arg)
+	_, noCopies := os.Stat(filepath.Join(arg, "copies"))
+	return destination.IsDestination(arg) && (missing != nil || noCopies == nil || daemon.MountAround(full) == "")
+}
+
+// restoreBackup makes a master from a file of 'lcfs backup'.
+func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
+	what, c := "restore "+path, o.master
+	f, err := openBackup(path)
+	if err != nil {
+		return cli.Fail(what, cli.WithoutPath(err),
+			"give a file of 'lcfs backup', or an offsite destination; your own files come back with 'lcfs restore-files PATH --from WHEN', a key with 'lcfs key restore'")
+	}
+	defer f.Close()
+	owners, seen, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
+	if err != nil {
+		return err
+	}
+	for i, owner := range owners {
+		c.Keyring = seen[i]
+		if _, err = f.Seek(0, io.SeekStart); err == nil {
+			err = master.Restore(c, owner, f)
+		}
+		if kind := lcfs.KindOf(err); kind != lcfs.Unauthenticated && kind != lcfs.NotPermitted {
+			break
+		}
+	}
+	switch lcfs.KindOf(err) {
+	case lcfs.Exist:
+		return cli.Fail(what, err, "choose an empty --data-dir")
+	case lcfs.Unauthenticated, lcfs.NotPermitted:
+		return cli.Fail(what, errors.New("no key on this machine opens the backup"),
+			"give --key with the recovery copy, or the volume.key of the machine that made the volume")
+	}
+	if err != nil {
+		return cli.Fail(what, err, "")
+	}
+	if c.Keyring == nil {
+		cmd.PrintErrln(
+			"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, cli.QuoteForShell(c.Dir))
+	return err
 }
 
 // openBackup opens a file, unless its first bytes show that it is no backup.
@@ -107,45 +148,4 @@ func openBackup(path string) (*os.File, error) {
 		return nil, err
 	}
 	return f, nil
-}
-
-// loadOwnerKey reads a volume.key, or opens a recovery copy.
-func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
-	const limit = 1 << 20 // far more than a copy with a letter around it
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
-		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
-		text, _ := os.ReadFile(path)
-		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
-			return membership.OpenRecovery(ctx, text)
-		}
-	}
-	return keys.LoadIdentity(path)
-}
-
-// loadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
-// keyring that this machine saw, or nil.
-func loadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
-	paths := []string{key}
-	if key == "" {
-		// the pattern is well-formed
-		paths, _ = filepath.Glob(filepath.Join(stateDir, "*", membership.KeyFile))
-	}
-	for _, path := range paths {
-		id, err := loadOwnerKey(ctx, path)
-		if err != nil {
-			return nil, nil, cli.Fail("read the volume's key", err, "")
-		}
-		last, err := keys.LastSeen(filepath.Join(filepath.Dir(path), membership.KeyringFile), id.Volume)
-		if err != nil {
-			return nil, nil, cli.Fail("read this machine's copy of the volume's keyring", err,
-				"remove the file if it is damaged: then check who can open the volume")
-		}
-		all, seen = append(all, id), append(seen, last)
-	}
-	if len(all) == 0 {
-		return nil, nil, &cli.Failure{What: "find the volume's key", Why: "there is no key in " + stateDir,
-			Status: cli.ExitFailure, Cause: lcfs.NotFound,
-			Remedy: "give --key with the recovery copy, or the volume.key of the machine that made the volume"}
-	}
-	return all, seen, nil
 }

@@ -3,6 +3,7 @@ package settings
 import (
 	"os"
 	"path/filepath"
+	"slices"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/pkg/pki"
@@ -10,6 +11,9 @@ import (
 
 // DataFile holds the path of the data directory of a mount's own cluster.
 const DataFile = "data-dir"
+
+// ReplacedFile marks the membership of a lost cluster whose volume was restored into another one.
+const ReplacedFile = "replaced"
 
 // ConfigDir returns the directory of this user's configuration file.
 func ConfigDir() string {
@@ -72,8 +76,17 @@ func MakeAbsolute(dirs ...*string) (err error) {
 	return nil
 }
 
-// ListMembershipDirs lists the directories of the clusters that this machine has joined.
+// ListMembershipDirs lists the directories of the clusters that this machine has joined, without
+// those that have a ReplacedFile.
 func ListMembershipDirs(dir string) []string {
+	return slices.DeleteFunc(ListAllMembershipDirs(dir), func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, ReplacedFile))
+		return err == nil
+	})
+}
+
+// ListAllMembershipDirs also lists the replaced clusters.
+func ListAllMembershipDirs(dir string) []string {
 	// the pattern is well-formed
 	found, _ := filepath.Glob(filepath.Join(dir, "*", pki.IdentityFile))
 	for i := range found {

@@ -34,7 +34,7 @@ var onlyLook = []string{"lcfs status", "lcfs events", "lcfs dashboard", "lcfs sn
 //     that changes something refuses to choose.
 //  4. The machine has a usual cluster: a master in the default place, or a cluster that it has
 //     joined.
-//  5. All mounts of this user belong to one cluster.
+//  5. All mounts of this user belong to one cluster. Mounted offsite copies do not count.
 func (a *Master) chooseCluster(cmd *cobra.Command) error {
 	ctx, looks := cmd.Context(), slices.Contains(onlyLook, cmd.CommandPath())
 	if a.Mount != "" {
@@ -104,7 +104,7 @@ func (a *Master) useOnlyMount(ctx context.Context) error {
 	clusters := map[string]*daemon.Client{}
 	for _, p := range daemon.Mounting(ctx) {
 		// the process that runs a cluster offers all commands
-		if id := clusterID(p); id != "" && (clusters[id] == nil || p.DataDir != "") {
+		if id := clusterID(p); id != "" && !p.IsCopy && (clusters[id] == nil || p.DataDir != "") {
 			clusters[id] = p
 		}
 	}

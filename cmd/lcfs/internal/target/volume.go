@@ -36,12 +36,22 @@ func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Reques
 	}
 	all, here := daemon.Mounting(ctx), daemon.MountAround(daemon.WorkingDir())
 	volumes := map[string]bool{}
+	// A volume and its restored copy differ only in the cluster, which older processes do not tell.
+	told := !slices.ContainsFunc(all, func(p *daemon.Client) bool { return clusterID(p) == "" })
+	volumeOf := func(p *daemon.Client) string {
+		if told || p.IsCopy {
+			return clusterID(p)
+		}
+		return p.Volume
+	}
 	for _, p := range all {
 		if slices.Contains(p.Mounts, here) {
-			volumes = map[string]bool{p.Volume: true}
+			volumes = map[string]bool{volumeOf(p): true}
 			break
 		}
-		volumes[p.Volume] = true
+		if !p.IsCopy {
+			volumes[volumeOf(p)] = true
+		}
 	}
 	if len(volumes) == 0 {
 		return nil, daemon.Request{}, &cli.Failure{What: "find the volume", Cause: cli.ErrNothingOfUser,
@@ -52,7 +62,7 @@ func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Reques
 		return nil, daemon.Request{}, cli.Fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),
 			"choose one with --mount MOUNTPOINT")
 	}
-	all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return !volumes[p.Volume] })
+	all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return !volumes[volumeOf(p)] })
 	i := slices.IndexFunc(all, func(p *daemon.Client) bool {
 		return settings.SameFile(filepath.Dir(p.IdentityDir), k.StateDir)
 	})

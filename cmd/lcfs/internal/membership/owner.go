@@ -1,0 +1,53 @@
+package membership
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// loadOwnerKey reads a volume.key, or opens a recovery copy.
+func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
+	const limit = 1 << 20 // far more than a copy with a letter around it
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
+		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
+		text, _ := os.ReadFile(path)
+		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
+			return OpenRecovery(ctx, text)
+		}
+	}
+	return keys.LoadIdentity(path)
+}
+
+// LoadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
+// keyring that this machine saw, or nil.
+func LoadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
+	paths := []string{key}
+	if key == "" {
+		// the pattern is well-formed
+		paths, _ = filepath.Glob(filepath.Join(stateDir, "*", KeyFile))
+	}
+	for _, path := range paths {
+		id, err := loadOwnerKey(ctx, path)
+		if err != nil {
+			return nil, nil, cli.Fail("read the volume's key", err, "")
+		}
+		last, err := keys.LastSeen(filepath.Join(filepath.Dir(path), KeyringFile), id.Volume)
+		if err != nil {
+			return nil, nil, cli.Fail("read this machine's copy of the volume's keyring", err,
+				"remove the file if it is damaged: then check who can open the volume")
+		}
+		all, seen = append(all, id), append(seen, last)
+	}
+	if len(all) == 0 {
+		return nil, nil, &cli.Failure{What: "find the volume's key", Why: "there is no key in " + stateDir,
+			Status: cli.ExitFailure, Cause: lcfs.NotFound,
+			Remedy: "give --key with the recovery copy, or the volume.key of the machine that made the volume"}
+	}
+	return all, seen, nil
+}

@@ -1,0 +1,94 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/disk"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// The restore of an offsite copy gives a volume a new cluster. So a machine can have several
+// memberships with one volume.
+
+// listWithVolume returns the readable memberships with a volume, those of joined clusters first.
+func listWithVolume(stateDir string, volume lcfs.VolumeID) (all []*Membership) {
+	for _, dir := range settings.ListMembershipDirs(stateDir) {
+		switch m, err := Load(dir); {
+		case err != nil || m.Keys.Volume != volume || volume == lcfs.VolumeID{}:
+		case joinedWithToken(dir):
+			all = slices.Insert(all, 0, m)
+		default:
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// ListSeenKeyrings returns the last keyring that this machine saw in each cluster of a volume.
+func ListSeenKeyrings(stateDir string, volume lcfs.VolumeID) (all []*keys.Keyring) {
+	for _, m := range listWithVolume(stateDir, volume) {
+		if k, _ := keys.LastSeen(filepath.Join(m.Dir, KeyringFile), volume); k != nil {
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// inheritKey gives m the key that this machine has for the volume in another cluster, or else a new
+// one. The last keyring comes along, so that the new masters cannot show an older one.
+func (m *Membership) inheritKey(volume lcfs.VolumeID) error {
+	for _, old := range listWithVolume(filepath.Dir(m.Dir), volume) {
+		if _, err := os.Readlink(filepath.Join(old.Dir, KeyFile)); err == nil {
+			continue // the key of AdoptKeyDir must not get onto this disk
+		}
+		if k, _ := keys.LastSeen(filepath.Join(old.Dir, KeyringFile), volume); k != nil {
+			if err := errors.Join(disk.MkdirAll(m.Dir), k.Keep(filepath.Join(m.Dir, KeyringFile))); err != nil {
+				return err
+			}
+		}
+		m.Keys = old.Keys
+		return m.SaveKeys(m.Keys)
+	}
+	return m.makeKey(volume)
+}
+
+// replaceLostClusters lets m take the place of each joined cluster that has the same volume and no
+// longer answers. If the old cluster answers, m's is a trial.
+func (m *Membership) replaceLostClusters(ctx context.Context) error {
+	for _, old := range listWithVolume(filepath.Dir(m.Dir), m.Keys.Volume) {
+		if old.Dir == m.Dir || !joinedWithToken(old.Dir) || old.hasLivingMaster(ctx) || ctx.Err() != nil {
+			continue
+		}
+		for _, point := range readMountPoints(old.Dir) {
+			if err := KeepMountPoint(m.Dir, point); err != nil {
+				return err
+			}
+		}
+		if err := disk.Replace(filepath.Join(old.Dir, settings.ReplacedFile), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasLivingMaster reports whether a master of m's cluster answers. Another cluster may have taken
+// over the addresses.
+func (m *Membership) hasLivingMaster(ctx context.Context) (lives bool) {
+	answers := make(chan string)
+	for _, addr := range m.Masters {
+		go func() {
+			cid, _ := askClusterIDAt(ctx, addr)
+			answers <- cid
+		}()
+	}
+	for range m.Masters {
+		lives = <-answers == m.Identity.CID.String() || lives
+	}
+	return lives
+}

@@ -1,0 +1,199 @@
+package state
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lcfs/master/internal/state/boltstore"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// maxImportedKey is the longest key that the store takes.
+const maxImportedKey = 1 << 15
+
+// Import replaces the state with the rows of an offsite copy. They are encoded as in a raft
+// snapshot, without an end mark. Import checks each row by itself; rows that contradict one another
+// can make later calls panic. Kinds: Corrupt, VersionMismatch, and those of r and of the disk.
+func (m *Machine) Import(r io.Reader) error {
+	b, err := boltstore.NewBuilder(filepath.Join(m.cfg.Dir, fileName+newSuffix))
+	if err != nil {
+		return err
+	}
+	if err := readImportedRows(bufio.NewReaderSize(r, 256<<10), b.Put); err != nil {
+		b.Abandon()
+		return err
+	}
+	if err := b.Finish(); err != nil {
+		return err
+	}
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	return m.swapInRestoredStore()
+}
+
+// readImportedRows calls put for each row. put must not keep its arguments.
+func readImportedRows(r *bufio.Reader, put func(key, val []byte) error) error {
+	const op = "read rows"
+	var row, last []byte
+	read := func(n int) error {
+		row = slices.Grow(row[:0], n)[:n]
+		_, err := io.ReadFull(r, row)
+		if err == io.EOF || err == io.ErrUnexpectedEOF {
+			return lcfs.Errorf(op, lcfs.Corrupt, "the last row is cut off")
+		}
+		return err
+	}
+	for {
+		if _, err := r.Peek(1); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := read(6); err != nil {
+			return err
+		}
+		klen, vlen := int(be.Uint16(row)), be.Uint32(row[2:])
+		if klen == 0 || klen > maxImportedKey || vlen == 0 || vlen > boltstore.MaxValue {
+			return lcfs.Errorf(op, lcfs.Corrupt, "a row has a key of %d bytes and a value of %d", klen, vlen)
+		}
+		if err := read(klen + int(vlen)); err != nil {
+			return err
+		}
+		key, val := row[:klen], row[klen:]
+		if bytes.Compare(key, last) <= 0 {
+			return lcfs.Errorf(op, lcfs.Corrupt, "rows are out of order")
+		}
+		last = append(last[:0], key...)
+		if err := checkImportedRow(key, val); errors.Is(err, lcfs.VersionMismatch) {
+			return err
+		} else if err != nil {
+			return lcfs.Errorf(op, lcfs.Corrupt, "a row of the table %q is malformed", key[0])
+		}
+		if err := put(key, val); err != nil {
+			return err
+		}
+	}
+}
+
+// checkImportedRow refuses a value at which mustParse would panic.
+func checkImportedRow(key, val []byte) error {
+	if prefix := len(oldRowKey(0, nil)); table(key[0]) == tOldRow && len(key) > prefix && !isAbsentRow(val) {
+		key = key[prefix:]
+	}
+	if check := valueChecks[key[0]]; check != nil {
+		return check(val)
+	}
+	return nil
+}
+
+func checkWith[T any](parse func([]byte) (T, error)) func([]byte) error {
+	return func(val []byte) error {
+		_, err := parse(val)
+		return err
+	}
+}
+
+// valueChecks has the tables whose values are records.
+var valueChecks = [256]func([]byte) error{
+	meta.Inodes:     checkWith(meta.ParseInode),
+	meta.Dentries:   checkWith(meta.ParseDentry),
+	meta.Extents:    checkWith(meta.ParseExtent),
+	meta.Windows:    checkWith(meta.ParseWindow),
+	meta.Xattrs:     checkWith(meta.ParseXattr),
+	tTotals:         checkWith(parseTotals),
+	tCluster:        checkWith(parseRecord[Cluster]),
+	tOrphan:         checkWith(parseRecord[Orphan]),
+	tKeyring:        checkWith(parseRecord[Keyring]),
+	tChunk:          checkWith(parseRecord[Chunk]),
+	tErase:          checkWith(parseRecord[EraseOrder]),
+	tServer:         checkWith(parseRecord[Server]),
+	tTransition:     checkWith(parseRecord[ServerTransition]),
+	tSession:        checkWith(parseRecord[Session]),
+	tEnded:          checkWith(parseRecord[number]),
+	tSleep:          checkWith(parseRecord[PutSleepNote]),
+	tLastMount:      checkWith(parseRecord[LastMount]),
+	tResult:         checkWith(parseRecord[recordedResult]),
+	tToken:          checkWith(parseRecord[Token]),
+	tClusterVersion: checkWith(parseRecord[RaiseClusterVersion]),
+	tBegan:          checkWith(parseRecord[number]),
+	tRangeSum:       checkWith(parseRecord[HeldRange]),
+	tSnapshot:       checkWith(parseRecord[Snapshot]),
+	tOmission:       checkWith(parseRecord[omission]),
+	tFormer:         checkWith(parseRecord[formerProjectRow]),
+	tSchedule:       checkWith(parseRecord[Schedule]),
+	tBackup:         checkWith(parseRecord[Backup]),
+	tProject:        checkWith(parseRecord[Project]),
+	tReservation:    checkWith(parseRecord[Reservation]),
+	tStake:          checkWith(parseRecord[stake]),
+	tKeptFile:       checkWith(parseRecord[keptFile]),
+	tLeftBehind:     checkWith(parseRecord[formerProjectRow]),
+	tRuleChange:     checkWith(parseRecord[ruleChange]),
+	tRuleLevels:     checkWith(parseRecord[Levels]),
+	tEvent:          checkWith(parseRecord[Event]),
+	tLastEvent:      checkWith(parseRecord[number]),
+	tSample:         checkWith(parseRecord[Sample]),
+	tTold:           checkWith(parseRecord[LastReport]),
+	tOption:         checkWith(parseRecord[SetOption]),
+}
+
+// optionsOfCluster has the prefixes of the options that describe a cluster's machines, tokens and
+// destinations. The other options are settings.
+var optionsOfCluster = []string{"host ", "pair/", "client/", "key/", "seat/", "uses/", "offsite/"}
+
+// MoveToCluster makes an imported state that of a new cluster, which has no servers and so no
+// replicas. The old servers' names become free, because the new authority has given none of them
+// out. Call BeginIncarnation first. Like Load, MoveToCluster bypasses the log.
+func (m *Machine) MoveToCluster(ctx context.Context, cid lcfs.ClusterID, secrets []byte) error {
+	now := time.Now().UnixNano()
+	m.Load(now, func(l *Loader) {
+		l.t.deleteWithPrefix(tableKey(tBackup))
+		for _, s := range readAllRows(&l.t.reader, tableKey(tServer), parseRecord[Server]) {
+			s.State = ServerLeft
+			l.Do(&PutServer{Server: s}) // refuses only a server that has left before
+		}
+	})
+	for more := true; more; {
+		m.Load(now, func(l *Loader) { more = l.Do(&Sweep{}).More })
+		m.writing.Lock()
+		err := m.writeFrozen() // Load would wait for ever for a full disk
+		m.writing.Unlock()
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	m.Load(now, func(l *Loader) {
+		c, _ := l.t.cluster()
+		c.CID, c.Secrets, c.Settings.MinReplicas = cid, secrets, 1
+		l.t.putRecord(tableKey(tCluster), &c)
+		for _, t := range []table{tServer, tTold, tSample} {
+			l.t.deleteWithPrefix(tableKey(t))
+		}
+		for _, prefix := range optionsOfCluster {
+			l.t.deleteWithPrefix(tableKey(tOption, []byte(prefix)))
+		}
+	})
+	return nil
+}
+
+// FreezeSnapshots turns the schedule off, and makes the scheduled snapshots manual ones, which the
+// leader keeps even on full disks. Like Load, FreezeSnapshots bypasses the log.
+func (m *Machine) FreezeSnapshots() {
+	m.Load(time.Now().UnixNano(), func(l *Loader) {
+		v := &View{&l.t.reader}
+		l.Do(&SetSchedule{Schedule: Schedule{Dir: v.Schedule().Dir}})
+		for _, s := range v.Snapshots() {
+			s.Scheduled = false
+			l.t.putSnapshot(&s)
+		}
+	})
+}
+
+func (w *writer) deleteWithPrefix(prefix []byte) { w.delAll(w.keysWithPrefix(prefix, math.MaxInt)) }
