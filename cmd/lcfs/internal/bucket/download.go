@@ -43,7 +43,7 @@ func (d *download) connect() error {
 	}
 	switch {
 	case answerIn(err).Code == "InvalidRequest" && mentions(answerIn(err), "encryption"):
-		// Ransomware overwrites objects with SSE-C. This Kind makes the caller try earlier versions.
+		// Ransomware overwrites objects with SSE-C. Corrupt makes the caller try earlier versions.
 		return lcfs.Errorf(op, lcfs.Corrupt, "another program has encrypted %s with its own key", d.name).
 			WithRemedy("replace the credentials, and run 'lcfs offsite check'")
 	case err != nil:

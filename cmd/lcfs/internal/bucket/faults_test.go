@@ -39,7 +39,8 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func withScript(t *testing.T, answer script, test func(*testing.T, *bucket)) {
 	synctest.Test(t, func(t *testing.T) {
 		var n atomic.Int32
-		l, server := make(pipeListener), http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		l := make(pipeListener)
+		server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 			answer(int(n.Add(1)), w, q)
 		})}
 		go server.Serve(l)
@@ -78,7 +79,8 @@ func wantError(t *testing.T, err error, kind lcfs.Kind, words string) {
 }
 
 func (b *bucket) putText(name, text string, lockUntil time.Time) error {
-	return b.Put(context.Background(), name, io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), lockUntil)
+	body := io.NewSectionReader(strings.NewReader(text), 0, int64(len(text)))
+	return b.Put(context.Background(), name, body, lockUntil)
 }
 
 func (b *bucket) getText(name, version string, off, length int64) (string, error) {

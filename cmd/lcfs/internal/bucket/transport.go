@@ -66,7 +66,7 @@ func (c *watchedConn) Write(p []byte) (int, error) {
 
 func (t *transport) RoundTrip(q *http.Request) (r *http.Response, err error) {
 	if q.ContentLength >= largeBody {
-		// A server that refuses in the middle of a body resets the connection, which loses its reason.
+		// A refusal in the middle of a body resets the connection, and so loses its reason.
 		q = q.Clone(q.Context())
 		q.Header.Set("Expect", "100-continue")
 	}
@@ -96,7 +96,7 @@ func (t *transport) send(q *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	// minio-go would take a web server's 404 for a missing object, and its page for an empty listing.
+	// minio-go takes a web server's 404 for a missing object, and its page for an empty listing.
 	needsXML := q.Method == http.MethodGet && r.StatusCode <= http.StatusNotFound
 	if len(document) == maxDocument || needsXML && !isXML(document) {
 		return nil, errNotS3

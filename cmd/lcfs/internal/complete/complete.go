@@ -112,7 +112,8 @@ func limitToFirst(f cobra.CompletionFunc) cobra.CompletionFunc {
 
 // completeDestination offers the saved names, or directories if no name fits.
 func completeDestination(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-	names := slices.DeleteFunc(destination.ListNames(), func(name string) bool { return !strings.HasPrefix(name, begun) })
+	names := slices.DeleteFunc(destination.ListNames(),
+		func(name string) bool { return !strings.HasPrefix(name, begun) })
 	if len(names) == 0 {
 		return cli.CompleteDir(cmd, args, begun)
 	}

@@ -79,7 +79,7 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 	if err := cmp.Or(settings.MakeAbsolute(&j.DataDir), a.claimDestination(ctx, j)); err != nil {
 		return err
 	}
-	// The masters come first: they report a schedule that no machine has saved, but not the reverse.
+	// The masters come first: they report a schedule that no machine has saved, not the reverse.
 	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Adds: true}); err != nil {
 		return err
 	}

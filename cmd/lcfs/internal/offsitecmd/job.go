@@ -137,7 +137,7 @@ func (j *job) prepareDirectory(ctx context.Context, create bool) error {
 	return nil
 }
 
-// warnOfSameDisk warns of a directory on the master's filesystem, which is often a bare mount point.
+// warnOfSameDisk warns of a directory on the master's filesystem: it may be a bare mount point.
 func (o *options) warnOfSameDisk(j *job) {
 	var here, there syscall.Stat_t
 	if !o.asJSON && syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil &&
