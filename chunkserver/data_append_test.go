@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/merkle"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
 )
 
@@ -81,4 +84,25 @@ func TestServersWithoutRoots(t *testing.T) {
 	if welcomes != 2 {
 		t.Errorf("%d servers had no features", welcomes)
 	}
+}
+
+// TestOnlyRefillReplaces: a mount's capability destroys no replica, whatever its epoch is.
+func TestOnlyRefillReplaces(t *testing.T) {
+	c := newCluster(t, 1)
+	w, s := c.openForWriting(), c.servers[0]
+	h, err := seal.ParseHeader(w.row.Header)
+	check(t, err)
+	later := &chain{s: s, frame: wire.Frame{Chunk: h.Chunk}, allowed: c.capability(h, s.id)}
+	later.allowed.Epoch++
+	if _, err := later.createReplica(merkle.BLAKE3); !errors.Is(err, lcfs.Exist) {
+		t.Errorf("without OpReplace: %v", err)
+	}
+	later.allowed.Ops |= pki.OpReplace
+	s.copying.Store(w.row.Id, true)
+	if _, err := later.createReplica(merkle.BLAKE3); !errors.Is(err, lcfs.Busy) {
+		t.Errorf("during a copy: %v", err)
+	}
+	s.copying.Delete(w.row.Id)
+	_, err = later.createReplica(merkle.BLAKE3)
+	check(t, err)
 }

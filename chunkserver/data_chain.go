@@ -109,12 +109,27 @@ func (c *chain) open(payload []byte) error {
 	if h.Hops = h.Hops[1:]; len(h.Hops) > 0 {
 		opening.Go(func() { c.next, nextErr = c.s.peers.Forward(c.ctx, c.frame.Chunk, c.frame.Salt, h) })
 	}
-	c.replica, err = c.s.store.Create(*header, c.allowed.Epoch, merkle.Algo(h.Tree))
+	c.replica, err = c.createReplica(merkle.Algo(h.Tree))
 	opening.Wait()
 	if err != nil {
 		return err
 	}
 	return nextErr
+}
+
+// createReplica creates the replica that the capability names. The replica of a refill replaces an
+// earlier one. Kinds: Busy while a copy of the chunk runs; those of store.Create.
+func (c *chain) createReplica(tree merkle.Algo) (*store.Replica, error) {
+	if id := c.frame.Chunk; c.allowed.Ops&pki.OpReplace != 0 {
+		if _, busy := c.s.copying.LoadOrStore(uint64(id), true); busy {
+			return nil, &lcfs.Error{Op: "open", Kind: lcfs.Busy, Chunk: id}
+		}
+		defer c.s.copying.Delete(uint64(id))
+		if err := c.s.store.DiscardEarlier(id, c.allowed.Header, c.allowed.Epoch, uint32(c.allowed.MaxLen)); err != nil {
+			return nil, err
+		}
+	}
+	return c.s.store.Create(c.allowed.Header, c.allowed.Epoch, tree)
 }
 
 // sendHeartbeats tells the peer that this server is alive, and reports a failed next server or a

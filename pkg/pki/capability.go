@@ -19,10 +19,11 @@ type Ops uint8
 
 // The operations.
 const (
-	OpRead   Ops = 1 << iota // bytes, leaves and root
-	OpAppend                 // open the chunk and append to it
-	OpSync                   // sync it and give a receipt
-	OpCopy                   // read it as a chunkserver that makes a new replica
+	OpRead    Ops = 1 << iota // bytes, leaves and root
+	OpAppend                  // open the chunk and append to it
+	OpSync                    // sync it and give a receipt
+	OpCopy                    // read it as a chunkserver that makes a new replica
+	OpReplace                 // with OpAppend: discard a replica of an earlier epoch first
 )
 
 // ChunkHeader is the first 64 bytes of a chunk's file (docs/internals/FORMATS.md, "Chunk and

@@ -10846,6 +10846,329 @@ func (x *ReplaceAuthorityProgress) GetDone() bool {
 	return false
 }
 
+type LostChunksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostChunksRequest) Reset() {
+	*x = LostChunksRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostChunksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostChunksRequest) ProtoMessage() {}
+
+func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
+func (*LostChunksRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+}
+
+func (x *LostChunksRequest) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type LostChunksReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chunks        []*LostChunk           `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`    // may be empty before the end
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`       // `after` of the next request; 0 at the end
+	Mending       bool                   `protobuf:"varint,3,opt,name=mending,proto3" json:"mending,omitempty"` // repair may yet bring some lost chunks back by itself
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostChunksReply) Reset() {
+	*x = LostChunksReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostChunksReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostChunksReply) ProtoMessage() {}
+
+func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
+func (*LostChunksReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+}
+
+func (x *LostChunksReply) GetChunks() []*LostChunk {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+func (x *LostChunksReply) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *LostChunksReply) GetMending() bool {
+	if x != nil {
+		return x.Mending
+	}
+	return false
+}
+
+// LostChunk is a chunk that a file or a snapshot needs, and that live servers do not give.
+type LostChunk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Length        uint32                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`
+	Root          []byte                 `protobuf:"bytes,3,opt,name=root,proto3" json:"root,omitempty"`
+	HasFiles      bool                   `protobuf:"varint,4,opt,name=has_files,json=hasFiles,proto3" json:"has_files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostChunk) Reset() {
+	*x = LostChunk{}
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostChunk) ProtoMessage() {}
+
+func (x *LostChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
+func (*LostChunk) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *LostChunk) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *LostChunk) GetLength() uint32 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *LostChunk) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *LostChunk) GetHasFiles() bool {
+	if x != nil {
+		return x.HasFiles
+	}
+	return false
+}
+
+type RefillRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chunk         uint64                 `protobuf:"varint,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
+	BytesLeft     uint64                 `protobuf:"varint,2,opt,name=bytes_left,json=bytesLeft,proto3" json:"bytes_left,omitempty"` // the length of all chunks that the caller has yet to refill
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefillRequest) Reset() {
+	*x = RefillRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefillRequest) ProtoMessage() {}
+
+func (x *RefillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
+func (*RefillRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *RefillRequest) GetChunk() uint64 {
+	if x != nil {
+		return x.Chunk
+	}
+	return 0
+}
+
+func (x *RefillRequest) GetBytesLeft() uint64 {
+	if x != nil {
+		return x.BytesLeft
+	}
+	return 0
+}
+
+// RefillProgress comes twice: with the replicas to write, and with `done` when they are good. A
+// chunk that is not lost gets only the second message.
+type RefillProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Row           *ChunkRow              `protobuf:"bytes,1,opt,name=row,proto3" json:"row,omitempty"`
+	Servers       *Servers               `protobuf:"bytes,2,opt,name=servers,proto3" json:"servers,omitempty"`
+	Done          bool                   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefillProgress) Reset() {
+	*x = RefillProgress{}
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefillProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefillProgress) ProtoMessage() {}
+
+func (x *RefillProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
+func (*RefillProgress) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *RefillProgress) GetRow() *ChunkRow {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+func (x *RefillProgress) GetServers() *Servers {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *RefillProgress) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+type ConfirmRefillReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmRefillReply) Reset() {
+	*x = ConfirmRefillReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmRefillReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmRefillReply) ProtoMessage() {}
+
+func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
+func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+}
+
 type ScrubRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -10854,7 +11177,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10866,7 +11189,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10879,7 +11202,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -10897,7 +11220,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10909,7 +11232,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10922,7 +11245,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -10981,7 +11304,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10993,7 +11316,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11006,7 +11329,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -11048,7 +11371,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11060,7 +11383,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11073,7 +11396,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -11110,7 +11433,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11122,7 +11445,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11135,7 +11458,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -11169,7 +11492,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11181,7 +11504,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11194,7 +11517,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -11225,7 +11548,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11237,7 +11560,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11250,7 +11573,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -11303,7 +11626,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11315,7 +11638,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11328,7 +11651,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -11346,7 +11669,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11358,7 +11681,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11371,7 +11694,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -12214,7 +12537,27 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x03old\x18\x02 \x01(\fR\x03old\"H\n" +
 	"\x18ReplaceAuthorityProgress\x12\x18\n" +
 	"\awithout\x18\x01 \x03(\tR\awithout\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"\x0e\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\")\n" +
+	"\x11LostChunksRequest\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"k\n" +
+	"\x0fLostChunksReply\x12*\n" +
+	"\x06chunks\x18\x01 \x03(\v2\x12.lcfs.v1.LostChunkR\x06chunks\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x18\n" +
+	"\amending\x18\x03 \x01(\bR\amending\"d\n" +
+	"\tLostChunk\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06length\x18\x02 \x01(\rR\x06length\x12\x12\n" +
+	"\x04root\x18\x03 \x01(\fR\x04root\x12\x1b\n" +
+	"\thas_files\x18\x04 \x01(\bR\bhasFiles\"D\n" +
+	"\rRefillRequest\x12\x14\n" +
+	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x1d\n" +
+	"\n" +
+	"bytes_left\x18\x02 \x01(\x04R\tbytesLeft\"u\n" +
+	"\x0eRefillProgress\x12#\n" +
+	"\x03row\x18\x01 \x01(\v2\x11.lcfs.v1.ChunkRowR\x03row\x12*\n" +
+	"\aservers\x18\x02 \x01(\v2\x10.lcfs.v1.ServersR\aservers\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\x14\n" +
+	"\x12ConfirmRefillReply\"\x0e\n" +
 	"\fScrubRequest\"\x9f\x01\n" +
 	"\rScrubProgress\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x12\n" +
@@ -12262,7 +12605,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x95\x11\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xe5\x12\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
@@ -12288,7 +12631,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tEndBackup\x12\x19.lcfs.v1.EndBackupRequest\x1a\x17.lcfs.v1.EndBackupReply\x128\n" +
 	"\x05Drain\x12\x15.lcfs.v1.DrainRequest\x1a\x16.lcfs.v1.DrainProgress0\x01\x126\n" +
 	"\x06Remove\x12\x16.lcfs.v1.RemoveRequest\x1a\x14.lcfs.v1.RemoveReply\x128\n" +
-	"\x05Scrub\x12\x15.lcfs.v1.ScrubRequest\x1a\x16.lcfs.v1.ScrubProgress0\x01\x12Y\n" +
+	"\x05Scrub\x12\x15.lcfs.v1.ScrubRequest\x1a\x16.lcfs.v1.ScrubProgress0\x01\x12F\n" +
+	"\x0eListLostChunks\x12\x1a.lcfs.v1.LostChunksRequest\x1a\x18.lcfs.v1.LostChunksReply\x12@\n" +
+	"\vRefillChunk\x12\x16.lcfs.v1.RefillRequest\x1a\x17.lcfs.v1.RefillProgress0\x01\x12D\n" +
+	"\rConfirmRefill\x12\x16.lcfs.v1.RefillRequest\x1a\x1b.lcfs.v1.ConfirmRefillReply\x12Y\n" +
 	"\x10ReplaceAuthority\x12 .lcfs.v1.ReplaceAuthorityRequest\x1a!.lcfs.v1.ReplaceAuthorityProgress0\x01\x12K\n" +
 	"\rListSnapshots\x12\x1d.lcfs.v1.ListSnapshotsRequest\x1a\x1b.lcfs.v1.ListSnapshotsReply\x12H\n" +
 	"\fTakeSnapshot\x12\x1c.lcfs.v1.TakeSnapshotRequest\x1a\x1a.lcfs.v1.TakeSnapshotReply\x12N\n" +
@@ -12313,7 +12659,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 170)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -12467,19 +12813,25 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*RemoveReply)(nil),              // 149: lcfs.v1.RemoveReply
 	(*ReplaceAuthorityRequest)(nil),  // 150: lcfs.v1.ReplaceAuthorityRequest
 	(*ReplaceAuthorityProgress)(nil), // 151: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 152: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 153: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 154: lcfs.v1.Tally
-	(*Operations)(nil),               // 155: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 156: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 157: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 158: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 159: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 160: lcfs.v1.DashboardReply
-	nil,                              // 161: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 162: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 163: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 164: lcfs.v1.SetReply.ValuesEntry
+	(*LostChunksRequest)(nil),        // 152: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 153: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 154: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 155: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 156: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 157: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 158: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 159: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 160: lcfs.v1.Tally
+	(*Operations)(nil),               // 161: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 162: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 163: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 164: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 165: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 166: lcfs.v1.DashboardReply
+	nil,                              // 167: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 168: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 169: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 170: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -12530,7 +12882,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	73,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	67,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	154, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	160, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -12595,9 +12947,9 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	26,  // 110: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 111: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	61,  // 112: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	161, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	167, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	63,  // 114: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	162, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	168, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	106, // 116: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	24,  // 117: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 118: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
@@ -12606,89 +12958,98 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	132, // 121: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
 	135, // 122: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
 	135, // 123: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	163, // 124: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	164, // 125: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	155, // 126: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	158, // 127: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 128: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 129: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 130: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 131: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 132: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	124, // 133: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	126, // 134: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	128, // 135: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	128, // 136: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	130, // 137: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	133, // 138: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	133, // 139: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	133, // 140: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	136, // 141: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	112, // 142: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	114, // 143: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	116, // 144: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	118, // 145: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	120, // 146: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	122, // 147: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	138, // 148: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	140, // 149: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	142, // 150: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	144, // 151: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	146, // 152: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	148, // 153: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	152, // 154: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	150, // 155: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 156: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 157: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 158: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 159: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	159, // 160: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 161: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	108, // 162: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	110, // 163: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	156, // 164: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 165: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 166: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 167: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 168: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 169: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	125, // 170: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	127, // 171: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	129, // 172: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	129, // 173: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	131, // 174: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	134, // 175: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	134, // 176: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	134, // 177: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	137, // 178: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	113, // 179: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	115, // 180: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	117, // 181: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	119, // 182: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	121, // 183: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	123, // 184: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	139, // 185: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	141, // 186: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	143, // 187: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	145, // 188: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	147, // 189: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	149, // 190: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	153, // 191: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	151, // 192: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 193: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 194: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 195: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 196: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	160, // 197: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	107, // 198: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	109, // 199: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	111, // 200: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	157, // 201: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	165, // [165:202] is the sub-list for method output_type
-	128, // [128:165] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	169, // 124: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	170, // 125: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	154, // 126: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 127: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 128: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	161, // 129: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	164, // 130: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 131: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 132: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 133: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 134: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	77,  // 135: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	124, // 136: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	126, // 137: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	128, // 138: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	128, // 139: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	130, // 140: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	133, // 141: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	133, // 142: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	133, // 143: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	136, // 144: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	112, // 145: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	114, // 146: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	116, // 147: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	118, // 148: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	120, // 149: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	122, // 150: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	138, // 151: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	140, // 152: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	142, // 153: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	144, // 154: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	146, // 155: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	148, // 156: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	158, // 157: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	152, // 158: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	155, // 159: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	155, // 160: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	150, // 161: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	97,  // 162: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	99,  // 163: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	101, // 164: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	103, // 165: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	165, // 166: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	105, // 167: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	108, // 168: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	110, // 169: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	162, // 170: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 171: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 172: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 173: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 174: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	87,  // 175: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	125, // 176: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	127, // 177: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	129, // 178: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	129, // 179: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	131, // 180: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	134, // 181: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	134, // 182: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	134, // 183: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	137, // 184: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	113, // 185: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	115, // 186: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	117, // 187: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	119, // 188: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	121, // 189: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	123, // 190: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	139, // 191: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	141, // 192: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	143, // 193: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	145, // 194: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	147, // 195: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	149, // 196: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	159, // 197: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	153, // 198: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	156, // 199: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	157, // 200: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	151, // 201: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	98,  // 202: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	100, // 203: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	102, // 204: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	104, // 205: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	166, // 206: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	107, // 207: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	109, // 208: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	111, // 209: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	163, // 210: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	171, // [171:211] is the sub-list for method output_type
+	131, // [131:171] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -12785,7 +13146,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   164,
+			NumMessages:   170,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -427,6 +427,9 @@ const (
 	Admin_Drain_FullMethodName             = "/lcfs.v1.Admin/Drain"
 	Admin_Remove_FullMethodName            = "/lcfs.v1.Admin/Remove"
 	Admin_Scrub_FullMethodName             = "/lcfs.v1.Admin/Scrub"
+	Admin_ListLostChunks_FullMethodName    = "/lcfs.v1.Admin/ListLostChunks"
+	Admin_RefillChunk_FullMethodName       = "/lcfs.v1.Admin/RefillChunk"
+	Admin_ConfirmRefill_FullMethodName     = "/lcfs.v1.Admin/ConfirmRefill"
 	Admin_ReplaceAuthority_FullMethodName  = "/lcfs.v1.Admin/ReplaceAuthority"
 	Admin_ListSnapshots_FullMethodName     = "/lcfs.v1.Admin/ListSnapshots"
 	Admin_TakeSnapshot_FullMethodName      = "/lcfs.v1.Admin/TakeSnapshot"
@@ -471,6 +474,10 @@ type AdminClient interface {
 	// removes a server without draining, or shuts a client out
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveReply, error)
 	Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScrubProgress], error)
+	// The next three calls serve 'lcfs offsite fetch'.
+	ListLostChunks(ctx context.Context, in *LostChunksRequest, opts ...grpc.CallOption) (*LostChunksReply, error)
+	RefillChunk(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RefillProgress], error)
+	ConfirmRefill(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (*ConfirmRefillReply, error)
 	// ReplaceAuthority replaces the cluster's certificate authority.
 	ReplaceAuthority(ctx context.Context, in *ReplaceAuthorityRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceAuthorityProgress], error)
 	ListSnapshots(ctx context.Context, in *ListSnapshotsRequest, opts ...grpc.CallOption) (*ListSnapshotsReply, error)
@@ -757,9 +764,48 @@ func (c *adminClient) Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_ScrubClient = grpc.ServerStreamingClient[ScrubProgress]
 
+func (c *adminClient) ListLostChunks(ctx context.Context, in *LostChunksRequest, opts ...grpc.CallOption) (*LostChunksReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LostChunksReply)
+	err := c.cc.Invoke(ctx, Admin_ListLostChunks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) RefillChunk(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RefillProgress], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[5], Admin_RefillChunk_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RefillRequest, RefillProgress]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_RefillChunkClient = grpc.ServerStreamingClient[RefillProgress]
+
+func (c *adminClient) ConfirmRefill(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (*ConfirmRefillReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmRefillReply)
+	err := c.cc.Invoke(ctx, Admin_ConfirmRefill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) ReplaceAuthority(ctx context.Context, in *ReplaceAuthorityRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceAuthorityProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[5], Admin_ReplaceAuthority_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[6], Admin_ReplaceAuthority_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -898,6 +944,10 @@ type AdminServer interface {
 	// removes a server without draining, or shuts a client out
 	Remove(context.Context, *RemoveRequest) (*RemoveReply, error)
 	Scrub(*ScrubRequest, grpc.ServerStreamingServer[ScrubProgress]) error
+	// The next three calls serve 'lcfs offsite fetch'.
+	ListLostChunks(context.Context, *LostChunksRequest) (*LostChunksReply, error)
+	RefillChunk(*RefillRequest, grpc.ServerStreamingServer[RefillProgress]) error
+	ConfirmRefill(context.Context, *RefillRequest) (*ConfirmRefillReply, error)
 	// ReplaceAuthority replaces the cluster's certificate authority.
 	ReplaceAuthority(*ReplaceAuthorityRequest, grpc.ServerStreamingServer[ReplaceAuthorityProgress]) error
 	ListSnapshots(context.Context, *ListSnapshotsRequest) (*ListSnapshotsReply, error)
@@ -984,6 +1034,15 @@ func (UnimplementedAdminServer) Remove(context.Context, *RemoveRequest) (*Remove
 }
 func (UnimplementedAdminServer) Scrub(*ScrubRequest, grpc.ServerStreamingServer[ScrubProgress]) error {
 	return status.Error(codes.Unimplemented, "method Scrub not implemented")
+}
+func (UnimplementedAdminServer) ListLostChunks(context.Context, *LostChunksRequest) (*LostChunksReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListLostChunks not implemented")
+}
+func (UnimplementedAdminServer) RefillChunk(*RefillRequest, grpc.ServerStreamingServer[RefillProgress]) error {
+	return status.Error(codes.Unimplemented, "method RefillChunk not implemented")
+}
+func (UnimplementedAdminServer) ConfirmRefill(context.Context, *RefillRequest) (*ConfirmRefillReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmRefill not implemented")
 }
 func (UnimplementedAdminServer) ReplaceAuthority(*ReplaceAuthorityRequest, grpc.ServerStreamingServer[ReplaceAuthorityProgress]) error {
 	return status.Error(codes.Unimplemented, "method ReplaceAuthority not implemented")
@@ -1397,6 +1456,53 @@ func _Admin_Scrub_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_ScrubServer = grpc.ServerStreamingServer[ScrubProgress]
 
+func _Admin_ListLostChunks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LostChunksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListLostChunks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListLostChunks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListLostChunks(ctx, req.(*LostChunksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_RefillChunk_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RefillRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).RefillChunk(m, &grpc.GenericServerStream[RefillRequest, RefillProgress]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_RefillChunkServer = grpc.ServerStreamingServer[RefillProgress]
+
+func _Admin_ConfirmRefill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RefillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ConfirmRefill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ConfirmRefill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ConfirmRefill(ctx, req.(*RefillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_ReplaceAuthority_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReplaceAuthorityRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1646,6 +1752,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_Remove_Handler,
 		},
 		{
+			MethodName: "ListLostChunks",
+			Handler:    _Admin_ListLostChunks_Handler,
+		},
+		{
+			MethodName: "ConfirmRefill",
+			Handler:    _Admin_ConfirmRefill_Handler,
+		},
+		{
 			MethodName: "ListSnapshots",
 			Handler:    _Admin_ListSnapshots_Handler,
 		},
@@ -1706,6 +1820,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Scrub",
 			Handler:       _Admin_Scrub_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "RefillChunk",
+			Handler:       _Admin_RefillChunk_Handler,
 			ServerStreams: true,
 		},
 		{

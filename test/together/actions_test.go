@@ -57,6 +57,10 @@ var actions = []action{
 	{"fetch an automatic backup", 1, true, (*rig).fetchBackup},
 	{"await compaction", 1, true, (*rig).awaitCompaction},
 	{"restore the masters", 1, false, (*rig).restoreMasters},
+
+	{"send an offsite copy", 3, false, (*rig).sendCopy},
+	{"restore an offsite copy", 1, false, (*rig).restoreCopy},
+	{"lose too many disks", 1, true, (*rig).loseDisks},
 }
 
 // planActions returns the actions of one seed, in a random order.

@@ -10,7 +10,8 @@
 // Meanwhile an administrator takes the actions of one table in a random order (actions_test.go).
 // Every new feature adds its commands to that table. The administrator stays within the documented
 // limits: a chunk wants two replicas or more, and only one machine is away at a time. The actions
-// are in volume_test.go, servers_test.go, machine_test.go and restore_test.go.
+// are in volume_test.go, servers_test.go, machine_test.go and restore_test.go. Only an action of
+// offsite_test.go loses more, right after an offsite copy.
 //
 // The test checks four things:
 //

@@ -129,8 +129,8 @@ func (r *rig) checkSnapshot(mount, name string) {
 	}
 }
 
-// checkVolume reads all files and snapshots. The programs have to be settled.
-func (r *rig) checkVolume(mount string) {
+// checkFiles reads all files and snapshots. The programs have to be settled.
+func (r *rig) checkFiles(mount string) {
 	m := r.now()
 	for _, area := range areas {
 		r.Must(compareTree(mount, area, m.files))
@@ -138,6 +138,11 @@ func (r *rig) checkVolume(mount string) {
 	for name := range m.snapshots {
 		r.checkSnapshot(mount, name)
 	}
+}
+
+// checkVolume is checkFiles with further checks, for a mount that can write.
+func (r *rig) checkVolume(mount string) {
+	r.checkFiles(mount)
 	r.checkAllowance(mount)
 	if found, _ := filepath.Glob(mount + "/lost+found/*"); len(found) > 0 { // a valid pattern
 		r.Fatalf("lost+found has %v", found)

@@ -60,6 +60,26 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	return nil
 }
 
+// DiscardEarlier makes way for the Create of a closed chunk with this length: it moves a replica of
+// an earlier epoch to the trash. A replica with bytes that restored masters do not know goes into
+// quarantine instead. Kinds as for Erase.
+func (s *Store) DiscardEarlier(id lcfs.ChunkID, header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch,
+	length uint32) error {
+	r, _ := s.Get(id)
+	if r == nil || r.Epoch >= epoch {
+		return nil
+	}
+	if err := s.Hangs(id); err != nil {
+		return err
+	}
+	if r.Header != header && !r.isBareShard() || r.Length() > length && r.Epoch>>48 < epoch>>48 {
+		s.Quarantine(id, r.Epoch)
+	} else if err := s.discardReplica(r); err != nil {
+		return r.wrapError("replace", lcfs.KindOf(err), err)
+	}
+	return nil
+}
+
 // Quarantine takes a replica out of use, if it is here, and keeps its files for a person to
 // inspect.
 func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {

@@ -137,7 +137,18 @@ func (i *inventory) resolveDifferences(d *differences) {
 			return
 		}
 	}
+	all.mu.Lock()
+	i.c.settled = true
+	all.mu.Unlock()
 	i.c.rescueStrays()
+}
+
+// IsSettled reports whether the state has all that the server's inventory has shown, but for
+// strays.
+func (c *Stream) IsSettled() bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	return c.settled
 }
 
 // completeFromRedo has the server append the bytes of a chunk that only the masters have. The case

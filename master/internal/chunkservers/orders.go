@@ -156,7 +156,7 @@ func (c *Stream) Erase(e *state.EraseOrder) bool {
 // Copy orders the server to fill its COPYING replica from the replicas on live servers. A
 // shard waits while it would replace a stray (strays.go).
 func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) bool {
-	if to.Shard != erasure.Whole && c.hasStray(k.ID) {
+	if to.Shard != erasure.Whole && c.HasStray(k.ID) {
 		return true
 	}
 	return c.sendOrder(k.ID, order{epoch: to.Epoch, copies: true, size: uint32(k.Size(to.Shard))}, func() *wire.Order {

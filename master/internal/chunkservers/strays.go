@@ -30,7 +30,8 @@ func (h heldReplica) isStray(k *state.Chunk, server lcfs.ServerID) bool {
 		(h.length > k.Length || h.origin.isCompatibleWith(shardOrigin{k.Length, k.Root, h.origin.code}))
 }
 
-func (c *Stream) hasStray(id lcfs.ChunkID) bool {
+// HasStray reports whether the server has a stray of a chunk.
+func (c *Stream) HasStray(id lcfs.ChunkID) bool {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	_, has := c.strays[id]

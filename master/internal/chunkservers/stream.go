@@ -39,6 +39,7 @@ type Stream struct {
 	// the inventory is compared; earlier orders would change the replicas under comparison
 	compared  bool
 	marked    bool // the replicas that the inventory lacks are STALE in the state
+	settled   bool // see IsSettled
 	lastOrder uint64
 	orders    map[lcfs.ChunkID]*order      // at most one per chunk
 	strays    map[lcfs.ChunkID]heldReplica // see strays.go

@@ -120,7 +120,7 @@ func (v *converter) convertAll() bool {
 		if step.Full {
 			full.Store(true)
 		}
-		if o.paused || !due || v.faults.has(c.ID) {
+		if o.paused || !due || v.faults.has(c.ID) || v.m.Refiller.isClaimed(c.ID) {
 			return !o.paused
 		}
 		if began = true; v.idle.Swap(false) {

@@ -176,6 +176,7 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		d.tight, d.pinned, d.waiting = tight, 0, 0
 	}
 	var best []*state.Chunk
+	servers := m.recentSurvey()
 	d.live = lcfs.MaxChunkSize
 	pins, fits := m.readSnapshotPins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
 	var room int64
@@ -188,7 +189,7 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		for i := range page {
 			c := &page[i]
 			switch _, asked := but[c.ID]; {
-			case !isWorthCompacting(c, tight):
+			case !isWorthCompacting(c, tight), !servers.canRead(c):
 			case !pins.allowsCompaction(c, tight, room):
 				d.countPinnedGarbage(c, pins, fits(c))
 			case !asked && fits(c):

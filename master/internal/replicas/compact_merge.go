@@ -114,7 +114,7 @@ func (g *merger) chooseRule() bool {
 
 // fillBatch adds the small chunks of the next pages to the batch, until that is full.
 func (g *merger) fillBatch() {
-	m := g.c.m
+	m, now := g.c.m, g.c.m.recentSurvey()
 	for n := 0; n < noPages && !g.scan.isOver() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
@@ -122,7 +122,7 @@ func (g *merger) fillBatch() {
 		for i := range page {
 			c := &page[i]
 			if c.Rule() != g.rule || !isWorthMerging(c) || time.Now().Before(g.stuck[c.ID].until) ||
-				!m.isMergeable(c) {
+				!m.isMergeable(c) || !now.canRead(c) {
 				continue
 			}
 			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live

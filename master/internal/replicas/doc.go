@@ -10,6 +10,7 @@
 //   - repair.go copies chunks whose margin is too low. repair_backlog.go counts the pending repairs
 //     and why they wait; repair_copyrate.go measures the copy rate; repair_lost.go finds the
 //     snapshots that have bytes in lost chunks.
+//   - refill.go gives lost chunks new replicas, which 'lcfs offsite fetch' writes.
 //   - trim.go erases surplus replicas.
 //   - balance.go moves chunks from full servers to emptier ones, until their fill levels are close
 //     (balance_serverfill.go).
@@ -43,8 +44,8 @@
 //
 // Start launches the goroutines that trim, compact, rebalance, count, convert, end holds and search
 // snapshots until the term ends; each conversion under way has one more. The leader calls Reconcile
-// in a loop, from one goroutine. DrainServer and Scrub run in their callers' goroutines, and end
-// the goroutines that they start.
+// in a loop, from one goroutine. DrainServer, Scrub and Refill run in their callers' goroutines,
+// and end the goroutines that they start.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

@@ -51,6 +51,8 @@ type Config struct {
 
 // Manager places, repairs, moves and erases replicas, so that each chunk has the wanted margin.
 type Manager struct {
+	Refiller *Refiller
+
 	cfg     Config
 	term    *term.Term
 	log     *slog.Logger
@@ -96,6 +98,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m.balanced.Store(&Balance{Setting: Paces[0]})
 	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
 	m.holds, m.lostSearch = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}
+	m.Refiller = newRefiller(m)
 	return m
 }
 

@@ -201,7 +201,7 @@ func (m *Manager) Candidates() []placement.Server {
 		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID],
 			Used: usedFraction(s), Shards: s.Shards}
 		if s.Usage != nil { // nil until the server has reported its usage
-			c.Kept = promised[row.ID] + compactionReserve(s.Usage.Capacity)
+			c.Kept = promised[row.ID] + m.Refiller.reservedOn(row.ID) + compactionReserve(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept
 			if s := streams[row.ID]; s != nil && c.Free < (maxCopies+1)*lcfs.MaxChunkSize {
 				arriving := s.Arriving()

@@ -71,6 +71,7 @@ type shortage struct {
 	retry time.Time             // no new attempt before this time after a failure
 	tried map[lcfs.ServerID]int // how often a replica was placed on each server
 	grown int                   // how often a shard was to grow
+	lost  bool                  // the chunk could not be read when repair last met it
 }
 
 // countFailedCopies counts the attempts on servers whose replica is STALE again. A failed growth
@@ -175,10 +176,17 @@ func (r *repairer) isScanDue(n *state.Tally) bool {
 // replicas do not give it, although its servers have had time to report their replicas and mend
 // them from one another.
 func (r *repairer) examineChunk(c *state.Chunk) WaitReason {
-	why := r.startNeededCopies(c)
+	why := Source
+	if !r.m.Refiller.isClaimed(c.ID) {
+		why = r.startNeededCopies(c)
+	}
 	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() || c.Margin((*state.Replica).Has) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
+	}
+	if r.isBeyondMending(c) {
+		r.damaged[c.ID] = r.number
+		return Source
 	}
 	copying := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying && r.alive[p.Server]
@@ -222,7 +230,11 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 			r.short[c.ID] = w
 		}
 	}
-	w.met = r.number
+	lost := !r.canRead(c)
+	if w.lost && !lost {
+		w.retry = time.Time{} // the earlier copies had no source
+	}
+	w.met, w.lost = r.number, lost
 	if r.needsRedo(c) && (!r.retryFinalize(c) || r.m.term.Now().Sub(w.since) < RepairDelay) {
 		return Nothing
 	}

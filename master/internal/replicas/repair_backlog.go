@@ -39,6 +39,8 @@ type Backlog struct {
 	Gone map[lcfs.ServerID]bool
 
 	Fileless Fileless
+
+	unreadable uint64 // chunks that cannot be read, and do not wait for Compare
 }
 
 func newBacklog() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
@@ -56,6 +58,7 @@ func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 		return
 	}
 	if why != Compare && !r.canRead(c) {
+		b.unreadable++
 		_, damaged := r.damaged[c.ID]
 		b.Fileless.addIfFileless(c, damaged)
 	}

@@ -46,6 +46,27 @@ func (s *survey) canRead(c *state.Chunk) bool {
 	return c.Margin(func(p *state.Replica) bool { return p.Has() && s.alive[p.Server] }) >= 0
 }
 
+// isBeyondMending reports whether all live servers have told what they have of a chunk, and all its
+// replicas together would be too few even if they were intact.
+func (s *survey) isBeyondMending(c *state.Chunk) bool {
+	if s.unsettled != "" || c.Margin(func(p *state.Replica) bool { return p.State != state.ReplicaErasing }) >= 0 {
+		return false
+	}
+	for _, stream := range s.streams {
+		if stream.HasStray(c.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+// MayMendLostChunks reports whether repair has yet to try some chunks that cannot be read.
+func (m *Manager) MayMendLostChunks() (may bool) {
+	b := m.Backlog()
+	m.term.View(func(v *state.View) { may = v.Counters().Chunks[0] > b.unreadable })
+	return may || b.Waits[Compare] > 0
+}
+
 // lostChunkSearch finds the snapshots that have bytes in the chunks of Fileless.Kept.
 type lostChunkSearch struct {
 	m     *Manager

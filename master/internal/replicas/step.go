@@ -21,6 +21,8 @@ type survey struct {
 	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
 	leaving  lcfs.ServerID          // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
+	// a live chunkserver whose replicas may differ from the state, or ""
+	unsettled lcfs.ServerID
 }
 
 func (m *Manager) takeSurvey() survey {
@@ -36,6 +38,10 @@ func (m *Manager) takeSurvey() survey {
 		s.Coding, s.changing = v.Option(OptionCoding) == codingOn, v.RulesChanging()
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
+			if stream := s.streams[row.ID]; s.alive[row.ID] && row.Role == lcfs.RoleChunkserver &&
+				(stream == nil || !stream.IsSettled()) {
+				s.unsettled = row.ID
+			}
 			member := row.State == state.ServerAlive || row.State == state.ServerDead
 			if !member || row.Role != lcfs.RoleChunkserver || row.ID == s.leaving {
 				continue

@@ -68,12 +68,12 @@ func (d *diagnosis) checkLostSnapshotChunks(lost uint64) []status.Reason {
 	if lost == 0 {
 		return nil
 	}
-	what, remedy := "snapshots are", "wait a minute for their names"
+	what, remedy := "snapshots are", remedyForLostChunks+"; else wait a minute for their names"
 	if names := d.damagedSnapshots; len(names) > 0 {
 		if what = fmt.Sprintf("%d snapshots are", len(names)); len(names) == 1 {
 			what = fmt.Sprintf("the snapshot %s is", names[0])
 		}
-		remedy = "bring back the chunkservers and disks that have them, or run '" + replicas.CommandToDelete(names) + "'"
+		remedy = remedyForLostChunks + "; else run '" + replicas.CommandToDelete(names) + "'"
 	}
 	return []status.Reason{newReason("", status.Degraded,
 		fmt.Sprintf("%s damaged, but no present file: %s %s", what, units.Count(lost, "chunk"), d.chunkWording().lost), remedy)}

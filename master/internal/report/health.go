@@ -66,6 +66,9 @@ func newReason(server lcfs.ServerID, health, what, remedy string) status.Reason 
 	return status.Reason{Health: health, Server: server, What: what, Remedy: remedy}
 }
 
+const remedyForLostChunks = "bring back the chunkservers and disks that have them, " +
+	"or run 'lcfs offsite fetch DEST' if there is an offsite copy"
+
 func (d *diagnosis) checkChunks() (out []status.Reason) {
 	if d.awaitsFirstChunkserver() {
 		return nil
@@ -82,7 +85,7 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	lost -= min(lost, uint64(fileless.Held))
 	out = append(out, d.checkLostSnapshotChunks(min(lost, uint64(fileless.Kept)))...)
 	if lost -= min(lost, uint64(fileless.Kept)); lost > 0 {
-		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
+		add(status.Unavailable, remedyForLostChunks+"; 'lcfs verify MOUNTPOINT' names the files",
 			"%s %s", units.Count(lost, "chunk"), words.lost)
 	}
 	last, few := d.countUnderReplicated()

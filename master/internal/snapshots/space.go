@@ -28,6 +28,8 @@ type Room interface {
 	LowOnSpace() bool
 	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
+	// Refilling reports whether lost chunks are coming back. They take more room at first.
+	Refilling() bool
 	// Pinned returns the bytes of garbage in chunks that scheduled snapshots keep from compaction.
 	Pinned() int64
 }
@@ -82,7 +84,7 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 // that only snapshots hold take space.
 func (m *Manager) makeRoom(now time.Time) error {
 	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
-	if !refused && !full && !m.Room.LowOnSpace() {
+	if !refused && !full && (!m.Room.LowOnSpace() || m.Room.Refilling()) {
 		m.short = time.Time{}
 		return nil
 	}

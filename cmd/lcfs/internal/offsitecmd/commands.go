@@ -18,7 +18,7 @@ and each run sends only the changes. With the recovery copy of the key, 'lcfs re
 
 DEST is s3://HOST/BUCKET/PREFIX, a directory, or the name of a saved destination. A bucket's credentials come from its saved
 settings, from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the terminal. See docs/reference/offsite.md.`
-	cmd.AddCommand(addCommand(), removeCommand(), runCommand(), listCommand(), checkCommand())
+	cmd.AddCommand(addCommand(), removeCommand(), runCommand(), listCommand(), checkCommand(), fetchCommand())
 	return []*cobra.Command{cmd}
 }
 

@@ -1,0 +1,258 @@
+package offsitecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/offsite"
+	"lcfs/internal/wait"
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	fetchAtOnce    = 4               // chunks, each in memory
+	maxFetchPasses = 5               // a further pass takes the chunks that were lost during the last one
+	fetchPatience  = 2 * time.Minute // without any progress; longer than the leader waits for room
+	mendPatience   = time.Minute     // for repair, with chunks that the destination cannot give
+
+	firstFetchPause, lastFetchPause = 20 * time.Millisecond, time.Second
+)
+
+// fetcher refills a cluster's lost chunks from a destination: see docs/internals/CHUNKS.md.
+type fetcher struct {
+	admin wire.AdminClient
+	data  *client.Data
+	from  offsite.Destination
+	began time.Time
+
+	mu            sync.Mutex
+	chunks, bytes uint64               // fetched
+	left          uint64               // bytes
+	unfetchable   map[uint64]lcfs.Kind // by chunk: the error of its object
+	advanced      time.Time            // when a call last succeeded
+	obstacle      error                // of a call that has failed since
+}
+
+func newFetcher(admin wire.AdminClient, data *client.Data, from offsite.Destination) *fetcher {
+	return &fetcher{admin: admin, data: data, from: from, began: time.Now(), unfetchable: map[uint64]lcfs.Kind{}}
+}
+
+func objectOf(c *wire.LostChunk) offsite.Ref {
+	r := offsite.Ref{Length: c.Length}
+	copy(r.Root[:], c.Root)
+	return r
+}
+
+func (f *fetcher) describeProgress() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	total := f.bytes + f.left
+	line := fmt.Sprintf("%3d%%  %s of %s", 100*f.bytes/max(total, 1), cli.Size(f.bytes), cli.Size(total))
+	if f.obstacle != nil {
+		return line + ", waiting: " + cli.EscapeMessage(cli.Reason(f.obstacle))
+	}
+	return line + cli.DescribeTimeLeft(time.Since(f.began), f.bytes, total)
+}
+
+// fetchAll works until the leader lists no lost chunk that the destination can give.
+func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
+	for passes, passed := 0, time.Now(); ; {
+		result, left := &fetchResult{Examples: []fetchExample{}}, uint64(0)
+		mending, err := f.listLost(ctx, func(c *wire.LostChunk) {
+			if kind := f.whyUnfetchable(c); kind != 0 {
+				result.addLost(c, kind)
+			} else {
+				left += uint64(c.Length)
+			}
+		})
+		f.mu.Lock()
+		result.FetchedChunks, result.FetchedBytes, f.left = f.chunks, f.bytes, left
+		f.mu.Unlock()
+		switch {
+		case err != nil:
+		case left > 0 && passes == maxFetchPasses:
+			err = lcfs.Errorf(whatFetch, lcfs.Unavailable, "the cluster keeps losing chunks").WithRemedy(remedyForRefill)
+		case left > 0:
+			err = f.runPass(ctx)
+			passes, passed = passes+1, time.Now()
+		case result.LostBytes > 0 && mending && time.Since(passed) < mendPatience:
+			err = wait.Sleep(ctx, lastFetchPause)
+		default:
+			return result, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// listLost calls visit for each lost chunk. It reports whether repair may yet bring some back.
+func (f *fetcher) listLost(ctx context.Context, visit func(*wire.LostChunk)) (mending bool, err error) {
+	for q := (&wire.LostChunksRequest{}); ; {
+		var page *wire.LostChunksReply
+		err := f.retry(ctx, func() (err error) {
+			ctx, cancel := cli.WithPatience(ctx)
+			defer cancel()
+			page, err = f.admin.ListLostChunks(ctx, q)
+			return wire.FromStatus(err)
+		})
+		if err != nil {
+			return false, err
+		}
+		for _, c := range page.Chunks {
+			visit(c)
+		}
+		if q.After = page.Next; page.Next == 0 {
+			return page.Mending, nil
+		}
+	}
+}
+
+// whyUnfetchable returns 0 unless the destination has failed to give a chunk.
+func (f *fetcher) whyUnfetchable(c *wire.LostChunk) lcfs.Kind {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.unfetchable[c.Id]
+}
+
+// runPass fetches the lost chunks of present files, and then those of snapshots.
+func (f *fetcher) runPass(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	queue := make(chan *wire.LostChunk)
+	for range fetchAtOnce {
+		group.Go(func() error {
+			buffer := make([]byte, 0, offsite.MaxObjectSize)
+			for c := range queue {
+				if err := f.fetchChunk(ctx, c, buffer); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	enqueue := func(hasFiles bool) error {
+		_, err := f.listLost(ctx, func(c *wire.LostChunk) {
+			if c.HasFiles == hasFiles && f.whyUnfetchable(c) == 0 {
+				select {
+				case queue <- c:
+				case <-ctx.Done():
+				}
+			}
+		})
+		return err
+	}
+	group.Go(func() error {
+		defer close(queue)
+		if err := enqueue(true); err != nil {
+			return err
+		}
+		return enqueue(false)
+	})
+	return group.Wait()
+}
+
+// fetchChunk brings one chunk back, or notes that the destination cannot give it.
+func (f *fetcher) fetchChunk(ctx context.Context, c *wire.LostChunk, buffer []byte) error {
+	content, err := offsite.ReadObject(ctx, f.from, objectOf(c), buffer)
+	kind := lcfs.KindOf(err)
+	isBadObject := kind == lcfs.NotFound || kind == lcfs.Corrupt || kind == lcfs.IO
+	if err == nil {
+		err = f.retry(ctx, func() error { return f.refillChunk(ctx, c, content) })
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case isBadObject:
+		f.unfetchable[c.Id] = kind
+	case err != nil:
+		return err
+	default:
+		f.chunks, f.bytes = f.chunks+1, f.bytes+uint64(c.Length)
+	}
+	f.left -= min(f.left, uint64(c.Length))
+	return nil
+}
+
+// refillChunk makes one attempt to give a chunk good replicas.
+func (f *fetcher) refillChunk(ctx context.Context, c *wire.LostChunk, content []byte) error {
+	ctx, cancel := context.WithCancel(ctx) // the leader releases the chunk when the call ends
+	defer cancel()
+	f.mu.Lock()
+	q := &wire.RefillRequest{Chunk: c.Id, BytesLeft: f.left}
+	f.mu.Unlock()
+	stream, err := f.admin.RefillChunk(ctx, q)
+	if err != nil {
+		return wire.FromStatus(err)
+	}
+	offer, err := stream.Recv()
+	if err != nil || offer.Done {
+		return wire.FromStatus(err)
+	}
+	f.data.SetServers(offer.Servers)
+	if err := f.writeReplicas(ctx, offer.Row, objectOf(c), content); err != nil {
+		return lcfs.E(whatFetch, lcfs.Unavailable, err) // whatever its kind, another server may work
+	}
+	if _, err = f.admin.ConfirmRefill(ctx, q); err == nil {
+		_, err = stream.Recv()
+	}
+	return wire.FromStatus(err)
+}
+
+func (f *fetcher) writeReplicas(ctx context.Context, row *wire.ChunkRow, r offsite.Ref, content []byte) error {
+	chain, err := f.data.Open(ctx, row)
+	if err != nil {
+		return err
+	}
+	defer chain.Close()
+	for off := lcfs.ChunkHeaderSize; off < len(content); off += lcfs.MaxAppend {
+		if err := cmp.Or(ctx.Err(), chain.Append(uint32(off), content[off:min(off+lcfs.MaxAppend, len(content))])); err != nil {
+			return err
+		}
+	}
+	_, err = chain.Sync(ctx, r.Length, r.Root)
+	return err
+}
+
+const remedyForRefill = "see 'lcfs status', and then run this again: it goes on with the rest"
+
+// retry repeats a call to the cluster until it succeeds, or no call has for fetchPatience.
+func (f *fetcher) retry(ctx context.Context, call func() error) error {
+	for began, pause := time.Now(), firstFetchPause; ; pause = min(2*pause, lastFetchPause) {
+		err := call()
+		f.mu.Lock()
+		if f.obstacle = err; err == nil {
+			f.advanced = time.Now()
+		}
+		stalled := min(time.Since(began), time.Since(f.advanced))
+		f.mu.Unlock()
+		switch kind := lcfs.KindOf(err); {
+		case err == nil:
+			return nil
+		case kind == lcfs.VersionMismatch:
+			return cli.Fail(whatFetch, err, "upgrade the masters")
+		case kind == lcfs.NoSpace:
+			return f.explainLackOfRoom(err)
+		case stalled > fetchPatience:
+			return cli.Fail(whatFetch, err, remedyForRefill)
+		}
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *fetcher) explainLackOfRoom(err error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return &cli.Failure{What: whatFetch, Status: cli.ExitFailure, Cause: err,
+		Why:    fmt.Sprintf("%s, with %s fetched and %s left", cli.Reason(err), cli.Size(f.bytes), cli.Size(f.left)),
+		Remedy: "add a disk or a chunkserver, or delete files or snapshots; then run this again"}
+}

@@ -1,0 +1,131 @@
+package together
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"lcfs/test/harness"
+)
+
+// destination returns the directory with the offsite copies.
+func (r *rig) destination() string {
+	dir := r.dataDir("offsite")
+	r.Must(os.MkdirAll(dir, 0o700))
+	return dir
+}
+
+// offsiteRun returns the command that makes a copy. Its rule lets nearly each run free objects.
+func (r *rig) offsiteRun() []string {
+	return []string{"offsite", "run", r.destination(), "--keep", "last=2"}
+}
+
+// killEarly starts a command on a master, and kills it at a random moment.
+func (r *rig) killEarly(within time.Duration, args ...string) {
+	cmd := r.Command(append(args, "--data-dir", r.dataDir(chooseOne(r, r.listServers("master")...)))...)
+	r.Must(cmd.Start())
+	time.Sleep(time.Duration(r.Rand.Int64N(int64(within))))
+	_ = cmd.Process.Kill() // it may have ended
+	r.note("  an early 'lcfs %s %s' ends with %v", args[0], args[1], cmd.Wait())
+}
+
+// sendCopy makes an offsite copy while the programs work, after a run that was killed. A soak takes
+// another action meanwhile.
+func (r *rig) sendCopy() {
+	r.killEarly(500*time.Millisecond, r.offsiteRun()...)
+	if isSoak() {
+		slow, ended := append(r.offsiteRun(), "--limit", "4M"), make(chan error, 1)
+		go func() {
+			_, err := r.run(slow...)
+			ended <- err
+		}()
+		chooseOne(r, r.rotateKey, r.switchCoding, r.dropSnapshot, r.storeArchive, r.restartChunkserver,
+			r.drainChunkserver, r.killWorker, r.backUp)()
+		r.Must(<-ended)
+	} else {
+		r.lcfs(r.offsiteRun()...)
+	}
+	r.lcfs("offsite", "check", "--all", r.destination())
+}
+
+// sendKnownCopy makes a copy that matches the model. The programs have to be settled.
+func (r *rig) sendKnownCopy() {
+	for _, mount := range r.Mounts {
+		r.lcfs("sync", mount)
+	}
+	r.lcfs(r.offsiteRun()...)
+}
+
+// restoreCopy reads a copy on a laptop: straight from the destination, and restored into a local
+// volume.
+func (r *rig) restoreCopy() {
+	home, err := os.MkdirTemp(r.Dir, "laptop-")
+	r.Must(err)
+	keys, err := filepath.Glob(filepath.Join(r.Dir, "state", "*", "volume.key"))
+	r.Must(err)
+	point := filepath.Join(home, "mnt")
+	r.Must(os.Mkdir(point, 0o755))
+	onLaptop := func(args ...string) {
+		r.note("  on a laptop: lcfs %s", strings.Join(args, " "))
+		cmd := r.Command(args...)
+		cmd.Env = append(harness.EnvWithoutSettings(), "LCFS_CONFIG="+os.DevNull, "TMPDIR="+home,
+			"LCFS_STATE_DIR="+home+"/keys")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			r.Fatalf("%v: %s", err, out)
+		}
+	}
+	r.settle(func() {
+		r.sendKnownCopy()
+		onLaptop("mount", "--offsite", r.destination(), "--key", keys[0], point)
+		r.checkFiles(point)
+		onLaptop("umount", point)
+
+		data := "--data-dir=" + filepath.Join(home, "data")
+		onLaptop("restore", data, r.destination(), "--key", keys[0])
+		onLaptop("mount", data, point)
+		onLaptop("offsite", "fetch", data, r.destination())
+		r.checkVolume(point)
+		onLaptop("umount", point)
+	})
+	r.Must(os.RemoveAll(home))
+}
+
+// loseDisks empties the disks of too many chunkservers right after a copy, and fetches the chunks.
+func (r *rig) loseDisks() {
+	r.awaitSpare()
+	defer r.excuse("", 1)()
+	r.settle(func() {
+		r.End("mount-1") // or compaction could move bytes into a chunk that the copy lacks
+		r.End("mount-2")
+		r.lcfs(r.offsiteRun()...)
+		victims := r.listServers("chunkserver")
+		r.Rand.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
+		victims = victims[:chooseOne(r, 2, 3, chunkservers)]
+		r.note("  %v lose their replicas", victims)
+		for _, name := range victims {
+			r.Kill(r, name)
+			folders, _ := filepath.Glob(r.dataDir(name) + "/chunks/*") // a valid pattern
+			for _, folder := range folders {
+				r.Must(os.RemoveAll(folder))
+			}
+		}
+		r.Up(r)
+		r.killEarly(300*time.Millisecond, "offsite", "fetch", r.destination())
+		r.note("  %s", bytes.TrimSpace(r.lcfs("offsite", "fetch", r.destination())))
+		r.checkVolume(r.anyMount())
+	})
+	r.backup = nil // a copy lacks the chunks that are only held for a backup
+	r.awaitSpare()
+}
+
+// fetchAsAdvised allows the exit status 4: the chunks may be of a time without a copy.
+func (r *rig) fetchAsAdvised() {
+	if copies, _ := filepath.Glob(r.destination() + "/copies/*"); len(copies) == 0 { // a valid pattern
+		return
+	}
+	if _, err := r.run("offsite", "fetch", r.destination()); err != nil && exitStatus(err) != 4 {
+		r.Fatal(err)
+	}
+}
