@@ -65,8 +65,9 @@ func (d *directory) explainError(err error) error {
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR), errors.Is(err, fs.ErrExist):
 		remedy = "move that entry away, as lcfs has not made it"
 	}
-	// no %w: a vanished folder must not look like a missing file
-	return lcfs.Errorf(opDirectory, kind, "in %s, %v", d.path, err).WithRemedy("%s", remedy)
+	// Only the text stays: a vanished folder must not look like a missing file
+	return lcfs.E(opDirectory, kind, errors.New(strings.ReplaceAll(err.Error(), " "+d.path+"/", " ./"))).
+		WithRemedy("%s", remedy)
 }
 
 // checkFolder refuses a folder that is missing, or has anything but directories in its path.

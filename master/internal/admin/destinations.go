@@ -68,7 +68,7 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 
 func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.Time) status.Offsite {
 	if o.EverySeconds == 0 && q.Every > 0 {
-		o.Since = now
+		o.Since = now.Truncate(time.Second) // like the time of a copy
 	}
 	if o.EverySeconds == 0 || q.Adds {
 		o.EverySeconds = q.Every / int64(time.Second)

@@ -3,6 +3,7 @@ package offsitecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/internal/offsite"
 	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -80,7 +82,7 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 		return err
 	}
 	// The masters come first: they report a schedule that no machine has saved, not the reverse.
-	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Adds: true}); err != nil {
+	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Adds: true, Every: int64(j.Every)}); err != nil {
 		return err
 	}
 	if err := j.Save(); err != nil {
@@ -118,7 +120,11 @@ func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
 	if err != nil {
 		return err
 	}
-	return offsite.ClaimDestination(ctx, d, a.claim)
+	if err = offsite.ClaimDestination(ctx, d, a.claim); lcfs.KindOf(err) == lcfs.NotFound {
+		return lcfs.WithRemedy(errors.New("the destination is empty"), "check that its disk is mounted, or begin anew with %s",
+			cli.QuoteCommand("lcfs offsite add", j.Address))
+	}
+	return err
 }
 
 // tryRequests makes those requests of a run that the claim does not make. So a missing right shows

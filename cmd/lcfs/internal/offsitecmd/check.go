@@ -88,9 +88,11 @@ func (c *checkJSON) explainFindings() error {
 		f.Remedy = "replace the credentials; then " + f.Remedy
 	case !c.Intact:
 		f.Why = "the file of a copy cannot be read"
-	case len(c.Copies) == 0 || c.Copies[len(c.Copies)-1].MissingChunks > 0:
-		f.Why, f.Status = "no run has finished, or the last one has made an incomplete copy", cli.ExitDegraded
-		f.Remedy = "see 'lcfs status', and run " + cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master"
+	case len(c.Copies) == 0:
+		f.Why, f.Status = "no run has finished a copy", cli.ExitDegraded
+		f.Remedy = cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master makes one"
+	case c.Copies[len(c.Copies)-1].MissingChunks > 0:
+		f.Why, f.Remedy, f.Status = "the newest copy is incomplete", aboutIncomplete, cli.ExitDegraded
 	default:
 		return nil
 	}

@@ -92,7 +92,7 @@ func (o *options) connect(s destination.Saved) (j *job, err error) {
 func (j *job) record(ctx context.Context, q *wire.RecordOffsiteRequest) (*wire.RecordOffsiteReply, error) {
 	ctx, cancel := cli.WithPatience(context.WithoutCancel(ctx))
 	defer cancel()
-	q.Address, q.Every = j.Address, int64(j.Every)
+	q.Address = j.Address
 	r, err := j.admin.RecordOffsite(ctx, q)
 	return r, wire.FromStatus(err)
 }

@@ -17,6 +17,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
+const aboutIncomplete = "mend the cluster as 'lcfs status' says, and make another copy"
+
 // runner is one call of 'lcfs offsite run'.
 type runner struct {
 	options
@@ -74,7 +76,7 @@ func (r *runner) runTo(ctx context.Context, s destination.Saved) error {
 	}
 	defer j.close()
 	if r.onlyDue {
-		if reply, err := j.record(ctx, &wire.RecordOffsiteRequest{}); !reply.GetDue() {
+		if reply, err := j.record(ctx, &wire.RecordOffsiteRequest{Every: int64(j.Every)}); !reply.GetDue() {
 			return cli.Fail(what, err, "")
 		}
 	}
@@ -121,8 +123,7 @@ func explainOutcome(what string, result offsite.Result, err error) error {
 	if result.Unreadable != nil {
 		why += ": " + cli.Reason(result.Unreadable)
 	}
-	return &cli.Failure{What: what, Why: why, Status: cli.ExitDegraded,
-		Remedy: "mend the cluster as 'lcfs status' says, and make another copy"}
+	return &cli.Failure{What: what, Why: why, Status: cli.ExitDegraded, Remedy: aboutIncomplete}
 }
 
 func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Result, failure error) {
