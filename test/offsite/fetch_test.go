@@ -59,7 +59,8 @@ func (w fetchRig) replaceServers(n, others int) {
 	}
 	for i := range n {
 		w.MustRun(w, "server", "remove", "--force", heal.Server(i))
-		w.Must(os.WriteFile(filepath.Join(w.Dir, "run", heal.Server(i)+".left"), nil, 0o600))
+		mark := filepath.Join(w.Dir, "run", heal.Server(i))
+		w.Must(os.Rename(mark+".joined", mark+".left"))
 		w.Must(os.RemoveAll(filepath.Join(w.Dir, "data", heal.Server(i))))
 	}
 	w.Up(w, "--chunkservers", fmt.Sprint(n+others))
