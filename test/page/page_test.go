@@ -52,6 +52,9 @@ func TestPage(t *testing.T) {
 	b.shows("#mounts", "on request (version")
 	showsProjects(t, c, b)
 	b.shows("#mounts", "iB in all")
+	runLcfs(t, c, "offsite", "run", filepath.Join(c.Dir, "<i>usb"))
+	b.shows("#facts", "/<i>usb")
+	b.shows("#events", "has a complete offsite copy")
 
 	c.Kill(t, "chunkserver-2")
 	b.shows("h1", "chunkserver-2 is dead.")

@@ -85,7 +85,7 @@ func (c *checkJSON) explainFindings() error {
 	case c.HiddenObjects > 0:
 		f.Why = fmt.Sprintf("another program has deleted or overwritten %s, and the copies last only as long as "+
 			"the bucket's earlier versions", units.Count(c.HiddenObjects, "file"))
-		f.Remedy = "replace the credentials; then " + f.Remedy
+		f.Remedy = "replace the credentials, and begin a new folder with 'lcfs offsite add'"
 	case !c.Intact:
 		f.Why = "the file of a copy cannot be read"
 	case len(c.Copies) == 0:
