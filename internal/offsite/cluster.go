@@ -203,8 +203,7 @@ func (c *lockedCluster) readAroundDamage(ctx context.Context, row *wire.ChunkRow
 				return reader.Read(ctx, off/lcfs.LeafSize, buffer[:min(readSize, int(length)-off)])
 			}) == nil && accept()
 		}
-		err = readInPieces(dst, func(off int,
-			piece []byte) error {
+		err = readInPieces(dst, func(off int, piece []byte) error {
 			return c.data.ReadReplica(ctx, from, uint32(off), piece)
 		})
 		if err == nil && accept() {

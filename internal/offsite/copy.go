@@ -163,8 +163,7 @@ func listCopies(ctx context.Context, d Destination, forReader bool) (copies []Co
 	for _, c := range found {
 		copies = append(copies, *c)
 	}
-	slices.SortFunc(copies, func(a,
-		b Copy) int {
+	slices.SortFunc(copies, func(a, b Copy) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Name, b.Name))
 	})
 	return copies, nil

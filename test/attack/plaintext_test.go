@@ -51,7 +51,14 @@ func TestNoPlaintext(t *testing.T) {
 	if found := findEncodings(dumpTree(t, plain), secret); len(found) != 3 {
 		t.Fatalf("only %v found in a copy that is not encrypted: the search proves nothing", found)
 	}
-	for _, dir := range []string{"data", "log"} {
+	offsite := filepath.Join(c.Dir, "offsite")
+	c.MustRun(t, "snapshot", "create", "name-of-a-snapshot")
+	c.MustRun(t, "offsite", "run", offsite)
+	if copied := dumpTree(t, offsite); len(copied) < 1<<20 || findEncodings(copied, "name-of-a-snapshot") != nil ||
+		findEncodings(copied, "chunkserver-") != nil {
+		t.Errorf("the offsite copy of %d bytes is too small, or shows the masters' state", len(copied))
+	}
+	for _, dir := range []string{"data", "log", "offsite"} {
 		if found := findEncodings(dumpTree(t, filepath.Join(c.Dir, dir)), secret); found != nil {
 			t.Errorf("the servers' %s shows %v", dir, found)
 		}
