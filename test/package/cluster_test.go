@@ -213,7 +213,20 @@ func TestInterruptedCommands(t *testing.T) {
 timeout 120 sh -c 'until lcfs status >/dev/null; do sleep 1; done'`)
 	wantServers(t, a, "HEALTHY "+three)
 	failsWith(t, c, "lcfs mount /mnt/team", "lcfs key add")
+	checkOffsiteTimer(t, a)
 	checkOwnRemoval(t, a, b)
+	a.Run(t, "test -s /etc/lcfs/offsite/usb.toml;"+noOffsiteTimer)
+}
+
+const noOffsiteTimer = `test "$(systemctl is-enabled lcfs-offsite.timer) $(systemctl is-active lcfs-offsite.timer)" = "disabled inactive"`
+
+// checkOffsiteTimer leaves a schedule that has made its first copy.
+func checkOffsiteTimer(t *testing.T, m *machine.Machine) {
+	failsWith(t, m, "echo n | script -qec 'lcfs offsite add /srv/usb' /dev/null", "lcfs key recovery", "nothing has changed")
+	m.Run(t, "lcfs offsite add /srv/usb; lcfs offsite remove usb;"+noOffsiteTimer)
+	m.Run(t, `lcfs offsite add /srv/usb; systemctl is-enabled lcfs-offsite.timer; systemctl is-active lcfs-offsite.timer
+systemctl start lcfs-offsite; timeout 120 sh -c 'while systemctl -q is-active lcfs-offsite; do sleep 0.1; done'
+lcfs offsite check usb`)
 }
 
 // checkOwnRemoval lets the first of three machines take itself out. It has the key and a mount, and
