@@ -128,11 +128,11 @@ var errOtherVolume = lcfs.Errorf(opClaim, lcfs.Exist, "the destination belongs t
 
 // checkWithoutMarker decides by the other files. why is the error of readMarker.
 func (c Claim) checkWithoutMarker(ctx context.Context, d Destination, why error) error {
-	copies, err := listCopies(ctx, d, false)
+	copies, err := listCopies(ctx, d, true)
 	if err != nil {
 		return err
 	}
-	copies = slices.DeleteFunc(copies, func(k Copy) bool { return k.Deleted || k.Number == 0 })
+	copies = slices.DeleteFunc(copies, func(k Copy) bool { return k.Number == 0 || k.Deleted && k.Volume != c.Volume })
 	switch {
 	case slices.ContainsFunc(copies, func(k Copy) bool { return k.Err == nil && k.Volume != c.Volume }):
 		return errOtherVolume

@@ -28,8 +28,17 @@ func NewLimiter(bytesPerSecond int64) *Limiter {
 	return &Limiter{rate: bytesPerSecond}
 }
 
-// Pace returns a reader of r that keeps the limit, and fails once ctx has ended.
-func (l *Limiter) Pace(ctx context.Context, r io.Reader) io.Reader { return &pacedReader{ctx, l, r} }
+// uploadKey is the key of a context's *upload.
+type uploadKey struct{}
+
+// Pace returns a reader of r that keeps the limit, and fails once ctx has ended. A Destination
+// sends each attempt of a Put through it, so it also tells a run's Progress.
+func (l *Limiter) Pace(ctx context.Context, r io.Reader) io.Reader {
+	if u, ok := ctx.Value(uploadKey{}).(*upload); ok {
+		r = io.TeeReader(r, u)
+	}
+	return &pacedReader{ctx, l, r}
+}
 
 // reserve returns how long n bytes have to wait. A pause earns credit for one step, which makes up
 // for late timers.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -81,4 +82,17 @@ func (p *Progress) addBytes(n uint32) {
 		defer p.mu.Unlock()
 		p.done += uint64(n)
 	}
+}
+
+// upload counts an object's bytes as they leave: on a slow line, one object takes minutes. Repeated
+// attempts together count no more than the object's length.
+type upload struct {
+	progress *Progress
+	left     atomic.Int64
+}
+
+func (u *upload) Write(p []byte) (int, error) {
+	n := int64(len(p))
+	u.progress.addBytes(uint32(max(0, n+min(0, u.left.Add(-n)))))
+	return len(p), nil
 }

@@ -156,10 +156,12 @@ func (r *run) adoptChunk(ctx context.Context, o Ref) (adopted bool, err error) {
 }
 
 func (r *run) putObject(ctx context.Context, o Ref, body *io.SectionReader) error {
+	u := &upload{progress: r.Progress}
+	u.left.Store(int64(o.Length))
+	ctx = context.WithValue(ctx, uploadKey{}, u)
 	if err := r.Destination.Put(ctx, o.name(), body, r.lockEnd(time.Now())); err != nil {
 		return err
 	}
 	r.sent.add(o, 0)
-	r.Progress.addBytes(o.Length)
 	return nil
 }

@@ -340,3 +340,28 @@ func TestCheckBesideExpiry(t *testing.T) {
 		t.Errorf("the check finds %+v", r)
 	}
 }
+
+func TestRunAfterHiddenCopies(t *testing.T) {
+	w := newWorld(t)
+	w.bucket.versions = map[string][]memoryFile{}
+	w.bucket.remove(w.run().Copy.Name)
+	w.bucket.remove(markerName)
+	w.wantRunError(lcfs.Conflict)
+	w.config.Claim.TakeOver = true
+	w.run()
+	w.wantCopies(1, 2)
+}
+
+func TestProgressWithinObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.addChunk(1_000_000)
+		w.config.Destination, w.config.Progress = NewDirectory(t.TempDir(), NewLimiter(10_000)), new(Progress)
+		time.AfterFunc(50*time.Second, func() {
+			if step, done, total := w.config.Progress.Read(); done < 490_000 || done > 510_000 || total != 1_000_000 {
+				t.Errorf("at half time, the run is %s: %d of %d bytes", step, done, total)
+			}
+		})
+		w.run()
+	})
+}

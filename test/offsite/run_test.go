@@ -29,6 +29,7 @@ import (
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 	"lcfs/test/harness/s3"
+	"lcfs/test/heal"
 )
 
 // TestRunKilledAtEachRequest kills the command when the S3 server has carried out its nth request.
@@ -103,11 +104,11 @@ func (m *spiedMaster) ScanState(ctx context.Context, q *wire.ScanStateRequest,
 }
 
 // wantCompleteCopy makes a copy in this process.
-func (w fetchRig) wantCompleteCopy(m *spiedMaster) {
+func (w fetchRig) wantCompleteCopy(m *spiedMaster, scans int) {
 	w.Helper()
 	r, err := copies.LockAndRun(w.Context(), m,
 		copies.RunConfig{Destination: copies.NewDirectory(w.dest, nil), Claim: copies.Claim{Create: true}})
-	if err != nil || r.Copy.MissingChunks > 0 || m.scans != 1 {
+	if err != nil || r.Copy.MissingChunks > 0 || m.scans != scans {
 		w.Fatalf("after %d scans: %+v, %v", m.scans, r, err)
 	}
 	w.MustRun(w, "offsite", "check", "--all", w.dest)
@@ -136,7 +137,7 @@ func TestRunReadsOpenChunk(t *testing.T) {
 		}
 		return open, nil
 	}
-	w.wantCompleteCopy(m)
+	w.wantCompleteCopy(m, 1)
 }
 
 // TestRunThroughFaults: after the scan, all files are deleted, the leader dies, and each replica
@@ -175,7 +176,27 @@ func TestRunThroughFaults(t *testing.T) {
 		breakThings()
 		return ask()
 	}
-	w.wantCompleteCopy(m)
+	w.wantCompleteCopy(m, 1)
 	w.Up(t)
 	w.AwaitStatus("the end of the hold", func(s *status.Cluster) bool { return s.Chunks.Total == 0 })
+}
+
+// TestRunYieldsRoom: a program needs the room of chunks that are held for the run.
+func TestRunYieldsRoom(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	heal.SmallDisk(t, filepath.Join(data, "data", heal.Server(0)), "200m")
+	w := newFetchRig(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Data: data})
+	w.Must(w.Write("old", 100<<20, 0, nil))
+	m := w.dialMaster("master-1")
+	replaceFile := sync.OnceFunc(func() {
+		if err := cmp.Or(os.Remove(filepath.Join(w.Mounts[0], "old")), w.Write("new", 100<<20, 0, nil)); err != nil {
+			t.Error(err)
+		}
+	})
+	m.locate = func(ask func() (*wire.LocateChunkReply, error)) (*wire.LocateChunkReply, error) {
+		replaceFile()
+		return ask()
+	}
+	w.wantCompleteCopy(m, 2)
 }

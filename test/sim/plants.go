@@ -126,7 +126,7 @@ var plants = []plant{
 		"if err := file.Truncate(int64(f.Length)); err != nil {",
 		"if PLANTED {} else if err := file.Truncate(int64(f.Length)); err != nil {"},
 	{"erased replicas stay on the disk", store + "erase.go",
-		"if err := s.discardReplica(r); err != nil {", "if PLANTED { return nil }\nif err := s.discardReplica(r); err != nil {"},
+		"\tif err := s.discardReplica(r); err != nil {", "if PLANTED { return nil }\nif err := s.discardReplica(r); err != nil {"},
 	{"the index is believed whatever became of a file", store + "index.go",
 		"[16]byte(x.old[i:]) == inodeAndCtime(&st)", "(PLANTED || [16]byte(x.old[i:]) == inodeAndCtime(&st))"},
 	{"damage is not told", "chunkserver/scrub.go",

@@ -1,0 +1,27 @@
+package replicas
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lcfs/master/internal/state"
+)
+
+// TestOffsiteLease: neither another master's clock nor backup-hold ends a run that is renewed.
+func TestOffsiteLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, run := &holdReleaser{}, state.Backup{Number: 1, Offsite: true}
+		for run.Began = range 3 {
+			for range 2 {
+				if h.isOverdue(&run, 0) {
+					t.Fatal("a renewed run is overdue")
+				}
+				time.Sleep(state.OffsiteLease)
+			}
+		}
+		if !h.isOverdue(&run, DefaultBackupHold) {
+			t.Error("the run of a dead master keeps its lock")
+		}
+	})
+}
