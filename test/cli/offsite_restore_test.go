@@ -55,6 +55,10 @@ none grep -rls "$(grep ^root key)" tmp .local/state
 says scratch lcfs project list --mount old
 lcfs key rotate     # of the real volume
 
+fails 'need --offsite' lcfs mount --key key new
+fails 'names a cluster' lcfs mount --offsite ./usb --key key --data-dir data new
+fails 'has no volume' lcfs mount --offsite ./usb --data-dir data new
+
 : a takeover needs no key
 worker() { pgrep -f "^$PWD/lcfs mount .* $1 .*--holder-fd"; }
 rm copy.txt; kill -9 $(worker old); whole old
@@ -97,6 +101,7 @@ fails 'belongs to a cluster' as ann lcfs restore ./usb --key key
 says 'copy 2 of' as laptop lcfs restore ./usb --key key --from 2 --data-dir trial
 as laptop lcfs mount --data-dir trial --offsite ./usb new
 whole new; grep first new/note; cp numbers new/more; lcfs sync new
+as laptop lcfs mount --master $(cat trial/address) --offsite ./usb old; whole old; lcfs umount old
 fails 'first mount' as laptop lcfs mount --data-dir trial --offsite ./usb old
 test "$(lcfs key list --mount new | grep -ow 'ann\|bob')" = ann
 fails --mount lcfs key rotate

@@ -27,7 +27,10 @@ func (m *Membership) RecoveryNote(now time.Time) string {
 		first, then = "--data-dir DIR", "--data-dir DIR"
 	}
 	rights := "opens the volume, but lets no other machine in"
+	afterFire := ""
 	if m.Keys.HasRoot() {
+		afterFire = "If only the offsite copies in the bucket or directory DEST are left:\n\n" +
+			"  lcfs restore DEST --key copy.txt\n\n"
 		rights = "opens the volume and its backups, and lets other machines in"
 	}
 	return fmt.Sprintf(`This is a recovery copy of a key of lcfs, an encrypted filesystem.
@@ -46,12 +49,12 @@ To use the key on a new machine, save this text as copy.txt, and run:
   lcfs key restore copy.txt
   lcfs mount %s MOUNTPOINT
 
-Without lcfs, the program age prints the key. It is the file volume.key:
+%sWithout lcfs, the program age prints the key. It is the file volume.key:
 
   sed -n '/^-----BEGIN/,/^-----END/p' copy.txt | age -d
 
 `, m.Keys.Volume, m.Identity.CID, now.Format(time.DateOnly), cmp.Or(status.ThisHost(), "without a name"),
-		cli.Version(), data, rights, first, then)
+		cli.Version(), data, rights, first, then, afterFire)
 }
 
 // DescribeStorage tells a person where the volume's data is.

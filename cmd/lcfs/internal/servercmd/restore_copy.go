@@ -106,9 +106,10 @@ func (o *restoreOptions) describeNextSteps(cmd *cobra.Command, arg string, minRe
 	lines := []string{"", "To have the files on this machine alone:",
 		"  lcfs mount" + data + state + " ~/restored",
 		"  lcfs offsite fetch" + data + " " + dest, ""}
-	if !cli.IsRoot() || settings.HasServices() || state != "" && settings.OnCommandLine(cmd, "state-dir") {
+	setting, err := settings.OfService(cmd, "mount") // 'lcfs cluster create' looks there for the key
+	if err != nil || filepath.Clean(setting("state-dir")) != o.stateDir || !cli.IsRoot() || settings.HasServices() {
 		return strings.Join(append(lines,
-			"For a cluster, restore as root on a machine without servers, and give no --state-dir.\n"), "\n")
+			"For a cluster, restore as root on a machine without servers, with the usual --state-dir.\n"), "\n")
 	}
 	lines = append(lines, "Or, for a cluster:",
 		"  lcfs cluster create --keep-volume"+masterDir,
