@@ -154,6 +154,11 @@ func connectMachines(t testing.TB, all []*Machine) {
 	}
 }
 
+// InNetwork returns the words that run a program of this host in the network of the machine.
+func (m *Machine) InNetwork() []string {
+	return []string{"nsenter", fmt.Sprintf("--net=/proc/%d/ns/net", m.frame)}
+}
+
 // runIP calls ip in the network of the machine, and with the processes of this one.
 func (m *Machine) runIP(t testing.TB, args ...string) {
 	t.Helper()
