@@ -329,8 +329,8 @@ func (c *controlStream) runOrderWorker(ctx context.Context, orders <-chan *wire.
 				r.Kind, r.Error = uint32(kind), err.Error()
 			}
 			r.Id = o.Id
-			if o.GetErase() != nil || o.GetCopy() != nil || o.GetFinalize() != nil { // the leader needs the new free space
-				c.queueReport(ctx, c.usageReport())
+			if o.GetErase() != nil || o.GetCopy() != nil || o.GetFinalize() != nil {
+				c.queueReport(ctx, c.usageReport()) // the leader needs the new free space
 			}
 			c.queueReport(ctx, r)
 		}

@@ -125,7 +125,8 @@ func (c *chain) createReplica(tree merkle.Algo) (*store.Replica, error) {
 			return nil, &lcfs.Error{Op: "open", Kind: lcfs.Busy, Chunk: id}
 		}
 		defer c.s.copying.Delete(uint64(id))
-		if err := c.s.store.DiscardEarlier(id, c.allowed.Header, c.allowed.Epoch, uint32(c.allowed.MaxLen)); err != nil {
+		err := c.s.store.DiscardEarlier(id, c.allowed.Header, c.allowed.Epoch, uint32(c.allowed.MaxLen))
+		if err != nil {
 			return nil, err
 		}
 	}

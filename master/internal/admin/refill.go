@@ -35,7 +35,8 @@ func (s *Service) RefillChunk(r *wire.RefillRequest, stream grpc.ServerStreaming
 			offer := func(c *state.Chunk, placed []state.Replica) error {
 				return send(&wire.RefillProgress{Row: l.grantRefill(c, placed), Servers: l.Servers.ListForOperator()})
 			}
-			if err := l.Replicas.Refiller.Refill(stream.Context(), lcfs.ChunkID(r.Chunk), r.BytesLeft, offer); err != nil {
+			err := l.Replicas.Refiller.Refill(stream.Context(), lcfs.ChunkID(r.Chunk), r.BytesLeft, offer)
+			if err != nil {
 				return err
 			}
 			return send(&wire.RefillProgress{Done: true})

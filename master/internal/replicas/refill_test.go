@@ -13,7 +13,7 @@ func TestChooseRefillServers(t *testing.T) {
 	states := map[rune]state.ReplicaState{'g': state.ReplicaGood, 's': state.ReplicaStale, 'c': state.ReplicaCopying,
 		'e': state.ReplicaErasing}
 	for _, test := range []struct {
-		// A letter for each server: the state of its replica, or '.' for none. F is full, and has none.
+		// A letter for each server: the state of its replica; '.' has none; F has no room either.
 		servers string
 		thin    bool
 		want    string // the letters of the chosen servers

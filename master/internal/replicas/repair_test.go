@@ -26,7 +26,7 @@ func surveyOf(replicas int, alive string) survey {
 // TestSlowCopiesFail has repair meet a chunk while two attempts to mend it are running. When both
 // have failed, repair pauses and counts the chunk as damaged.
 func TestSlowCopiesFail(t *testing.T) {
-	r := newRepairer(&Manager{term: &term.Term{}})
+	r := newRepairer(&Manager{term: &term.Term{}, Refiller: &Refiller{}})
 	r.survey = surveyOf(2, "ab")
 	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Live: 1, Length: 100, Synced: 100, Replicas: []state.Replica{
 		{Server: "a", State: state.ReplicaCopying}, {Server: "b", State: state.ReplicaCopying}}}

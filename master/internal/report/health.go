@@ -66,8 +66,10 @@ func newReason(server lcfs.ServerID, health, what, remedy string) status.Reason 
 	return status.Reason{Health: health, Server: server, What: what, Remedy: remedy}
 }
 
-const remedyForLostChunks = "bring back the chunkservers and disks that have them, " +
-	"or run 'lcfs offsite fetch DEST' if there is an offsite copy"
+const (
+	remedyFetch         = "run 'lcfs offsite fetch DEST' if there is an offsite copy"
+	remedyForLostChunks = "bring back the chunkservers and disks that have them, or " + remedyFetch
+)
 
 func (d *diagnosis) checkChunks() (out []status.Reason) {
 	if d.awaitsFirstChunkserver() {
@@ -103,7 +105,8 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Degraded, words.wait, "%s %s", units.Count(few, "chunk"), words.few)
 	}
 	if damaged := d.Chunks.Damaged - min(d.Chunks.Damaged, uint64(fileless.Damaged)); damaged > 0 {
-		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", units.Count(damaged, "chunk"), words.damaged)
+		add(status.Degraded, remedyFetch+"; 'lcfs verify MOUNTPOINT' names the files",
+			"%s %s", units.Count(damaged, "chunk"), words.damaged)
 	}
 	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
 		add(status.Healthy, "run 'lcfs set balance=gentle' to rebalance them",

@@ -213,7 +213,8 @@ func (f *fetcher) writeReplicas(ctx context.Context, row *wire.ChunkRow, r offsi
 	}
 	defer chain.Close()
 	for off := lcfs.ChunkHeaderSize; off < len(content); off += lcfs.MaxAppend {
-		if err := cmp.Or(ctx.Err(), chain.Append(uint32(off), content[off:min(off+lcfs.MaxAppend, len(content))])); err != nil {
+		piece := content[off:min(off+lcfs.MaxAppend, len(content))]
+		if err := cmp.Or(ctx.Err(), chain.Append(uint32(off), piece)); err != nil {
 			return err
 		}
 	}
