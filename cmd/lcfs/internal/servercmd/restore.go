@@ -7,11 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
@@ -56,7 +56,7 @@ not delete it. Make sure that none of the old masters still runs.`,
   lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("from") && len(args) == 1 && !meansCopies(args[0]) {
-				return cli.UsageError(cmd, "--from chooses an offsite copy, and %q is no destination; your own files come "+
+				return cli.UsageError(cmd, "--from chooses an offsite copy, and %q has none; your own files come "+
 					"back with 'lcfs restore-files PATH --from WHEN'", args[0])
 			}
 			return cli.ExactArgs(1, "one FILE or DEST")(cmd, args)
@@ -83,13 +83,12 @@ not delete it. Make sure that none of the old masters still runs.`,
 	return cmd
 }
 
-// meansCopies reports whether arg is a destination. With a directory in a mount that has no copies,
-// the user means 'lcfs restore-files'.
+// meansCopies reports whether arg is a destination. With a directory that has no copies, the user
+// may mean 'lcfs restore-files'.
 func meansCopies(arg string) bool {
-	full, _ := filepath.Abs(arg)
 	_, missing := os.Stat(arg)
-	_, noCopies := os.Stat(filepath.Join(arg, "copies"))
-	return destination.IsDestination(arg) && (missing != nil || noCopies == nil || daemon.MountAround(full) == "")
+	_, err := os.Stat(filepath.Join(arg, "copies"))
+	return destination.IsDestination(arg) && (missing != nil || !errors.Is(err, os.ErrNotExist))
 }
 
 // restoreBackup makes a master from a file of 'lcfs backup'.
@@ -140,6 +139,9 @@ func openBackup(path string) (*os.File, error) {
 		return nil, err
 	}
 	head, err := io.ReadAll(io.LimitReader(f, int64(len(magic))))
+	if errors.Is(err, syscall.EISDIR) {
+		err = errors.New("it is a directory without offsite copies")
+	}
 	if err == nil && string(head) != magic {
 		err = errors.New("this is no backup of masters, or its beginning is damaged")
 	}
