@@ -57,7 +57,7 @@ func Exists(dir string) bool {
 
 // Create locks an empty directory for a new master, and makes the directory if it is missing.
 // Kinds: Exist if the directory holds data, Busy.
-func Create(path string) (*Dir, error) { return create(path, isLeftover) }
+func Create(path string) (*Dir, error) { return createAmong(path, isLeftover) }
 
 // isLeftover reports whether a directory without an id file has this name from an interrupted
 // attempt.
@@ -66,7 +66,7 @@ func isLeftover(name string) bool {
 		strings.Contains(name, ".tmp-") || strings.HasPrefix(name, pki.IdentityFile)
 }
 
-func create(path string, mayStay func(name string) bool) (*Dir, error) {
+func createAmong(path string, mayStay func(name string) bool) (*Dir, error) {
 	const op = "create data directory"
 	undo, err := disk.MkdirUndo(path)
 	if err != nil {

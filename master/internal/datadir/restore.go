@@ -18,7 +18,7 @@ const restoringFile = "restoring"
 // removes its files. If the process dies, the next Restore does.
 func Restore(path string, fill func(*Dir) error) error {
 	_, unmarked := os.Stat(filepath.Join(path, restoringFile))
-	d, err := create(path, func(name string) bool {
+	d, err := createAmong(path, func(name string) bool {
 		return isLeftover(name) || unmarked == nil && (name == restoringFile || isLogOrState(name))
 	})
 	if err != nil {

@@ -51,8 +51,8 @@ If the master then starts at the address of an old master,
 chunkservers and mounts reconnect by themselves. Otherwise start them again with its address as --master.
 Files are as they were at the time of the backup. Chunkservers move later data into quarantine on their disks, and do
 not delete it. Make sure that none of the old masters still runs.`,
-		Example: `  lcfs restore s3://s3.example.com/bucket/team --key lcfs-recovery.txt
-  lcfs restore /media/usb --key lcfs-recovery.txt --from yesterday
+		Example: `  lcfs restore s3://s3.example.com/bucket/team --key lcfs-recovery.txt --from yesterday
+  lcfs restore /media/usb --key lcfs-recovery.txt
   lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("from") && len(args) == 1 && !meansCopies(args[0]) {
