@@ -118,7 +118,7 @@ func (c Claim) check(ctx context.Context, d Destination) (old, next marker, err 
 		err = errOtherVolume
 	case old.Cluster != c.Cluster && !c.TakeOver:
 		err = lcfs.Errorf(opClaim, lcfs.Conflict, "another cluster with this volume writes to the destination").
-			WithRemedy("if this cluster replaces that one, add --take-over; the copies stay")
+			WithRemedy("if this cluster replaces that one, run 'lcfs offsite add --take-over' with this destination; the old cluster's copies stay")
 	}
 	return old, marker{c.Owner, old.run, cmp.Or(c.Keep, old.keep, DefaultKeep)}, err
 }

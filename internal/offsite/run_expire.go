@@ -19,8 +19,10 @@ const (
 )
 
 // findExpired returns the names of the copies that a rule no longer keeps. Only complete copies
-// can make a complete one expire.
-func findExpired(rule retention.Rule, copies []Copy) map[string]bool {
+// can make a complete one expire. The copies of an earlier cluster stay: if this one was restored
+// from an old copy, only they have the later files.
+func findExpired(rule retention.Rule, own Owner, copies []Copy) map[string]bool {
+	copies = slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Err != nil || c.Owner != own })
 	timeOf := func(c Copy) time.Time { return c.Time.UTC() } // the same on each master
 	complete := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.MissingChunks > 0 })
 	expired := namesOf(retention.ListExpired(rule, complete, timeOf))
@@ -81,9 +83,9 @@ func (r *run) deleteUnneeded(ctx context.Context, expected []Copy, needed *table
 		return lcfs.Errorf("expire copies", lcfs.Conflict, "the destination's list of copies has changed during the run").
 			WithRemedy("see 'lcfs offsite list'; this run has deleted nothing")
 	}
-	expired := findExpired(r.keep, copies)
+	expired := findExpired(r.keep, r.Claim.Owner, copies)
 	for _, c := range copies {
-		if !expired[c.Name] || c.Err != nil || c.Volume != r.Claim.Volume {
+		if !expired[c.Name] {
 			if err := r.addRemainingCopy(ctx, c, needed); err != nil {
 				return err
 			}

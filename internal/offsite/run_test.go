@@ -365,3 +365,16 @@ func TestProgressWithinObject(t *testing.T) {
 		w.run()
 	})
 }
+
+func TestTakeOverKeepsCopies(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	w.addChunk(100)
+	w.run()
+	w.replaceLastChunk() // the new cluster comes from the first copy
+	w.config.Claim.Cluster, w.config.Claim.TakeOver = lcfs.ClusterID{2}, true
+	for range 3 {
+		w.run()
+	}
+	w.wantCopies(1, 2, 4, 5)
+}

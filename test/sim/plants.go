@@ -105,7 +105,7 @@ var plants = []plant{
 		}
 		vanished, err := r.sendScannedObjects(ctx, &s)`},
 	{"offsite: freeing ignores a copy", "internal/offsite/run_expire.go",
-		"if !expired[c.Name] ||", "if !expired[c.Name] && (!PLANTED || c.Name == r.Copy.Name) ||"},
+		"if !expired[c.Name] {", "if !expired[c.Name] && (!PLANTED || c.Name == r.Copy.Name) {"},
 	{"offsite: expired copies may come back", "internal/offsite/run_expire.go",
 		"err = r.Destination.Sync(ctx)", "if !PLANTED { err = r.Destination.Sync(ctx) }"},
 	{"chunkservers do not sync chunks", store + "replica.go",

@@ -116,7 +116,11 @@ func printCopies(w io.Writer, s destination.Saved, copies []copyJSON) error {
 		if c.Error != "" {
 			when, size = "-", "-"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, c.describeState())
+		state := c.describeState()
+		if newest := copies[len(copies)-1]; c.Error+newest.Error == "" && !c.Deleted && c.Cluster != newest.Cluster {
+			state += ", of an earlier cluster: stays until you delete " + c.File
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, state)
 	}
 	return t.Flush()
 }
