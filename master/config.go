@@ -60,6 +60,9 @@ type Config struct {
 	// Keyring is for Restore: the newest keyring that the volume's owner has seen, or nil. A member
 	// that was removed after the backup stays removed.
 	Keyring *keys.Keyring
+	// KeyringOf, if not nil, replaces Keyring once Restore knows the backup's cluster. A volume has
+	// several clusters after the restore of an offsite copy, and each removes members by itself.
+	KeyringOf func(lcfs.ClusterID) *keys.Keyring
 
 	// CatchUp is how long a new master must keep up with the log before it votes; 0 = 10 s.
 	CatchUp time.Duration

@@ -123,6 +123,9 @@ func (r *restoration) beginIncarnation(m *state.Machine, owner *keys.Identity) (
 	if err != nil {
 		return old, lcfs.E(restoring, lcfs.Corrupt, err)
 	}
+	if r.KeyringOf != nil {
+		r.Keyring = r.KeyringOf(old.CID)
+	}
 	next, err := k.RestoredAfter(r.Keyring, owner)
 	if err != nil {
 		return old, err

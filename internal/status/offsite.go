@@ -38,7 +38,7 @@ func (o *Offsite) IsDue(now time.Time) bool {
 	}
 	pause := min(every/4, time.Hour)
 	if o.MissingChunks > 0 {
-		pause = every / 4 // incomplete copies pile up, as they let none expire
+		pause = every / 4 // lost chunks seldom come back within an hour
 	}
 	if o.Error != "" && now.Sub(o.LastRun).Abs() < pause {
 		return false

@@ -54,6 +54,10 @@ fails Read-only touch old/x
 none grep -rls "$(grep ^root key)" tmp .local/state
 says scratch lcfs project list --mount old
 lcfs key rotate     # of the real volume
+says before lcfs snapshot list --mount old
+for command in verify 'status --mount' 'offsite add --take-over ./usb --mount' 'offsite fetch ./usb --mount'; do
+  fails 'is an offsite copy' lcfs $command old
+done
 
 fails 'need --offsite' lcfs mount --key key new
 fails 'names a cluster' lcfs mount --offsite ./usb --key key --data-dir data new
@@ -114,13 +118,14 @@ none find curious -name replaced
 grep second real/note; lcfs umount real
 
 : the real cluster is gone
-join ann --data-dir trial; lcfs umount old
+says 'takes its place' join ann --data-dir trial; lcfs umount old
 as ann lcfs mount old; cmp numbers old/more; lcfs umount old
 fails 'no key' join bob --data-dir trial
 lcfs umount new
 
 : its chunkserver has survived
 rm -r .local/share/lcfs/master; lcfs restore ./usb --masters-only
+rm -r .local/share/lcfs/master; says 'lcfs mount --data-dir' lcfs restore ./usb --masters-only --data-dir .local/share/lcfs
 lcfs mount real; whole real; lcfs umount real`)
 }
 
@@ -138,9 +143,31 @@ fails 'no copy fits' restore --from 3
 fails 'no copy fits' restore --from 7d
 mv usb/objects aside; fails --from restore; mv aside usb/objects
 truncate -s -1 $(ls usb/copies/* | tail -1); fails --from restore
+fails 'remove that file' lcfs offsite check ./usb
 none ls small
 if LCFS_FAULT=state.restore=kill restore --from 1; then false; fi
 test -e small/data/master/state.db
 says 'keyring of copy 2' restore --from 1
 lcfs mount --state-dir small/keys --data-dir small/data --offsite ./usb new; whole new; lcfs umount new`)
+}
+
+// TestTrialWithOwnKeys: a trial in the usual state directory leaves a second key and keyring there.
+func TestTrialWithOwnKeys(t *testing.T) {
+	newUser(t).typeWithCopies(t, `
+real=$(basename $(dirname "$LCFS_STATE_DIR"/*/volume.key))
+lcfs $(lcfs token create --role client | lcfs mount --join - --state-dir bob old 2>&1 | grep -o 'key add age[^ ]* [0-9a-f]*') --label bob
+lcfs backup file; lcfs offsite run ./usb
+lcfs restore ./usb --data-dir trial
+lcfs mount --data-dir trial new; lcfs umount new; rm -r trial
+mv $(dirname "$LCFS_STATE_DIR"/*/volume.key | grep -v $real) "$LCFS_STATE_DIR"/$(printf %032d 0)     # comes first
+lcfs key remove bob; lcfs umount real
+
+rm -r .local/share/lcfs/master; lcfs restore file
+lcfs mount real; lcfs key list >members; lcfs umount real
+none grep -w bob members
+
+echo 'a long passphrase' | lcfs key recovery >copy.txt; grep $real copy.txt
+rm "$LCFS_STATE_DIR"/$real/volume.key
+echo 'a long passphrase' | lcfs key restore copy.txt
+lcfs mount real; whole real; lcfs umount real`)
 }

@@ -79,6 +79,9 @@ func verifyPath(ctx context.Context, path string) (v fs.Verification, unread int
 	if err != nil {
 		return v, 0, err
 	}
+	if p.IsCopy {
+		return v, 0, target.ErrMountedCopy
+	}
 	all, err := p.Contents(ctx, q)
 	if err != nil {
 		return v, 0, err

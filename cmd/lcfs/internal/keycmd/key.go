@@ -113,13 +113,14 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 }
 
 // keepOneForEachVolume drops the further memberships that a volume has after the restore of an
-// offsite copy. The creator's key stays.
+// offsite copy. The creator's key goes first, and then a cluster that still exists.
 func keepOneForEachVolume(all []*membership.Membership) (kept []*membership.Membership) {
 	for _, m := range all {
 		i := slices.IndexFunc(kept, func(k *membership.Membership) bool { return k.Keys.Volume == m.Keys.Volume })
 		if i < 0 || m.Keys.Volume == (lcfs.VolumeID{}) {
 			kept = append(kept, m)
-		} else if m.Keys.HasRoot() && !kept[i].Keys.HasRoot() {
+		} else if is, was := m.Keys.HasRoot(), kept[i].Keys.HasRoot(); is && !was || is == was &&
+			!kept[i].HasCluster() {
 			kept[i] = m
 		}
 	}
@@ -190,18 +191,20 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return err
 			}
-			path, err := findKeyFile(*stateDir, id)
+			paths, err := findKeyFiles(*stateDir, id)
 			if err != nil {
 				return err
 			}
-			aside, err := membership.ReplaceKey(path, id)
-			if aside != "" {
-				cmd.PrintErrln("The key that was there is now in " + aside)
+			for _, path := range paths {
+				aside, err := membership.ReplaceKey(path, id)
+				if aside != "" {
+					cmd.PrintErrln("The key that was there is now in " + aside)
+				}
+				if err != nil {
+					return cli.Fail("save the key", err, "")
+				}
+				cli.PrintSuccess(cmd, "The key is back in %s", path)
 			}
-			if err != nil {
-				return cli.Fail("save the key", err, "")
-			}
-			cli.PrintSuccess(cmd, "The key is back in %s", path)
 			if len(daemon.Mounting(cmd.Context())) > 0 {
 				cmd.PrintErrln("A mount that runs keeps its old key: unmount, and mount again.")
 			}
@@ -210,26 +213,28 @@ has to join with a token first. If a key is there already, the command keeps it 
 	}
 }
 
-// findKeyFile finds the file in which the key id belongs: the key file of the cluster with id's
+// findKeyFiles finds the files in which the key id belongs: that of each cluster with id's
 // volume or, failing that, of the cluster whose volume is unknown because its key is lost.
-func findKeyFile(stateDir string, id *keys.Identity) (string, error) {
+func findKeyFiles(stateDir string, id *keys.Identity) ([]string, error) {
 	var same, unknown []string
 	for _, dir := range settings.ListMembershipDirs(stateDir) {
 		path := filepath.Join(dir, membership.KeyFile)
 		old, err := keys.LoadIdentity(path)
-		if err != nil || old.Volume == (lcfs.VolumeID{}) {
+		seen, _ := keys.LastSeen(filepath.Join(dir, membership.KeyringFile), id.Volume)
+		switch isLost := err != nil || old.Volume == (lcfs.VolumeID{}); {
+		case isLost && seen == nil:
 			unknown = append(unknown, path)
-		} else if old.Volume == id.Volume {
+		case isLost || old.Volume == id.Volume:
 			same = append(same, path)
 		}
 	}
-	if len(same) == 0 {
+	if len(same) == 0 && len(unknown) == 1 {
 		same = unknown
 	}
-	if len(same) != 1 {
-		return "", cli.Fail("find the cluster of volume "+id.Volume.String()[:12],
+	if len(same) == 0 {
+		return nil, cli.Fail("find the cluster of volume "+id.Volume.String()[:12],
 			errors.New("this machine has not joined it for mounts"),
 			"join with a token first ('lcfs mount --join - MOUNTPOINT'), or mount the data directory")
 	}
-	return same[0], nil
+	return same, nil
 }

@@ -39,6 +39,8 @@ type Membership struct {
 	Identity *pki.Identity
 	Keys     *keys.Identity
 	Masters  []string
+
+	replaced []string // the directories of the clusters whose place this one has just taken
 }
 
 // MastersOfJoinedClusters returns the masters of each cluster that is not a mount's own. A cluster

@@ -3,10 +3,13 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
@@ -73,8 +76,25 @@ func (m *Membership) replaceLostClusters(ctx context.Context) error {
 		if err := disk.Replace(filepath.Join(old.Dir, settings.ReplacedFile), nil); err != nil {
 			return err
 		}
+		m.replaced = append(m.replaced, old.Dir)
 	}
 	return nil
+}
+
+// WarnOfReplaced tells a person who has just joined which clusters m has replaced.
+func (m *Membership) WarnOfReplaced(w io.Writer) {
+	for _, dir := range m.replaced {
+		fmt.Fprintf(w, "lcfs: warning: the volume's earlier cluster does not answer, so this one takes its place in all "+
+			"mounts and commands. If this one is only a trial, end it with:\n  rm -r %s %s\n",
+			cli.QuoteForShell(m.Dir), cli.QuoteForShell(filepath.Join(dir, settings.ReplacedFile)))
+	}
+}
+
+// HasCluster is false for a local volume whose data is gone, such as a deleted trial.
+func (m *Membership) HasCluster() bool {
+	dir, _ := os.ReadFile(filepath.Join(m.Dir, settings.DataFile))
+	_, err := os.Stat(string(dir))
+	return err == nil || len(dir) == 0 || joinedWithToken(m.Dir)
 }
 
 // hasLivingMaster reports whether a master of m's cluster answers. Another cluster may have taken

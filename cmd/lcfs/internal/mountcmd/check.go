@@ -251,6 +251,9 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	}
 	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, i,
 		func() { cmd.PrintErrln("waiting for 'lcfs key invite' to add this machine's key") })
+	if m != nil {
+		m.WarnOfReplaced(cmd.ErrOrStderr())
+	}
 	if err != nil {
 		return err
 	}

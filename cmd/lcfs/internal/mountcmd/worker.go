@@ -301,6 +301,7 @@ func (w *worker) joinOrFindMembership(ctx context.Context) (*membership.Membersh
 	if err != nil {
 		return nil, err
 	}
+	m.WarnOfReplaced(w.messages)
 	return m, m.MarkJoined()
 }
 

@@ -28,7 +28,7 @@ func checkCommand() *cobra.Command {
 	var all, asJSON bool
 	cmd := &cobra.Command{
 		Use: "check [DEST]", Short: "Check the copies in a destination, without a key",
-		Long: `Checks that DEST, or each saved destination, has every object of its copies, and verifies a random sample of up to 70 MB.
+		Long: `Checks that DEST, or each saved destination, has every object of its copies, and verifies a random sample of under 100 MB.
 The sample finds damage in 1 % of the data with a certainty of 99.9 %. This needs no cluster and no key, and changes nothing.
 
 Exit status 4: a file is missing or damaged. Exit status 3: there is no copy, or the newest one is incomplete.`,
@@ -88,6 +88,7 @@ func (c *checkJSON) explainFindings() error {
 		f.Remedy = "replace the credentials, and begin a new folder with 'lcfs offsite add'"
 	case !c.Intact:
 		f.Why = "the file of a copy cannot be read"
+		f.Remedy = "unless a newer lcfs wrote it, remove that file from the destination, and make a new copy"
 	case len(c.Copies) == 0:
 		f.Why, f.Status = "no run has finished a copy", cli.ExitDegraded
 		f.Remedy = cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master makes one"

@@ -146,6 +146,9 @@ func (r *runner) printResult(j *job, x offsite.Result) error {
 			SentObjects: x.SentObjects, SentBytes: x.SentBytes, DamagedObjects: x.DamagedObjects, Copies: x.Copies,
 			ExpiredCopies: x.ExpiredCopies, FreedObjects: x.FreedObjects, FreedBytes: x.FreedBytes})
 	}
+	if r.claim.TakeOver {
+		printWarning(r.cmd, "a run gives this cluster no schedule; %s does", cli.QuoteCommand("lcfs offsite add", j.Address))
+	}
 	if x.DamagedObjects > 0 {
 		printWarning(r.cmd, "the destination had lost or changed %s; %s shows which copies are whole",
 			units.Count(x.DamagedObjects, "object"), cli.QuoteCommand("lcfs offsite check --all", j.Address))

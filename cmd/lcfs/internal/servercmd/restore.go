@@ -17,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/master"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -105,7 +106,10 @@ func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
 		return err
 	}
 	for i, owner := range owners {
-		c.Keyring = seen[i]
+		c.KeyringOf = func(cid lcfs.ClusterID) *keys.Keyring {
+			c.Keyring = o.findSeenKeyring(cid, owner.Volume, seen[i])
+			return c.Keyring
+		}
 		if _, err = f.Seek(0, io.SeekStart); err == nil {
 			err = master.Restore(c, owner, f)
 		}
@@ -129,6 +133,21 @@ func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, cli.QuoteForShell(c.Dir))
 	return err
+}
+
+// findSeenKeyring returns the last keyring that this machine saw in a cluster, or nil. The keyring
+// beside the key does not count if it lies in the directory of another cluster, such as a trial.
+func (o *restoreOptions) findSeenKeyring(cid lcfs.ClusterID, volume lcfs.VolumeID, beside *keys.Keyring) *keys.Keyring {
+	stateDir := o.stateDir
+	if o.key != "" {
+		dir := filepath.Dir(o.key)
+		if _, err := lcfs.ParseClusterID(filepath.Base(dir)); err != nil {
+			return beside
+		}
+		stateDir = filepath.Dir(dir)
+	}
+	k, _ := keys.LastSeen(filepath.Join(stateDir, cid.String(), membership.KeyringFile), volume) // nil gives a warning
+	return k
 }
 
 // openBackup opens a file, unless its first bytes show that it is no backup.

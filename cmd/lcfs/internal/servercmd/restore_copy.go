@@ -14,9 +14,15 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/embedded"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
 )
+
+const afterLocalRestore = `Mount the volume; if it has no key then, run 'lcfs key restore' with the recovery copy:
+  lcfs mount --data-dir %[1]s MOUNTPOINT
+  lcfs offsite fetch --data-dir %[1]s %[2]s
+`
 
 // restoreCopy makes a master from an offsite copy in the destination arg.
 func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
@@ -60,9 +66,13 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 	}
 	next := fmt.Sprintf(afterRestore, cli.QuoteForShell(o.master.Dir)) +
 		"If chunks are missing then, run: lcfs offsite fetch " + cli.QuoteForShell(arg) + "\n"
-	if !o.mastersOnly {
+	switch data := filepath.Dir(o.master.Dir); {
+	case !o.mastersOnly:
 		next = "The key is in " + keyDir + ". The files have no content yet.\n" + o.describeNextSteps(cmd, arg, minReplicas)
+	case embedded.Exists(data):
+		next = fmt.Sprintf(afterLocalRestore, cli.QuoteForShell(data), cli.QuoteForShell(arg))
 	}
+	cmd.PrintErrln("A key that was removed after the newest copy may be back: check 'lcfs key list' once the volume is mounted.")
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Restored the metadata from %s.\n%s", choice, next)
 	return err
 }
@@ -74,7 +84,7 @@ func (o *restoreOptions) chooseDirs(cmd *cobra.Command) error {
 	if err := errors.Join(o.master.Validate(), settings.MakeAbsolute(dir, &o.stateDir)); err != nil {
 		return err
 	}
-	if !o.mastersOnly && filepath.Base(*dir) != "master" && !master.Exists(*dir) {
+	if (!o.mastersOnly || embedded.Exists(*dir)) && filepath.Base(*dir) != "master" && !master.Exists(*dir) {
 		*dir = filepath.Join(*dir, "master")
 	}
 	switch {
@@ -83,7 +93,7 @@ func (o *restoreOptions) chooseDirs(cmd *cobra.Command) error {
 	case !o.mastersOnly && !settings.OnCommandLine(cmd, "data-dir") &&
 		membership.ClusterOfMachine(cmd, o.stateDir) != lcfs.ClusterID{}:
 		return lcfs.WithRemedy(errors.New("this machine belongs to a cluster, and its commands would turn to the new one"),
-			"for a trial, choose an empty --data-dir; if that cluster is gone, add %s",
+			"for a trial, choose an empty --data-dir and --state-dir; if that cluster is gone, add %s",
 			cli.QuoteCommand("--data-dir", filepath.Dir(*dir)))
 	}
 	return settings.RefuseUnmountedDisk(*dir)
@@ -91,6 +101,7 @@ func (o *restoreOptions) chooseDirs(cmd *cobra.Command) error {
 
 // describeNextSteps returns the commands that make a local volume or a cluster of a new master.
 func (o *restoreOptions) describeNextSteps(cmd *cobra.Command, arg string, minReplicas int) string {
+	const notInTrial = "     # not in a trial: this shuts the old cluster out"
 	var data, state, masterDir string
 	if dir := filepath.Dir(o.master.Dir); dir != settings.DefaultDataDir() || cmd.Flags().Changed("data-dir") ||
 		len(settings.ListMembershipDirs(o.stateDir)) > 0 {
@@ -105,7 +116,8 @@ func (o *restoreOptions) describeNextSteps(cmd *cobra.Command, arg string, minRe
 	dest := cli.QuoteForShell(arg)
 	lines := []string{"", "To have the files on this machine alone:",
 		"  lcfs mount" + data + state + " ~/restored",
-		"  lcfs offsite fetch" + data + " " + dest, ""}
+		"  lcfs offsite fetch" + data + " " + dest,
+		"  lcfs offsite add --take-over" + data + " " + dest + notInTrial, ""}
 	setting, err := settings.OfService(cmd, "mount") // 'lcfs cluster create' looks there for the key
 	if err != nil || filepath.Clean(setting("state-dir")) != o.stateDir || !cli.IsRoot() || settings.HasServices() {
 		return strings.Join(append(lines,
@@ -119,5 +131,5 @@ func (o *restoreOptions) describeNextSteps(cmd *cobra.Command, arg string, minRe
 		lines = append(lines, fmt.Sprintf("  lcfs set min-replicas=%d     # as in the old cluster; it is 1 now", minReplicas))
 	}
 	return strings.Join(append(lines,
-		"  lcfs offsite add --take-over "+dest+"     # not in a trial: this shuts the old cluster out\n"), "\n")
+		"  lcfs offsite add --take-over "+dest+notInTrial+"\n"), "\n")
 }

@@ -19,11 +19,19 @@ import (
 	"lcfs/embedded"
 	"lcfs/master"
 	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
 
 // onlyLook lists the commands that ask a master and change nothing.
 var onlyLook = []string{"lcfs status", "lcfs events", "lcfs dashboard", "lcfs snapshot list"}
+
+// fitForCopies lists the commands that may ask the temporary cluster of a mounted offsite copy.
+var fitForCopies = []string{"lcfs events", "lcfs snapshot list", "lcfs snapshot diff", "lcfs restore-files"}
+
+// ErrMountedCopy refuses a command that needs a real cluster.
+var ErrMountedCopy = lcfs.WithRemedy(errors.New("the mount is an offsite copy, and has no servers"),
+	"'lcfs offsite check --all DEST' checks the copy, and 'lcfs restore DEST' makes a cluster of it")
 
 // chooseCluster points a at the cluster of a mount, if the user means that one. The first rule that
 // applies decides:
@@ -127,6 +135,8 @@ func (a *Master) useOnlyMount(ctx context.Context) error {
 func (a *Master) useMount(p *daemon.Client) error {
 	local, runs := a.localCluster()
 	switch {
+	case p.IsCopy && !slices.Contains(fitForCopies, a.cmd.CommandPath()):
+		return cli.Fail("choose a cluster", ErrMountedCopy, "")
 	case p.DataDir != "":
 		a.dataDir, a.masters = p.DataDir, nil
 	case p.IdentityDir == "":
