@@ -13,7 +13,7 @@ import (
 // masters gave to its session. The kernel sees it as the node id.
 type Ino uint64
 
-// RootIno is the root directory of a volume. 0 names no inode.
+// RootIno is the root directory of the first volume. 0 names no inode.
 const RootIno Ino = 1
 
 // WholeVolume stands for all directories in a list of leases on directories.

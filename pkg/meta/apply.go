@@ -56,6 +56,7 @@ type Change struct {
 // applier applies one Commit. Its steps run in the order of their functions here.
 type applier struct {
 	Rows
+	root    lcfs.Ino
 	space   Space
 	c       *Commit
 	changes []Change // as c.Inodes
@@ -70,7 +71,12 @@ type applier struct {
 // Masters of all releases must produce the same rows and the same refusal, word for word.
 // TestVerdicts in master/internal/state checks that. Apply panics if a stored row is malformed.
 func (c *Commit) Apply(rows Rows, space Space) ([]Change, *Refusal) {
-	a := &applier{Rows: rows, space: space, c: c, changes: make([]Change, len(c.Inodes)),
+	return c.ApplyIn(lcfs.RootIno, rows, space)
+}
+
+// ApplyIn is Apply for the volume with this root.
+func (c *Commit) ApplyIn(root lcfs.Ino, rows Rows, space Space) ([]Change, *Refusal) {
+	a := &applier{Rows: rows, root: root, space: space, c: c, changes: make([]Change, len(c.Inodes)),
 		at: make(map[lcfs.Ino]*Change, len(c.Inodes))}
 	for _, step := range []func() *Refusal{a.checkVersions, a.applyNames, a.applyContents, a.checkTree, a.storeInodes} {
 		if r := step(); r != nil {
@@ -137,7 +143,7 @@ func (a *applier) checkRecord(n *Change) *Refusal {
 		if n.IsDir() && n.Old.Nlink > 0 {
 			n.names, n.subdirs = 1, int(n.Old.Nlink)-2
 		}
-	case n.Ino == lcfs.RootIno:
+	case n.Ino == a.root:
 		if !n.IsDir() || !a.space.MayCreate(n.Ino) {
 			return invalidRefusal("the root is a directory, made after the keyring")
 		}
@@ -168,7 +174,7 @@ func (a *applier) applyNames() *Refusal {
 			return invalidRefusal("a name in %d, of %d, lacks their records", d.Parent, d.Ino)
 		case d.FID != n.FID || uint32(d.Type) != n.Mode>>12 || !validName(d.Name) || len(d.Tag) == 0:
 			return invalidRefusal("a name in %d does not fit inode %d", d.Parent, d.Ino)
-		case n.IsDir() && (n.Parent != d.Parent || n.ParentFID != dir.FID || n.Ino == lcfs.RootIno):
+		case n.IsDir() && (n.Parent != d.Parent || n.ParentFID != dir.FID || n.Ino == a.root):
 			return invalidRefusal("directory %d names another parent than %d", d.Ino, d.Parent)
 		case a.Get(k) != nil:
 			return &Refusal{Kind: lcfs.Exist, Inodes: []lcfs.Ino{d.Parent}}
@@ -296,7 +302,7 @@ const maxDepth = 1 << 16 // directories above one that is moved
 // earlier walk has been. walk is not 0, and differs for each call.
 func (a *applier) isOutsideCycles(n *Change, walk int) bool {
 	if n.Old.V == 0 {
-		for p := n; p != nil && p.Old.V == 0 && p.Ino != lcfs.RootIno; p = a.at[p.Parent] {
+		for p := n; p != nil && p.Old.V == 0 && p.Ino != a.root; p = a.at[p.Parent] {
 			if p.walk != 0 {
 				return p.walk != walk
 			}
@@ -312,7 +318,7 @@ func (a *applier) isOutsideCycles(n *Change, walk int) bool {
 func (a *applier) reachesRoot(n *Change) bool {
 	var above []lcfs.Ino
 	at := n.Parent
-	for at != lcfs.RootIno && a.depth[at] == 0 {
+	for at != a.root && a.depth[at] == 0 {
 		parent := lcfs.Ino(0)
 		if p := a.at[at]; p != nil {
 			parent = p.Parent

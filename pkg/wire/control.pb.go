@@ -1457,6 +1457,7 @@ type Hello struct {
 	Shards        bool                   `protobuf:"varint,21,opt,name=shards,proto3" json:"shards,omitempty"`                        // the mount decodes shards
 	Projects      bool                   `protobuf:"varint,22,opt,name=projects,proto3" json:"projects,omitempty"`                    // the mount reserves room in projects, and knows their borders
 	Build         string                 `protobuf:"bytes,23,opt,name=build,proto3" json:"build,omitempty"`                           // its version of lcfs, for people; 0.3 and older send none
+	Volumes       bool                   `protobuf:"varint,24,opt,name=volumes,proto3" json:"volumes,omitempty"`                      // the mount takes the number of its root from its certificate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1650,6 +1651,13 @@ func (x *Hello) GetBuild() string {
 		return x.Build
 	}
 	return ""
+}
+
+func (x *Hello) GetVolumes() bool {
+	if x != nil {
+		return x.Volumes
+	}
+	return false
 }
 
 // LogPosition names an applied command in the masters' log. Mounts and chunkservers keep the newest
@@ -11830,7 +11838,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\ttemporary\x18\" \x01(\tH\x00R\ttemporary\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\xdd\x04\n" +
+	"\x04body\"\xf7\x04\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -11856,7 +11864,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"binds_keys\x18\x13 \x01(\bR\tbindsKeys\x12\x16\n" +
 	"\x06shards\x18\x15 \x01(\bR\x06shards\x12\x1a\n" +
 	"\bprojects\x18\x16 \x01(\bR\bprojects\x12\x14\n" +
-	"\x05build\x18\x17 \x01(\tR\x05build\"o\n" +
+	"\x05build\x18\x17 \x01(\tR\x05build\x12\x18\n" +
+	"\avolumes\x18\x18 \x01(\bR\avolumes\"o\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +

@@ -14,6 +14,7 @@ type tx struct {
 	freeing uint64 // the snapshot that the command frees, or that inherits its bytes
 	step    int    // freeStep, except in tests
 	page    int    // sweepStep, except in tests
+	margin  int64  // metadataMargin, except in tests
 }
 
 // applyEntry applies one command.
@@ -28,6 +29,7 @@ func (t *tx) applyEntry(index uint64, e entry) *Result {
 func (t *tx) beginEntry(index uint64, now int64) {
 	clear(t.undo) // so that the slice keeps no rows alive
 	t.index, t.now, t.undo, t.freeing = index, now, t.undo[:0], 0
+	t.volume, t.lastRange = lcfs.FirstVolume, knownRange{}
 }
 
 // applyOrUndo runs f. If f refuses, applyOrUndo undoes its changes; otherwise it saves the chunks
@@ -151,7 +153,7 @@ func (t *tx) applyReplicaCommand(cmd Command) *Result {
 	case *ReleaseChunks:
 		return t.releaseChunks(k)
 	}
-	return refuseCommand(lcfs.Invalid, "only a session can do this")
+	return t.applyVolumeCommand(cmd)
 }
 
 // refuseCommand returns the result of a command that has no effect.
@@ -187,6 +189,9 @@ func (t *tx) putSettings(s Settings) *Result {
 }
 
 func (t *tx) createToken(k *Token) *Result {
+	if !t.hasVolume(k.Volume) {
+		return refuseCommand(lcfs.NotFound, noVolume)
+	}
 	var expired [][]byte
 	t.scan(tableKey(tToken), nil, func(key, val []byte) bool {
 		if old := mustParse(key, val, parseRecord[Token]); old.Expiry < t.now {

@@ -86,6 +86,10 @@ var commands = [...]func() Command{
 	kindReleaseChunks:       emptyCommand[ReleaseChunks],
 	kindCountMetadata:       emptyCommand[CountMetadata],
 	kindHoldOffsite:         emptyCommand[HoldOffsite],
+	kindCreateVolume:        emptyCommand[CreateVolume],
+	kindSetVolume:           emptyCommand[SetVolume],
+	kindDestroyVolume:       emptyCommand[DestroyVolume],
+	kindFreeVolume:          emptyCommand[FreeVolume],
 }
 
 func emptyCommand[T any, P interface {

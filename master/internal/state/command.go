@@ -64,6 +64,10 @@ const (
 	kindReleaseChunks
 	kindCountMetadata
 	kindHoldOffsite
+	kindCreateVolume
+	kindSetVolume
+	kindDestroyVolume
+	kindFreeVolume
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
@@ -73,7 +77,8 @@ type Init struct{ Cluster }
 // PutSettings replaces the settings. Invalid: a value is out of range.
 type PutSettings struct{ Settings }
 
-// CreateToken stores a join token, and deletes the expired tokens.
+// CreateToken stores a join token, and deletes the expired tokens. NotFound: its volume is
+// destroyed.
 type CreateToken struct{ Token }
 
 // Enrol consumes a join token. For a master or a chunkserver, it also stores the server's row in
@@ -90,6 +95,7 @@ type Enrol struct {
 type PutServer struct{ Server }
 
 // BeginSession starts a session. Exist: the session is live. Fenced: the session has ended.
+// Unauthenticated: its volume is destroyed.
 type BeginSession struct{ Session }
 
 // EndSession ends a session, closes its chunks and deletes its stored results. It also succeeds if
@@ -165,7 +171,7 @@ type NewRange struct{ Count uint32 }
 
 // Sessions get inode numbers in multiples of RangeUnit, at most MaxRange at a time.
 const (
-	RangeUnit = 4096
+	RangeUnit = lcfs.InoRange
 	MaxRange  = 64 * RangeUnit
 )
 
@@ -247,7 +253,7 @@ type PutSleepNote struct {
 // deletes the record.
 type LastMount struct {
 	MemberKey  [32]byte // the member's key in the keyring
-	Client     string   // name in the certificate
+	Client     string   // name in the certificate, which gives the volume
 	Host       string
 	MountPoint string
 	At         int64

@@ -28,6 +28,10 @@ func (t *tx) applyCommit(k *SessionCommand, b *Commit) *Result {
 		}
 	}
 	return t.applyOrUndo(func() *Result {
+		if r := t.confineCommit(c); r != nil {
+			return r
+		}
+		excess := t.metadataOverCeiling()
 		v := volume{&t.history, k.SID}
 		crossers := t.findBorderCrossers(c)
 		rows, grown := meta.Rows(v), map[lcfs.Ino]int64(nil)
@@ -35,7 +39,7 @@ func (t *tx) applyCommit(k *SessionCommand, b *Commit) *Result {
 			grown = map[lcfs.Ino]int64{}
 			rows = metadataMeter{v, grown}
 		}
-		changes, r := c.Apply(rows, v)
+		changes, r := c.ApplyIn(t.volume.Root(), rows, v)
 		if r != nil {
 			return refusalResult(r)
 		}
@@ -43,6 +47,9 @@ func (t *tx) applyCommit(k *SessionCommand, b *Commit) *Result {
 			if r := chargeCommit(v, c, changes, crossers, grown); r != nil {
 				return r
 			}
+		}
+		if t.metadataOverCeiling() > excess {
+			return refuseCommand(lcfs.Quota, "the volume has more metadata than its quota allows")
 		}
 		slices.Sort(k.Held)
 		for i := range changes {
@@ -58,7 +65,7 @@ func (t *tx) applyCommit(k *SessionCommand, b *Commit) *Result {
 func (t *tx) applyChunkCommit(sid lcfs.SessionID, k *meta.ChunkCommit) *Result {
 	c := t.loadChunk(k.Chunk)
 	switch {
-	case c == nil || c.State == ChunkDoomed:
+	case c == nil || c.State == ChunkDoomed || c.Volume != t.volume:
 		return refuseLostChunk(k.Chunk)
 	case c.Session != sid:
 		return refuseCommand(lcfs.Invalid, "another session's chunk")

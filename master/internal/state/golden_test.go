@@ -93,7 +93,7 @@ func projectRecords() []record {
 	ofSession := func(body Command) *entry { return &entry{Time: 1, Cmd: &SessionCommand{Body: body}} }
 	return []record{
 		&totals{Applied: 1, format: projectFormat, Projects: 2},
-		&Project{ID: 1, Outer: 2, Top: 3, Label: "a", Created: 4, Creator: [32]byte{5}, Domain: 6, Deleted: true,
+		&Project{ID: 1, Outer: 2, Top: 3, Label: "a", Created: 4, Creator: [32]byte{5}, Volume: 6, Deleted: true,
 			Quota: amountPair(7), Own: Rules{Replicas: 9, NoSnapshots: true},
 			Used: amountPair(10), Reserved: amountPair(12)},
 		&reservation,

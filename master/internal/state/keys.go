@@ -27,7 +27,7 @@ const (
 	tSleep      table = 'z' // session → PutSleepNote
 	tLastMount  table = 'v' // member key → LastMount
 	tResult     table = 'q' // session, seq → recorded
-	tRange      table = 'n' // inode number / RangeUnit → session that may create them
+	tRange      table = 'n' // inode number / RangeUnit → rangeOwner
 	tToken      table = 't' // hash → Token
 	// → RaiseClusterVersion; no row: Baseline
 	tClusterVersion table = 'N'
@@ -49,6 +49,9 @@ const (
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
 	tBackup table = 'b' // number → Backup
+
+	tVolume       table = 'U' // volume → Volume
+	tFurtherMount table = 'I' // volume, member key → LastMount in a further volume
 
 	tProject     table = 'J' // project → Project
 	tReservation table = 'j' // project, session → Reservation
@@ -100,6 +103,19 @@ func serverChunkKey(t table, s lcfs.ServerID, id lcfs.ChunkID) []byte {
 func resultKey(s lcfs.SessionID, seq uint64) []byte {
 	return be.AppendUint64(tableKey(tResult, s[:]), seq)
 }
+
+// lastMountsPrefix returns the prefix of a volume's last mounts. One key may be a member of several
+// volumes.
+func lastMountsPrefix(n lcfs.VolumeNumber) []byte {
+	if n == lcfs.FirstVolume {
+		return tableKey(tLastMount)
+	}
+	return volumeKey(tFurtherMount, n)
+}
+
+// inodeKeySize is the length of the table, the unused volume and the inode in a key of package
+// meta.
+const inodeKeySize = 1 + 4 + 8
 
 // nextKey returns the smallest key that is larger than k.
 func nextKey(k []byte) []byte { return append(k[:len(k):len(k)], 0) }

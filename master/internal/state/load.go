@@ -50,7 +50,7 @@ func (l *Loader) Chunk(sid lcfs.SessionID, open *OpenChunk, f func(c *Chunk)) lc
 
 // NewRange gives a session inode numbers.
 func (l *Loader) NewRange(sid lcfs.SessionID, count uint32) *Result {
-	return l.t.applyOrUndo(func() *Result { return l.t.allocateInodeRange(sid, count) })
+	return l.t.applyOrUndo(func() *Result { return l.t.allocateInodeRange(rangeOwner{Session: sid}, count) })
 }
 
 // LoadFiles adds the rows of new inodes. It writes them straight into a new file, and so takes far

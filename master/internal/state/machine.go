@@ -121,6 +121,7 @@ const (
 	projectFormat   = 6 // a project exists or has existed
 	backupFormat    = 7 // a backup has had a row, or a chunk has been ForMoves
 	metadataFormat  = 8 // the metadata of projects is counted, or is being counted
+	volumeFormat    = 9 // a further volume exists or has existed
 )
 
 func (s *totals) encode() []byte {
@@ -130,7 +131,7 @@ func (s *totals) encode() []byte {
 }
 
 func parseTotals(b []byte) (s totals, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= metadataFormat {
+	if len(b) > 0 && b[0] > version && b[0] <= volumeFormat {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}
@@ -192,7 +193,7 @@ func Open(cfg Config) (*Machine, error) {
 	}
 	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1)}
 	m.flushed = sync.NewCond(&m.mu)
-	m.tx = &tx{history: newHistory(m), step: freeStep, page: sweepStep}
+	m.tx = &tx{history: newHistory(m), margin: metadataMargin, step: freeStep, page: sweepStep}
 	if err := m.useStore(s); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}

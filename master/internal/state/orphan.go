@@ -25,11 +25,7 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 		keys := t.keysWithPrefix(table.Key(ino), left)
 		for _, k := range keys {
 			if table == meta.Extents {
-				e := mustParse(k, t.get(k), meta.ParseExtent)
-				t.countLiveBytes(&e, -1)
-				stakes{&t.chunkSet}.subtractExtent(k)
-				t.indexExtent(k, e.Chunk, -1)
-				freed.Bytes += int64(e.Len)
+				freed.Bytes += t.releaseExtent(k)
 			}
 			cost += t.metadataCostOf(k)
 			t.replaceRow(k, gone)
@@ -56,4 +52,14 @@ func freeOrphans(t *tx, inos []lcfs.Ino) *Result {
 		}
 	}
 	return &Result{}
+}
+
+// releaseExtent subtracts an extent that is about to be deleted from its chunk, and returns its
+// length.
+func (t *tx) releaseExtent(k []byte) int64 {
+	e := mustParse(k, t.get(k), meta.ParseExtent)
+	t.countLiveBytes(&e, -1)
+	stakes{&t.chunkSet}.subtractExtent(k)
+	t.indexExtent(k, e.Chunk, -1)
+	return int64(e.Len)
 }

@@ -18,7 +18,7 @@ type Project struct {
 	Label   string
 	Created int64
 	Creator [32]byte // the member's key in the keyring
-	Domain  uint32   // of the keys that seal the project; always 0, the volume's
+	Volume  lcfs.VolumeNumber
 	// Deleted: the project has neither rules nor a border. The row goes with the last inode.
 	Deleted bool
 	Quota   lcfs.Amount // 0: no limit
@@ -51,7 +51,7 @@ func (p *Project) fields(c *codec) {
 	stringField(c, &p.Label)
 	u64Field(c, &p.Created)
 	c.arrayField(p.Creator[:])
-	u32Field(c, &p.Domain)
+	u32Field(c, &p.Volume)
 	c.boolField(&p.Deleted)
 	amountField(c, &p.Quota)
 	p.Own.fields(c)
@@ -137,7 +137,15 @@ func (v *View) Project(id lcfs.ProjectID) (Project, bool) { return v.r.project(i
 
 // Projects returns at most limit rows of projects with numbers above after, in order.
 func (v *View) Projects(after lcfs.ProjectID, limit int) (page []Project, more bool) {
-	return readRows(v.r, tableKey(tProject), nextKey(projectKey(after)), limit, parseRecord[Project])
+	v.r.scan(tableKey(tProject), nextKey(projectKey(after)), func(key, val []byte) bool {
+		if p := mustParse(key, val, parseRecord[Project]); !v.r.hidesVolume(p.Volume) {
+			if more = len(page) >= limit; !more {
+				page = append(page, p)
+			}
+		}
+		return !more
+	})
+	return page, more
 }
 
 // ProjectChain returns a project and all projects around it, from the inside out.
@@ -154,7 +162,10 @@ func (r *reader) project(id lcfs.ProjectID) (Project, bool) {
 	if id == 0 {
 		return Project{}, false
 	}
-	return readRow(r, projectKey(id), parseRecord[Project])
+	if p, ok := readRow(r, projectKey(id), parseRecord[Project]); ok && !r.hidesVolume(p.Volume) {
+		return p, true
+	}
+	return Project{}, false
 }
 
 func (r *reader) projectChain(id lcfs.ProjectID) (chain []Project) {
@@ -162,6 +173,14 @@ func (r *reader) projectChain(id lcfs.ProjectID) (chain []Project) {
 		chain = append(chain, p)
 	}
 	return chain
+}
+
+// depthOf returns the length of a chain without the project that is a whole volume.
+func depthOf(chain []Project) int {
+	if n := len(chain); n > 0 && chain[n-1].IsVolume() {
+		return n - 1
+	}
+	return len(chain)
 }
 
 func (r *reader) rulingProject(id lcfs.ProjectID) lcfs.ProjectID {
@@ -188,17 +207,31 @@ type projectLedger struct{ *history }
 
 func (l projectLedger) putProject(p *Project) { l.putRecord(projectKey(p.ID), p) }
 
+const justUpgraded = "the masters have just been upgraded; try again in a minute"
+
 func (l projectLedger) createProject(sid lcfs.SessionID, k *CreateProject) *Result {
-	totals := &l.m.totals
 	switch {
-	case totals.format < indexedFormat:
-		return refuseCommand(lcfs.Busy, "the masters have just been upgraded; try again in a minute")
-	case l.get(meta.Inodes.Key(lcfs.RootIno)) == nil:
+	case l.m.totals.format < indexedFormat:
+		return refuseCommand(lcfs.Busy, justUpgraded)
+	case l.get(meta.Inodes.Key(l.volume.Root())) == nil:
 		// a new root may name any parent, so a project in the same commit could lie in itself
 		return refuseCommand(lcfs.Invalid, "the volume has no root yet")
+	}
+	if r := l.addProject(&Project{ID: k.ID, Created: l.now, Creator: k.Creator, Volume: l.volume}); r != nil {
+		return r
+	}
+	// the empty reservation says which session may claim the number
+	l.putRecord(reservationKey(k.ID, sid), &Reservation{Project: k.ID, Session: sid, Renewed: l.now})
+	return &Result{First: lcfs.Ino(k.ID)}
+}
+
+// addProject stores a new project. It returns nil unless it refuses.
+func (l projectLedger) addProject(p *Project) *Result {
+	totals := &l.m.totals
+	switch {
 	case totals.Projects >= lcfs.MaxProjects:
 		return refuseCommand(lcfs.Limit, "there are as many projects as there can be")
-	case k.ID == 0 || l.get(projectKey(k.ID)) != nil:
+	case p.ID == 0 || l.get(projectKey(p.ID)) != nil:
 		return refuseCommand(lcfs.Exist, "another project has this number")
 	}
 	totals.format = max(totals.format, projectFormat)
@@ -206,10 +239,8 @@ func (l projectLedger) createProject(sid lcfs.SessionID, k *CreateProject) *Resu
 		totals.setCountedUpTo(allRowsCounted)
 	}
 	totals.Projects++
-	l.putProject(&Project{ID: k.ID, Created: l.now, Creator: k.Creator})
-	// the empty reservation says which session may claim the number
-	l.putRecord(reservationKey(k.ID, sid), &Reservation{Project: k.ID, Session: sid, Renewed: l.now})
-	return &Result{First: lcfs.Ino(k.ID)}
+	l.putProject(p)
+	return nil
 }
 
 func (l projectLedger) setProject(k *SetProject) *Result {
@@ -278,7 +309,7 @@ func (l projectLedger) subtractUsage(id lcfs.ProjectID, freed lcfs.Amount) {
 	chain := l.projectChain(id)
 	l.addUsage(chain, lcfs.Amount{}.Sub(freed), lcfs.Amount{})
 	for _, p := range chain {
-		if p.Used.Files == 0 {
+		if p.Used.Files == 0 && !p.IsVolume() {
 			l.removeProjectRows(p.ID)
 		}
 	}

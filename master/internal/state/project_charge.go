@@ -106,7 +106,8 @@ func (k *charger) assignProject(n *meta.Change) *Result {
 		return nil
 	}
 	if p, _ := k.project(id); p.Top == 0 {
-		id = 0
+		own, _ := k.furtherVolume(k.reader.volume)
+		id = own.Project
 	}
 	n.Quota = lcfs.Ino(id)
 	k.volume.Delete(meta.Inodes.Key(n.Ino)) // or a snapshot could take the first record for an old one
@@ -116,7 +117,7 @@ func (k *charger) assignProject(n *meta.Change) *Result {
 
 // makeProjectTop makes a new directory the top of a project.
 func (k *charger) makeProjectTop(p Project, top lcfs.Ino, outer lcfs.ProjectID) *Result {
-	if len(k.projectChain(outer)) >= lcfs.MaxProjectDepth {
+	if depthOf(k.projectChain(outer)) >= lcfs.MaxProjectDepth {
 		return refuseCommand(lcfs.Limit, "too many projects lie inside one another")
 	}
 	p.Top, p.Outer, p.Used.Files = top, outer, 1

@@ -87,7 +87,6 @@ func (l projectLedger) countMetadata(page int) *Result {
 
 // metadataCostOf returns the cost of a row that exists, or 0 if the count has not reached its key.
 func (r *reader) metadataCostOf(key []byte) int64 {
-	const head = 1 + 4 + 8 // table, volume and inode
 	if string(key) > r.m.totals.Counted {
 		return 0
 	}
@@ -95,7 +94,7 @@ func (r *reader) metadataCostOf(key []byte) int64 {
 	case meta.Inodes:
 		return allowance.Inode
 	case meta.Dentries:
-		return allowance.Name(len(key) - head)
+		return allowance.Name(len(key) - inodeKeySize)
 	case meta.Extents:
 		return allowance.Extent
 	case meta.Windows:

@@ -149,7 +149,7 @@ func (m *mover) moveProject(top *meta.Change, to lcfs.ProjectID) *Result {
 		return nil
 	case slices.ContainsFunc(around, func(outer Project) bool { return outer.ID == p.ID }):
 		return refuseCommand(lcfs.Invalid, "the project would lie in itself")
-	case len(around)+m.nestingHeight(p.ID) > lcfs.MaxProjectDepth:
+	case depthOf(around)+m.nestingHeight(p.ID) > lcfs.MaxProjectDepth:
 		return refuseCommand(lcfs.TooManyLinks, "too many projects would lie inside one another")
 	}
 	m.saveFormerProject(top.Ino, p.ID, to)

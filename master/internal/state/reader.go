@@ -18,9 +18,24 @@ type reader struct {
 	// m.flushes when base was opened. A later flush drops generations whose rows base lacks.
 	baseFlushes   int
 	omitsProjects bool // past lacks a project
+
+	volume    lcfs.VolumeNumber // of View.In, or of the session whose command is applied
+	confined  bool              // see View.In
+	lastRange knownRange
+	origin    *reader // opens and releases base for this reader; may be nil
+}
+
+// derive returns a copy that is valid as long as r.
+func (r *reader) derive() *reader {
+	derived := *r
+	derived.origin = r
+	return &derived
 }
 
 func (r *reader) storeView() boltstore.View {
+	if r.origin != nil {
+		return r.origin.storeView()
+	}
 	if r.base != nil && r.baseFlushes == r.m.flushes {
 		return r.base
 	}
@@ -42,6 +57,9 @@ func (r *reader) release() {
 
 // get returns a row's value, or nil. The caller may keep the value, but must not change it.
 func (r *reader) get(key []byte) []byte {
+	if r.hidesRows(key) {
+		return nil
+	}
 	if r.snapshotNumber != 0 && isVolumeKey(key) {
 		if r.isHiddenInSnapshot(key) {
 			return nil
@@ -67,6 +85,9 @@ func (r *reader) getCurrent(key []byte) []byte {
 // first), until f returns false. The key is valid only during the call; f may keep the value. f may
 // change rows, but none behind the current one.
 func (r *reader) scan(prefix, from []byte, f func(key, val []byte) bool) {
+	if r.hidesRows(prefix) {
+		return
+	}
 	if r.snapshotNumber != 0 && isVolumeKey(prefix) {
 		r.scanAtSnapshot(r.snapshotNumber, prefix, from, f)
 	} else {
@@ -238,7 +259,10 @@ func (r *reader) readNumber(key []byte) uint64 {
 }
 
 func (r *reader) chunk(id lcfs.ChunkID) (Chunk, bool) {
-	return readRow(r, chunkKey(id), parseRecord[Chunk])
+	if c, ok := readRow(r, chunkKey(id), parseRecord[Chunk]); ok && !r.hidesVolume(c.Volume) {
+		return c, true
+	}
+	return Chunk{}, false
 }
 func (r *reader) server(id lcfs.ServerID) (Server, bool) {
 	return readRow(r, tableKey(tServer, []byte(id)), parseRecord[Server])

@@ -88,6 +88,9 @@ type Session struct {
 	Acked      uint64 // the state has dropped the results up to this Seq
 }
 
+// Volume returns the volume that the session mounts.
+func (s *Session) Volume() lcfs.VolumeNumber { return lcfs.VolumeOfClient(s.Client) }
+
 // Place returns HOST:PATH, where the volume is mounted.
 func (s *Session) Place() string { return s.Host + ":" + s.MountPoint }
 
@@ -105,12 +108,14 @@ type Token struct {
 	Hash   [32]byte
 	Role   lcfs.Role
 	Expiry int64
+	Volume lcfs.VolumeNumber // of the clients that it admits
 }
 
 func (t *Token) fields(c *codec) {
 	c.arrayField(t.Hash[:])
 	u8Field(c, &t.Role)
 	u64Field(c, &t.Expiry)
+	volumeField(c, &t.Volume)
 }
 
 // Keyring is the volume's keyring. The state does not interpret Data.
@@ -173,8 +178,9 @@ type Chunk struct {
 	Code     Code  // zero unless a replica is a shard
 	Asked    uint8 // the chunk's Rule while it has no bytes: see OpenChunk.Replicas
 	Ruled    RuledBytes
-	ForMoves bool   // see OpenChunk.ForMoves
-	Moved    uint64 // index of the last commit that moved bytes out of the chunk: see backup.go
+	ForMoves bool              // see OpenChunk.ForMoves
+	Moved    uint64            // index of the last commit that moved bytes out of the chunk: see backup.go
+	Volume   lcfs.VolumeNumber // of Session; the volume id in Header does not count, as a mount chooses it
 }
 
 func (k *Chunk) fields(c *codec) {
@@ -193,7 +199,7 @@ func (k *Chunk) fields(c *codec) {
 		u64Field(c, &r.Epoch)
 		u8Field(c, &r.State)
 	})
-	moves := k.ForMoves || k.Moved != 0
+	moves := k.ForMoves || k.Moved != 0 || k.Volume != lcfs.FirstVolume
 	ruled := k.Asked != 0 || k.Ruled != RuledBytes{} || moves
 	if c.hasOptionalField(k.Kept != 0 || k.Coded() || ruled) {
 		u64Field(c, &k.Kept)
@@ -212,6 +218,7 @@ func (k *Chunk) fields(c *codec) {
 		c.boolField(&k.ForMoves)
 		u64Field(c, &k.Moved)
 	}
+	volumeField(c, &k.Volume)
 }
 
 // Replica returns the replica on a server, or nil.

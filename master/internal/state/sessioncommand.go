@@ -18,6 +18,9 @@ func (t *tx) beginSession(s *Session) *Result {
 	if t.get(tableKey(tEnded, s.SID[:])) != nil {
 		return refuseCommand(lcfs.Fenced, "")
 	}
+	if !t.hasVolume(s.Volume()) {
+		return refuseCommand(lcfs.Unauthenticated, noVolume)
+	}
 	var old [][]byte
 	t.scan(tableKey(tEnded), nil, func(key, val []byte) bool {
 		if int64(mustParse(key, val, parseRecord[number])) < t.now-forgetEnded {
@@ -60,8 +63,9 @@ func (t *tx) putSleepNote(k *PutSleepNote) *Result {
 }
 
 func (t *tx) putLastMount(k *LastMount) *Result {
-	switch row := tableKey(tLastMount, k.MemberKey[:]); {
-	case k.At != 0:
+	n := lcfs.VolumeOfClient(k.Client)
+	switch row := append(lastMountsPrefix(n), k.MemberKey[:]...); {
+	case k.At != 0 && t.hasVolume(n):
 		t.putRecord(row, k)
 	case t.get(row) != nil:
 		t.del(row)
@@ -110,6 +114,7 @@ func (t *tx) applySessionCommand(k *SessionCommand) *Result {
 	if _, ok := k.Body.(*EndSession); ok {
 		return t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
 	}
+	t.volume = s.Volume()
 	var r *Result
 	if c, ok := k.Body.(*Commit); ok {
 		r = t.commitSkippingFreed(k, c)
@@ -138,6 +143,9 @@ func (t *tx) dropAcknowledgedResults(s *Session, upTo uint64) {
 }
 
 func (t *tx) applySessionBody(k *SessionCommand) *Result {
+	if r := t.confineProjectCommand(k.Body); r != nil {
+		return r
+	}
 	switch b := k.Body.(type) {
 	case *OpenChunk:
 		return t.openChunk(k.SID, b)
@@ -147,7 +155,7 @@ func (t *tx) applySessionBody(k *SessionCommand) *Result {
 		}
 		return t.closeChunk(b.Chunk)
 	case *NewRange:
-		return t.allocateInodeRange(k.SID, b.Count)
+		return t.allocateInodeRange(rangeOwner{k.SID, t.volume}, b.Count)
 	case *PutKeyring:
 		return t.putKeyring(&b.Keyring)
 	case *CreateProject:
@@ -173,7 +181,7 @@ func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 		return refuseCommand(lcfs.Limit, "there are no numbers for chunks left")
 	}
 	c := &Chunk{ID: lcfs.ChunkID(t.withIncarnation(t.m.totals.NextChunk)), Session: sid, State: ChunkOpen,
-		Changed: t.now}
+		Changed: t.now, Volume: t.volume}
 	if t.m.totals.Projects > 0 {
 		c.Asked = min(k.Replicas, lcfs.MaxReplicas)
 	}
@@ -200,14 +208,14 @@ func (t *tx) closeChunk(id lcfs.ChunkID) *Result {
 	return &Result{Chunk: id}
 }
 
-func (t *tx) allocateInodeRange(sid lcfs.SessionID, count uint32) *Result {
+func (t *tx) allocateInodeRange(owner rangeOwner, count uint32) *Result {
 	units := (uint64(count) + RangeUnit - 1) / RangeUnit
 	first := t.m.totals.NextRange
 	if units == 0 || units > MaxRange/RangeUnit || (first+units)*RangeUnit > 1<<lcfs.GroupBits {
 		return refuseCommand(lcfs.Invalid, "inode numbers out of range")
 	}
 	for u := first; u < first+units; u++ {
-		t.put(idKey(tRange, u), append([]byte{version}, sid[:]...))
+		t.putRecord(idKey(tRange, u), &owner)
 	}
 	t.m.totals.NextRange += units
 	return &Result{First: lcfs.Ino(first * RangeUnit), Count: uint32(units * RangeUnit)}
@@ -215,12 +223,12 @@ func (t *tx) allocateInodeRange(sid lcfs.SessionID, count uint32) *Result {
 
 func (t *tx) putKeyring(k *Keyring) *Result {
 	var serial uint64
-	if old, ok := readRow(&t.reader, tKeyring.All(), parseRecord[Keyring]); ok {
+	if old, ok := readRow(&t.reader, volumeKey(tKeyring, t.volume), parseRecord[Keyring]); ok {
 		serial = old.Serial
 	}
 	if k.Serial != serial+1 {
 		return refuseCommand(lcfs.Conflict, "the keyring has changed")
 	}
-	t.putRecord(tKeyring.All(), k)
+	t.putRecord(volumeKey(tKeyring, t.volume), k)
 	return &Result{}
 }

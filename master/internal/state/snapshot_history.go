@@ -255,7 +255,7 @@ func (r *reader) changedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, 
 		begin = nextKey(tableKey(tOldRow, after))
 	}
 	looked := 0
-	r.scan(tableKey(tOldRow), begin, func(key, _ []byte) bool {
+	resume := r.scanOwnRows(tableKey(tOldRow), begin, len(oldRowKey(0, nil)), func(key, _ []byte) bool {
 		if to != 0 && be.Uint64(key[1:]) >= to {
 			next = nil
 			return false
@@ -270,6 +270,9 @@ func (r *reader) changedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, 
 		}
 		return true
 	})
+	if resume != nil { // it ends with the zero that nextKey appends
+		return inos, resume[1 : len(resume)-1]
+	}
 	if looked < MaxList {
 		next = nil
 	}
@@ -298,7 +301,7 @@ func (r *reader) scanAtSnapshot(s uint64, prefix, from []byte, f func(key, val [
 // scanPageAtSnapshot is scanAtSnapshot up to the next oldRowPage changed keys. f may see no row at
 // all, because newer rows are not in the snapshot. Continue behind last, which is nil at the end.
 func (r *reader) scanPageAtSnapshot(s uint64, prefix, from []byte, f func(key, val []byte) bool) (last []byte) {
-	if r.isHiddenInSnapshot(prefix) {
+	if r.hidesRows(prefix) || r.isHiddenInSnapshot(prefix) {
 		return nil
 	}
 	changed, last := r.keysWithOldRows(prefix, from)

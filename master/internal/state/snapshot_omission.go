@@ -146,7 +146,7 @@ func (r *reader) isHiddenInSnapshot(prefix []byte) bool {
 	if !r.omitsProjects {
 		return false
 	}
-	if len(prefix) < len(meta.Inodes.Key(0)) { // of all inodes
+	if len(prefix) < inodeKeySize { // of all inodes
 		return true
 	}
 	lacks, known := r.snapshotOmits(inodePartOf(prefix))
@@ -161,7 +161,7 @@ func (v *View) LacksInode(ino lcfs.Ino) bool { return v.snapshotOmits(inodePart{
 func (v *View) LacksNames(dir lcfs.Ino) bool { return v.snapshotOmits(inodePart{dir, true}) }
 
 func (v *View) snapshotOmits(p inodePart) (lacks bool) {
-	if v.r.omitsProjects {
+	if v.r.omitsProjects && !v.r.hidesInode(p.ino) {
 		lacks, _ = v.r.snapshotOmits(p)
 	}
 	return lacks

@@ -32,9 +32,11 @@ const (
 	WithMetadataCounts = ClusterVersion(kindCountMetadata)
 	// WithOffsite adds the lock and the hold of offsite runs (lcfs 0.4).
 	WithOffsite = ClusterVersion(kindHoldOffsite)
+	// WithVolumes adds further volumes (lcfs 0.4).
+	WithVolumes = ClusterVersion(kindFreeVolume)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = WithOffsite
+	NewestVersion = WithVolumes
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it

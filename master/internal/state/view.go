@@ -22,11 +22,10 @@ func (v *View) At(snapshot uint64) (past *View, ok bool) {
 	if !ok || s.Going {
 		return nil, false
 	}
-	v.r.storeView() // open the store's view now, so that v releases it
-	r := *v.r
+	r := v.r.derive()
 	r.snapshotNumber = snapshot
 	r.omitsProjects = r.m.totals.format >= projectFormat && len(r.keysWithPrefix(idKey(tOmission, snapshot), 1)) > 0
-	return &View{&r}, true
+	return &View{r}, true
 }
 
 // MaxList is the greatest number of rows that one listing returns. Listings of all servers,
@@ -60,7 +59,7 @@ func (v *View) Inode(ino lcfs.Ino) (meta.Inode, bool) {
 // with a key epoch older than epoch. It examines at most MaxList records. next is the last inode
 // examined, or 0 at the end.
 func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos []lcfs.Ino, next lcfs.Ino, looked int) {
-	v.r.scan(meta.Inodes.All(), meta.Inodes.Key(after+1), func(k, val []byte) bool {
+	resume := v.r.scanOwnRows(meta.Inodes.All(), meta.Inodes.Key(after+1), 0, func(k, val []byte) bool {
 		if looked == MaxList || len(inos) == limit {
 			next = after
 			return false
@@ -73,6 +72,9 @@ func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos 
 		}
 		return true
 	})
+	if resume != nil {
+		next = inodeOfKey(resume) - 1
+	}
 	return inos, next, looked
 }
 
@@ -167,6 +169,9 @@ func (v *View) Chunk(id lcfs.ChunkID) (Chunk, bool) { return v.r.chunk(id) }
 // Redo returns the part of the sealed bytes [off, off+length) of a chunk that the masters hold. The
 // part begins at redoOff, which is not below off, and has no gap. It may be empty.
 func (v *View) Redo(id lcfs.ChunkID, off, length uint32) (redoOff uint32, redo []byte) {
+	if _, ok := v.Chunk(id); !ok {
+		return 0, nil
+	}
 	end := uint64(off) + uint64(length)
 	v.r.scan(idKey(tRedo, uint64(id)), nil, func(k, val []byte) bool {
 		at := uint64(be.Uint32(k[len(k)-4:]))
@@ -255,14 +260,15 @@ func (v *View) Servers() []Server {
 	return *known.Load()
 }
 
-// Session returns a live session.
+// Session returns a live session of any volume.
 func (v *View) Session(sid lcfs.SessionID) (Session, bool) {
 	return readRow(v.r, tableKey(tSession, sid[:]), parseRecord[Session])
 }
 
 // Sessions returns all live sessions.
 func (v *View) Sessions() []Session {
-	return readAllRows(v.r, tableKey(tSession), parseRecord[Session])
+	return slices.DeleteFunc(readAllRows(v.r, tableKey(tSession), parseRecord[Session]),
+		func(s Session) bool { return v.r.hidesVolume(s.Volume()) })
 }
 
 // EndedSessions returns the sessions that have ended at since or later.
@@ -283,12 +289,12 @@ func (v *View) SleepNotes() []PutSleepNote {
 
 // LastMounts returns where each member has mounted the volume last.
 func (v *View) LastMounts() []LastMount {
-	return readAllRows(v.r, tableKey(tLastMount), parseRecord[LastMount])
+	return readAllRows(v.r, lastMountsPrefix(v.r.volume), parseRecord[LastMount])
 }
 
 // LastMount returns where a member has mounted the volume last.
 func (v *View) LastMount(member [32]byte) (LastMount, bool) {
-	return readRow(v.r, tableKey(tLastMount, member[:]), parseRecord[LastMount])
+	return readRow(v.r, append(lastMountsPrefix(v.r.volume), member[:]...), parseRecord[LastMount])
 }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
@@ -312,7 +318,9 @@ func (v *View) ChangedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, ne
 	if len(after) == 0 {
 		inos = slices.Concat(inos, a.omittedProjectDirs(), b.omittedProjectDirs())
 	}
-	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return a.LacksInode(ino) || b.LacksInode(ino) })
+	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool {
+		return v.r.hidesInode(ino) || a.LacksInode(ino) || b.LacksInode(ino)
+	})
 	return inos, next, true
 }
 
@@ -324,8 +332,11 @@ func (v *View) Tokens() []Token {
 	return readAllRows(v.r, tableKey(tToken), parseRecord[Token])
 }
 
-// Keyring returns the volume's keyring. ok is false until the volume is formatted.
-func (v *View) Keyring() (Keyring, bool) { return readRow(v.r, tKeyring.All(), parseRecord[Keyring]) }
+// Keyring returns the keyring of the first volume, or of the one that In has chosen. ok is false
+// until the volume is formatted.
+func (v *View) Keyring() (Keyring, bool) {
+	return readRow(v.r, volumeKey(tKeyring, v.r.volume), parseRecord[Keyring])
+}
 
 // ChunksInClass returns the chunks of a class above after. The result is complete once IsIndexed is
 // true.

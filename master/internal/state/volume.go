@@ -1,83 +1,177 @@
 package state
 
 import (
-	"bytes"
 	"slices"
 
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/meta"
 )
 
-// volume implements meta.Rows and meta.Space on the state, for a Commit of one session.
-type volume struct {
-	*history
-	sid lcfs.SessionID
+// Volume is the row of a further volume. The first volume has none.
+type Volume struct {
+	Number  lcfs.VolumeNumber
+	Name    string
+	Project lcfs.ProjectID // has the volume's use, quota and rules; its top is the root
+	Created int64
+	// Tolerated is the metadata that the volume had when its quota was last set.
+	Tolerated int64
+	// Destroyed: the volume gets no new session, and FreeVolume deletes its rows.
+	Destroyed bool
+	stage     uint8  // index in freeingStages
+	resume    string // key at which the stage goes on
 }
 
-// Get returns a row, or nil.
-func (v volume) Get(key []byte) []byte { return v.get(key) }
-
-// Put replaces a row.
-func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
-	if e, ok := row.(*meta.Extent); ok {
-		v.indexExtent(key, e.Chunk, 1)
-	}
-	v.replaceRow(key, v.encodeVolumeRow(row))
+func (v *Volume) fields(c *codec) {
+	u32Field(c, &v.Number)
+	stringField(c, &v.Name)
+	u64Field(c, &v.Project)
+	u64Field(c, &v.Created)
+	u64Field(c, &v.Tolerated)
+	c.boolField(&v.Destroyed)
+	u8Field(c, &v.stage)
+	stringField(c, &v.resume)
 }
 
-// Delete removes a row. Before deleting an extent, the caller must call Use for that extent.
-func (v volume) Delete(key []byte) {
-	if table(key[0]) == meta.Extents {
-		v.indexExtent(key, v.used, -1)
-		stakes{&v.chunkSet}.subtractExtent(key)
-		v.noteRemovedExtent(removedExtent{inodeOfKey(key), v.used})
-	}
-	v.replaceRow(key, gone)
+// CreateVolume creates a further volume without a keyring and without a root; Result.First is its
+// number. Exist: a volume has this name. Limit: there are too many volumes or projects. Busy: Sweep
+// has to run first. Invalid: the name or a value is out of range.
+type CreateVolume struct {
+	Name    string
+	Project lcfs.ProjectID // from lcfs.NewProjectID
+	Quota   lcfs.Amount
+	Rules   Rules
 }
 
-// Last returns the row with the largest key in [from, below), or nil.
-func (v volume) Last(from, below []byte, fresh bool) (key, row []byte) {
-	v.fresh = fresh
-	return v.lastRowInRange(from, below, fresh)
+// SetVolume is SetProject for the project of a volume, which no session may change. NotFound: the
+// volume is destroyed.
+type SetVolume struct {
+	Number lcfs.VolumeNumber
+	Parts  ProjectParts
+	Quota  lcfs.Amount
+	Rules  Rules
 }
 
-// Empty reports whether no key begins with prefix.
-func (v volume) Empty(prefix []byte) bool { return len(v.keysWithPrefix(prefix, 1)) == 0 }
+func (*CreateVolume) kind() kind { return kindCreateVolume }
+func (*SetVolume) kind() kind    { return kindSetVolume }
 
-// MayCreate reports whether the session may create an inode with this number.
-func (v volume) MayCreate(ino lcfs.Ino) bool {
-	if ino == lcfs.RootIno {
-		return v.get(tKeyring.All()) != nil
-	}
-	owner := v.get(idKey(tRange, uint64(ino)/RangeUnit))
-	return owner != nil && bytes.Equal(owner[1:], v.sid[:])
+func (k *CreateVolume) fields(c *codec) {
+	stringField(c, &k.Name)
+	u64Field(c, &k.Project)
+	amountField(c, &k.Quota)
+	k.Rules.fields(c)
 }
 
-// Use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent.
-func (v volume) Use(e *meta.Extent, by int64) (length uint32, ok bool) {
-	c := v.countLiveBytes(e, by)
-	if c == nil {
-		return 0, false
-	}
-	return c.Length, c.State != ChunkDoomed
+func (k *SetVolume) fields(c *codec) {
+	u32Field(c, &k.Number)
+	u8Field(c, &k.Parts)
+	amountField(c, &k.Quota)
+	k.Rules.fields(c)
 }
 
-// countInodeAndOrphan counts a new inode, and adds or deletes the Orphan row of an inode that has
-// lost its last name or gained one. held lists the inodes that the session has open, sorted.
-func (v volume) countInodeAndOrphan(n *meta.Change, held []lcfs.Ino) {
-	if n.Old.V == 0 {
-		v.counters().Inodes++
-	}
-	was, is := n.Old.V > 0 && n.Old.Nlink == 0, n.Nlink == 0
-	if is && !was {
-		o := Orphan{Ino: n.Ino, Since: v.now}
-		if _, open := slices.BinarySearch(held, n.Ino); open {
-			o.Held = v.sid
+// volumeField writes or reads a volume's number at the end of a record. The first volume's is left
+// out.
+func volumeField(c *codec, n *lcfs.VolumeNumber) {
+	if c.hasOptionalField(*n != lcfs.FirstVolume) {
+		if u32Field(c, n); *n == lcfs.FirstVolume { // a record has one encoding
+			c.in.Fail()
 		}
-		v.putRecord(tOrphan.Key(n.Ino), &o)
-		v.counters().Orphans++
-	} else if was && !is {
-		v.del(tOrphan.Key(n.Ino))
-		v.counters().Orphans--
 	}
+}
+
+// volumeKey returns the key of a volume's row in a table, or the prefix of its rows there.
+func volumeKey(t table, n lcfs.VolumeNumber) []byte { return be.AppendUint32(tableKey(t), uint32(n)) }
+
+// Volumes returns the further volumes, oldest first, including destroyed ones that still have rows.
+func (v *View) Volumes() []Volume { return v.r.volumes() }
+
+// Volume returns a further volume, which may be destroyed.
+func (v *View) Volume(n lcfs.VolumeNumber) (Volume, bool) { return v.r.furtherVolume(n) }
+
+// VolumeNamed is Volume for a name.
+func (v *View) VolumeNamed(name string) (Volume, bool) {
+	for _, row := range v.Volumes() {
+		if row.Name == name {
+			return row, true
+		}
+	}
+	return Volume{}, false
+}
+
+// HasVolume reports whether a volume exists and is not destroyed. The first one always does.
+func (v *View) HasVolume(n lcfs.VolumeNumber) bool { return v.r.hasVolume(n) }
+
+func (r *reader) volumes() []Volume { return readAllRows(r, tableKey(tVolume), parseRecord[Volume]) }
+
+func (r *reader) furtherVolume(n lcfs.VolumeNumber) (Volume, bool) {
+	if n == lcfs.FirstVolume {
+		return Volume{}, false
+	}
+	return readRow(r, volumeKey(tVolume, n), parseRecord[Volume])
+}
+
+func (r *reader) hasVolume(n lcfs.VolumeNumber) bool {
+	row, ok := r.furtherVolume(n)
+	return n == lcfs.FirstVolume || ok && !row.Destroyed
+}
+
+// IsVolume reports whether the project is a whole further volume.
+func (p *Project) IsVolume() bool { return p.Volume != lcfs.FirstVolume && p.Top == p.Volume.Root() }
+
+const noVolume = "the volume is destroyed"
+
+// applyVolumeCommand applies the operator's commands about further volumes.
+func (t *tx) applyVolumeCommand(cmd Command) *Result {
+	switch k := cmd.(type) {
+	case *CreateVolume:
+		return t.createVolume(k)
+	case *SetVolume:
+		return t.setVolume(k)
+	case *DestroyVolume:
+		return t.destroyVolume(k.Number)
+	case *FreeVolume:
+		return t.freeVolume(k.Number)
+	}
+	return refuseCommand(lcfs.Invalid, "only a session can do this")
+}
+
+func (t *tx) putVolume(v *Volume) { t.putRecord(volumeKey(tVolume, v.Number), v) }
+
+func (t *tx) createVolume(k *CreateVolume) *Result {
+	others := t.volumes()
+	switch name, err := lcfs.ParseVolumeName(k.Name); {
+	case err != nil || name != k.Name:
+		return refuseCommand(lcfs.Invalid, "not a name for a volume")
+	case !(&View{&t.reader}).HeldRangesKnown(): // FreeVolume needs ClassHeld
+		return refuseCommand(lcfs.Busy, justUpgraded)
+	case slices.ContainsFunc(others, func(v Volume) bool { return v.Name == k.Name }):
+		return refuseCommand(lcfs.Exist, "there is a volume of this name")
+	case len(others) >= lcfs.MaxVolumes:
+		return refuseCommand(lcfs.Limit, "there are as many volumes as there can be")
+	}
+	n := lcfs.VolumeNumber(t.m.totals.NextRange)
+	if r := t.allocateInodeRange(rangeOwner{Volume: n}, 1); r.Kind != 0 {
+		return r
+	}
+	own := &Project{ID: k.Project, Top: n.Root(), Label: k.Name, Created: t.now, Volume: n}
+	if r := (projectLedger{&t.history}).addProject(own); r != nil {
+		return r
+	}
+	t.m.totals.format = max(t.m.totals.format, volumeFormat)
+	t.putVolume(&Volume{Number: n, Name: k.Name, Project: k.Project, Created: t.now})
+	r := t.setVolume(&SetVolume{Number: n, Parts: ^ProjectParts(0), Quota: k.Quota, Rules: k.Rules})
+	r.First = lcfs.Ino(n)
+	return r
+}
+
+func (t *tx) setVolume(k *SetVolume) *Result {
+	v, ok := t.furtherVolume(k.Number)
+	if !ok || v.Destroyed {
+		return refuseCommand(lcfs.NotFound, noVolume)
+	}
+	if k.Parts&(PartBytes|PartFiles) != 0 {
+		p, _ := t.project(v.Project)
+		v.Tolerated = p.Metadata
+		t.putVolume(&v)
+	}
+	return projectLedger{&t.history}.setProject(
+		&SetProject{ID: v.Project, Parts: k.Parts &^ PartLabel, Quota: k.Quota, Rules: k.Rules})
 }
