@@ -33,7 +33,7 @@ type leader struct {
 	log  *slog.Logger
 	term *term.Term
 
-	mounts    *mounts.Mounts
+	mounts    *mounts.Volumes
 	servers   *chunkservers.Servers
 	replicas  *replicas.Manager
 	snapshots *snapshots.Manager

@@ -120,7 +120,7 @@ func (l *rollback) Reasons() (out []status.Reason) {
 		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
 			Remedy: "see 'The masters have gone back' in docs/12-repair.md"})
 	}
-	return append(out, describeKeyringRefusal(l.mounts.RefusingKeyring())...)
+	return append(out, describeKeyringRefusal(l.mounts.Of(lcfs.FirstVolume).RefusingKeyring())...)
 }
 
 // describeKeyringRefusal makes the reason for the mounts that refuse the masters' keyring. It names
@@ -172,7 +172,7 @@ func (l *leader) beginNextIncarnation(after uint32) error {
 	l.term.ReadCluster()
 	l.servers.CompareAnew()
 	for _, s := range over {
-		l.mounts.ForgetSession(s.SID)
+		l.mounts.ForgetSession(&s)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ type Service struct {
 type Leader struct {
 	Term      *term.Term
 	Self      *local.Master
-	Mounts    *mounts.Mounts
+	Mounts    *mounts.Volumes
 	Servers   *chunkservers.Servers
 	Replicas  *replicas.Manager
 	Snapshots *snapshots.Manager

@@ -118,7 +118,7 @@ func (q *commandPipeline) submit(p *proposal) {
 // wasApplied reports whether the command has already been applied, which means that the mount
 // missed the answer.
 func (q *commandPipeline) wasApplied(seq uint64) (yes bool) {
-	q.term.View(func(v *state.View) { yes = v.HasResult(q.t.sid, seq) })
+	q.t.all.view(func(v *state.View) { yes = v.HasResult(q.t.sid, seq) })
 	return yes
 }
 
@@ -208,7 +208,7 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 // could not read that number.
 func (q *commandPipeline) predecessorOf(c *wire.Command) (after uint64) {
 	if c.After != 0 {
-		q.term.View(func(v *state.View) {
+		q.t.all.view(func(v *state.View) {
 			if v.ClusterVersion() >= state.WithOverdrafts {
 				after = c.After
 			}
@@ -250,7 +250,7 @@ func (q *commandPipeline) checkCommit(rows []byte) (*meta.Commit, error) {
 		}
 		var row state.Chunk
 		var ok bool
-		q.term.View(func(v *state.View) { row, ok = v.Chunk(k.Chunk) })
+		q.t.all.view(func(v *state.View) { row, ok = v.Chunk(k.Chunk) })
 		if !ok {
 			continue // the state will refuse the commit
 		}
@@ -307,7 +307,7 @@ func (q *commandPipeline) awaitAndSendResult(p *proposal) {
 		r = &state.Result{Kind: lcfs.Unknown}
 	}
 	if s := p.command.GetSetProject(); r.Kind == 0 && s.GetBytes()|s.GetFiles() != 0 {
-		q.t.all.enforceQuota(q.t.ctx, lcfs.ProjectID(s.Project))
+		q.t.all.EnforceQuota(q.t.ctx, lcfs.ProjectID(s.Project))
 	}
 	q.t.sendAfterKeyring(q.buildResultMessage(p, r))
 	if p.access != nil {
@@ -349,7 +349,7 @@ func (q *commandPipeline) buildResultMessage(p *proposal, r *state.Result) *wire
 		result.Rows, _ = q.t.readRows(&wire.Get{Chunks: []uint64{uint64(r.Chunk)}}, false)
 	case r.Kind == 0 && p.command.GetOpenChunk() != nil:
 		var chunks []state.Chunk
-		q.term.View(func(v *state.View) {
+		q.t.all.view(func(v *state.View) {
 			if c, ok := v.Chunk(r.Chunk); ok {
 				chunks = append(chunks, c)
 			}

@@ -6,12 +6,52 @@ import (
 	"time"
 
 	"lcfs/master/internal/sessions"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 // Compact asks mounts to move the live bytes out of chunks. It reports whether any mount can do so.
-func (all *Mounts) Compact(c *wire.Compact) bool {
+func (vs *Volumes) Compact(c *wire.Compact) (ok bool) {
+	for all, part := range vs.splitByVolume(c) {
+		ok = all.compact(part) || ok
+	}
+	return ok
+}
+
+// splitByVolume gives each volume the chunks and windows of a request that are its own.
+func (vs *Volumes) splitByVolume(c *wire.Compact) map[*Mounts]*wire.Compact {
+	chunks, windows := map[lcfs.VolumeNumber][]uint64{}, map[lcfs.VolumeNumber][]*wire.WindowRef{}
+	vs.term.View(func(v *state.View) {
+		for _, id := range c.Chunks {
+			if row, ok := v.Chunk(lcfs.ChunkID(id)); ok {
+				chunks[row.Volume] = append(chunks[row.Volume], id)
+			}
+		}
+		for _, w := range c.Windows {
+			n := v.VolumeOfInode(lcfs.Ino(w.Ino))
+			windows[n] = append(windows[n], w)
+		}
+	})
+	parts := map[*Mounts]*wire.Compact{}
+	for n := range chunks {
+		if all := vs.Of(n); all != nil {
+			parts[all] = &wire.Compact{Chunks: chunks[n], Windows: windows[n]}
+		}
+	}
+	return parts
+}
+
+// WithWriters returns the volumes that have a mount which can compact now.
+func (vs *Volumes) WithWriters() map[lcfs.VolumeNumber]bool {
+	numbers := map[lcfs.VolumeNumber]bool{}
+	for _, all := range vs.list() {
+		numbers[all.number] = all.chooseMergingMount(0) != nil
+	}
+	return numbers
+}
+
+func (all *Mounts) compact(c *wire.Compact) bool {
 	parts, ok := all.assignWindows(all.skipSilentMountsWindows(c))
 	for t, part := range parts {
 		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: part}})
@@ -74,13 +114,15 @@ func (all *Mounts) assignWindows(c *wire.Compact,
 
 // Merge is Compact with all windows for one mount, so that their bytes land in one chunk. Calls
 // with the same turn choose the same mount while none comes or goes; the next turn chooses another.
-func (all *Mounts) Merge(c *wire.Compact, turn int) bool {
-	t := all.chooseMergingMount(turn)
-	if t != nil {
-		c, _ = all.skipSilentMountsWindows(c)
-		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: c}})
+func (vs *Volumes) Merge(c *wire.Compact, turn int) (ok bool) {
+	for all, part := range vs.splitByVolume(c) {
+		if t := all.chooseMergingMount(turn); t != nil {
+			part, _ = all.skipSilentMountsWindows(part)
+			t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: part}})
+			ok = true
+		}
 	}
-	return t != nil
+	return ok
 }
 
 // chooseMergingMount returns a mount that may write, or nil.

@@ -5,19 +5,27 @@ import (
 	"sync"
 
 	"lcfs/master/internal/state"
-	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 // Flush asks all mounts to send their pending changes, and returns when they have done so or ctx
 // ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an absent one.
+func (vs *Volumes) Flush(ctx context.Context) (without []string) {
+	return vs.flushSessions(ctx, vs.readSessions())
+}
+
+// Flush is Volumes.Flush for the mounts of one volume.
 func (all *Mounts) Flush(ctx context.Context) (without []string) {
 	var known []state.Session
-	all.term.View(func(v *state.View) { known = v.Sessions() })
-	number := all.flushes.Add(1)
+	all.view(func(v *state.View) { known = v.Sessions() })
+	return all.volumes.flushSessions(ctx, known)
+}
+
+func (vs *Volumes) flushSessions(ctx context.Context, known []state.Session) (without []string) {
+	number := vs.flushes.Add(1)
 	done := make([]chan bool, len(known))
 	for i, s := range known {
-		done[i] = all.requestFlush(s.SID, number)
+		done[i] = vs.requestFlush(&s, number)
 	}
 	for i, s := range known {
 		ok := false
@@ -33,11 +41,14 @@ func (all *Mounts) Flush(ctx context.Context) (without []string) {
 }
 
 // requestFlush asks one mount to flush. The channel reports whether the mount sent everything.
-func (all *Mounts) requestFlush(sid lcfs.SessionID, number uint64) chan bool {
+func (vs *Volumes) requestFlush(s *state.Session, number uint64) chan bool {
 	done := make(chan bool, 1)
-	all.mu.Lock()
-	t := all.byID[sid]
-	all.mu.Unlock()
+	var t *mountStream
+	if all := vs.find(s.Volume()); all != nil {
+		all.mu.Lock()
+		t = all.byID[s.SID]
+		all.mu.Unlock()
+	}
 	if t == nil || !t.flushing.add(number, done) {
 		done <- false
 		return done

@@ -187,7 +187,7 @@ func (t *mountStream) readRows(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino)
 		a.leased = t.offerSubdirs(g.List)
 	}
 	a.rows.Grants = t.grants.Load()
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		a.v = v
 		a.addRequested(g)
 	})
@@ -199,7 +199,7 @@ func (t *mountStream) readRows(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino)
 		t.term.State.PrefetchInodes(inos)
 	}
 	for len(a.beside) > 0 {
-		t.term.View(a.addListedInodes)
+		t.all.view(a.addListedInodes)
 	}
 	a.rows.Chunks = t.chunkRows(a.chunks, false)
 	return &a.rows, a.dirs.list
@@ -385,7 +385,7 @@ func compareByShard(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shar
 
 // countChunkservers returns how many replicas a chunk can have in this cluster. Dead servers count.
 func (all *Mounts) countChunkservers() (n int) {
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		servers := v.Servers()
 		for i := 0; i < len(servers) && n < lcfs.MaxReplicas; i++ {
 			if s := &servers[i]; s.Role == lcfs.RoleChunkserver && s.State != state.ServerLeft {
@@ -402,7 +402,7 @@ func (all *Mounts) listReplacedServers(c *state.Chunk, replicas int) (dead []lcf
 	if len(c.Replicas) <= replicas {
 		return nil
 	}
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		for _, r := range c.Replicas {
 			if s, _ := v.Server(r.Server); s.State != state.ServerAlive {
 				dead = append(dead, r.Server)
@@ -420,7 +420,7 @@ func (all *Mounts) listReplacedServers(c *state.Chunk, replicas int) (dead []lcf
 func (all *Mounts) listInodesWithOldKeys(o *wire.Older) *wire.OlderReply {
 	r := &wire.OlderReply{}
 	defer func() { all.renewal.noteProgress(o, r) }()
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		inos, next, looked := v.InodesBeforeEpoch(o.Epoch, lcfs.Ino(o.After), int(max(1, min(o.Limit, state.MaxList))))
 		for _, ino := range inos {
 			r.Inodes = append(r.Inodes, uint64(ino))
@@ -435,7 +435,7 @@ func (all *Mounts) listInodesWithOldKeys(o *wire.Older) *wire.OlderReply {
 func (t *mountStream) readRedo(g *wire.GetRedo) *wire.Redo {
 	var off uint32
 	var data []byte
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		off, data = v.Redo(lcfs.ChunkID(g.Chunk), g.Offset, min(g.Length, lcfs.MaxRedoChunk))
 	})
 	if off != g.Offset {

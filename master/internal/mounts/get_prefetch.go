@@ -61,7 +61,7 @@ func (t *mountStream) answerTree(id uint64, l *wire.List) {
 // findSubdirs returns the number of names in a page of a directory, and its subdirectories.
 func (t *mountStream) findSubdirs(l *wire.List) (count int, subdirs []lcfs.Ino) {
 	var names []meta.Dentry
-	t.term.View(func(v *state.View) { names, _ = v.List(lcfs.Ino(l.Ino), l.After, listLimit(l)) })
+	t.all.view(func(v *state.View) { names, _ = v.List(lcfs.Ino(l.Ino), l.After, listLimit(l)) })
 	for i := range names {
 		if names[i].Type == meta.TypeDir>>12 {
 			subdirs = append(subdirs, names[i].Ino)

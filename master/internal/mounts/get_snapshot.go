@@ -20,7 +20,7 @@ func (t *mountStream) answerSnapshotGet(id uint64, g *wire.Get) {
 		if !there {
 			return
 		}
-		t.term.View(func(v *state.View) {
+		t.all.view(func(v *state.View) {
 			if a.v, there = v.At(g.Snapshot); there {
 				f()
 			}
@@ -74,7 +74,7 @@ func asksForOmittedProject(v *state.View, g *wire.Get) bool {
 func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 	r := &wire.ChangesReply{}
 	ok := false
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		var inos []lcfs.Ino
 		if inos, r.Next, ok = v.ChangedInodes(c.From, c.To, c.After); ok {
 			for _, ino := range inos {

@@ -21,7 +21,7 @@ import (
 func (all *Mounts) readKeyring() error {
 	var row state.Keyring
 	var formatted bool
-	all.term.View(func(v *state.View) { row, formatted = v.Keyring() })
+	all.view(func(v *state.View) { row, formatted = v.Keyring() })
 	if !formatted {
 		return nil
 	}
@@ -224,7 +224,7 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 	var row state.Keyring
 	var present *keys.Keyring
 	var formatted, repeated, upgraded bool
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		row, formatted = v.Keyring()
 		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithSnapshots
 	})

@@ -27,7 +27,7 @@ func (t *mountStream) recordMember(k *keys.Keyring) {
 func (t *mountStream) recordLastMount() {
 	var own state.Session
 	var last state.LastMount
-	t.term.View(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.LastMount(*t.memberKey) })
+	t.all.view(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.LastMount(*t.memberKey) })
 	if last.At >= own.Began {
 		// already recorded: the session is not new, and the masters could record it when it began
 		return
@@ -48,7 +48,7 @@ func (t *mountStream) recordLastMount() {
 func (all *Mounts) listSharedMachines() map[string]bool {
 	k := all.ring.Load()
 	var lastMounts []state.LastMount
-	all.term.View(func(v *state.View) { lastMounts = v.LastMounts() })
+	all.view(func(v *state.View) { lastMounts = v.LastMounts() })
 	machines := map[string]bool{}
 	for _, v := range lastMounts {
 		if checkMember(k, v.Client, &v.MemberKey) == nil {
@@ -72,7 +72,7 @@ func (all *Mounts) shutOutAbsentRemovedMembers(shared map[string]bool) {
 	k := all.ring.Load()
 	var lastMounts []state.LastMount
 	var known []state.Session
-	all.term.View(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
+	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
 	for _, v := range lastMounts {
 		if checkMember(k, v.Client, &v.MemberKey) == nil {
 			continue
@@ -91,7 +91,7 @@ func (all *Mounts) shutOutAbsentRemovedMembers(shared map[string]bool) {
 		if !shared[v.Client] && !all.cfg.ShutOut(v.Client) {
 			continue // the next leader tries again
 		}
-		if _, err := all.term.Propose(&state.LastMount{MemberKey: v.MemberKey}); err != nil {
+		if _, err := all.term.Propose(&state.LastMount{MemberKey: v.MemberKey, Client: v.Client}); err != nil {
 			all.log.Warn("a visit is not forgotten", "member", v.Client, "err", err)
 		}
 	}
@@ -104,7 +104,7 @@ func (all *Mounts) listMembers() *wire.MembersReply {
 	r := &wire.MembersReply{}
 	var lastMounts []state.LastMount
 	var known []state.Session
-	all.term.View(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
+	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
 	k, present, named := all.ring.Load(), map[[32]byte]bool{}, map[string]bool{}
 	for _, v := range lastMounts {
 		named[v.Client] = true

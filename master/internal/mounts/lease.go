@@ -102,7 +102,7 @@ func refuseLongLists(up *wire.Up) error {
 func (all *Mounts) pairWithLeaseDirs(inos []uint64) []sessions.Opened {
 	out := make([]sessions.Opened, 0, len(inos))
 	for page := range slices.Chunk(inos, term.PageSize) {
-		all.term.View(func(v *state.View) {
+		all.view(func(v *state.View) {
 			for _, ino := range page {
 				n, _ := v.Inode(lcfs.Ino(ino))
 				out = append(out, sessions.Opened{Ino: lcfs.Ino(ino), Dir: n.Home()})

@@ -75,14 +75,16 @@ type Metrics interface {
 
 const decideEvery = 250 * time.Millisecond
 
-// Mounts holds the leader's knowledge of all sessions: their streams, leases, locks and open
-// inodes.
+// Mounts holds the leader's knowledge of the sessions of one volume: their streams, leases, locks
+// and open inodes.
 type Mounts struct {
 	cfg  Config
 	term *term.Term
 	log  *slog.Logger
 
-	snapshots Snapshots // set by Start
+	volumes *Volumes
+	number  lcfs.VolumeNumber
+	project lcfs.ProjectID // of the whole volume; 0 in the first one
 
 	// noting is held while a sleep note, or its removal, is submitted to the log. Take it before
 	// mu.
@@ -90,13 +92,6 @@ type Mounts struct {
 	ring    atomic.Pointer[keys.Keyring] // nil while there is no volume
 	ringing sync.Mutex                   // held while ring is replaced
 	renewal renewalProgress
-	flushes atomic.Uint64 // number of the last Flush
-	changes atomic.Uint64
-	hellos  chan func() // work for handleHellos
-	beats   workQueue[pendingKeepAlive]
-	begun   workQueue[state.Session]
-
-	creating atomic.Int64 // commands under way that create a project
 
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
@@ -119,45 +114,32 @@ type Mounts struct {
 	rounds map[lcfs.ProjectID]*freeRound
 }
 
-// New returns a Mounts with the sessions that the state lists. None has a stream yet.
-func New(c Config) (*Mounts, error) {
-	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
+// addMounts makes the Mounts of a volume with its known sessions. The caller holds vs.mu, or is New.
+func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mounts {
+	all := &Mounts{cfg: vs.cfg, term: vs.term, log: vs.term.Log, volumes: vs, number: n,
+		opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*mountTally{}},
-		events: status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
-			LostPages: map[string]int64{}},
+		events:  newMountEvents(),
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
 		versions: map[lcfs.SessionID]string{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
 		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
-		gate: make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}, hellos: make(chan func())}
-	all.beats.run, all.beats.work = all.term.Go, all.answerKeepAlives
-	all.begun.run, all.begun.work = all.term.Go, all.endReplacedSessions
-	if err := all.readKeyring(); err != nil {
-		return nil, err
-	}
-	var known []lcfs.SessionID
-	all.term.View(func(v *state.View) {
-		for _, s := range v.Sessions() {
-			known = append(known, s.SID)
+		gate: make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}}
+	all.table, all.locks.Closed = sessions.New(time.Now(), all.term.Number, known), true
+	all.view(func(v *state.View) {
+		if row, further := v.Volume(n); further {
+			all.project, all.log = row.Project, all.log.With("volume", row.Name)
 		}
+		all.table.Projects = all.hasProjects(v)
 	})
-	now := time.Now()
-	all.table, all.locks.Closed = sessions.New(now, all.term.Number, known), true
-	all.term.View(func(v *state.View) { all.table.Projects = v.HasProjects() })
-	all.loadSleepNotes(now)
-	return all, nil
+	vs.byNumber[n] = all
+	return all
 }
 
-// Start launches the goroutines that check timeouts and handle hellos. It also finishes cleanup
-// that the previous leader may have left undone.
-func (all *Mounts) Start(s Snapshots) {
-	all.snapshots = s
-	all.term.Go(all.watchTimeouts)
-	for range greetings {
-		all.term.Go(all.handleHellos)
-	}
-	all.scheduleReplacedCheck(state.Session{})
-	all.term.Go(all.evictRemovedMembers)
+// view calls f with the state as far as it is this volume's. All that a mount learns of the state
+// must come from here.
+func (all *Mounts) view(f func(v *state.View)) {
+	all.term.View(func(v *state.View) { f(v.In(all.number)) })
 }
 
 // connectedStreams returns the current stream of each connected session.
@@ -165,39 +147,6 @@ func (all *Mounts) connectedStreams() []*mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return slices.Collect(maps.Values(all.byID))
-}
-
-// Changes returns a counter that grows whenever a session begins, ends, gets a new stream or
-// reports a takeover.
-func (all *Mounts) Changes() uint64 { return all.changes.Load() }
-
-// TellMasters sends all mounts the addresses of the masters.
-func (all *Mounts) TellMasters() {
-	for _, t := range all.connectedStreams() {
-		t.out.push(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: all.term.Masters()}}})
-	}
-}
-
-// watchTimeouts checks the timeouts of sessions and of lock leases until the term ends.
-func (all *Mounts) watchTimeouts() {
-	tick := time.NewTicker(decideEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-all.term.Done():
-			return
-		case <-tick.C:
-			notes := false
-			all.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.WithSnapshots })
-			all.updateSessions(func(t *sessions.Table) {
-				t.Notes = notes
-				all.dropLateLockHolders(time.Now())
-				for _, sid := range all.locks.Awaited() {
-					t.RecordLockWait(time.Now(), sid)
-				}
-			})
-		}
-	}
 }
 
 // updateSessions applies an event to the session table and carries out the table's decisions.
@@ -230,7 +179,7 @@ func (all *Mounts) openGate() {
 // End ends a session in the log without its mount's consent.
 func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	var s state.Session
-	all.term.View(func(v *state.View) { s, _ = v.Session(sid) })
+	all.view(func(v *state.View) { s, _ = v.Session(sid) })
 	all.log.Warn("ending a session", "session", sid, "mount", s.Place(), "member", s.Client, "why", why)
 	all.mu.Lock()
 	putEvent(all.events.Ended, sid.String(), why)
@@ -258,7 +207,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	if t != nil {
 		t.sendSessionEnded()
 	}
-	all.changes.Add(1)
+	all.volumes.changes.Add(1)
 	all.cfg.Servers.Refuse(sid) // after the mount is told, so it gets no rows that it cannot use
 	all.updateSessions(func(t *sessions.Table) {
 		all.opens.Replace(sid, nil) // requests that were under way may have added some

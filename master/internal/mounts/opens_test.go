@@ -33,7 +33,7 @@ func TestLateOpen(t *testing.T) {
 	servers := &ending{}
 	all := &Mounts{cfg: Config{Servers: servers}, term: term.New(t.Context(), term.Config{State: machine}),
 		table: sessions.New(time.Now(), 1, nil), opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mountStream{}, gate: make(chan struct{})}
+		byID: map[lcfs.SessionID]*mountStream{}, volumes: &Volumes{}, gate: make(chan struct{})}
 	m := &mountStream{all: all, term: all.term, sid: lcfs.NewSessionID()}
 	open := func() bool {
 		m.readRows(&wire.Get{Inodes: []uint64{7}, Open: true}, false)

@@ -1,6 +1,7 @@
 package mounts
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -27,7 +28,7 @@ func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) 
 	const op = "manage projects"
 	var repeated, upgraded, exists bool
 	var p state.Project
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithProjects
 		if id != nil {
 			p, exists = v.Project(lcfs.ProjectID(*id))
@@ -62,7 +63,7 @@ func (t *mountStream) prepareProjects() {
 		return
 	}
 	sweep := false
-	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && v.NeedsSweep() })
+	t.all.view(func(v *state.View) { sweep = !v.HasProjects() && v.NeedsSweep() })
 	if sweep {
 		_, _ = t.term.Propose(&state.Sweep{})
 	}
@@ -71,11 +72,11 @@ func (t *mountStream) prepareProjects() {
 // submitCreation is submit for a CreateProject, which counts as under way until it has a result.
 func (q *commandPipeline) submitCreation(p *proposal) {
 	q.t.prepareProjects()
-	q.t.all.creating.Add(1)
+	q.t.all.volumes.creating.Add(1)
 	q.submit(p)
 	wait := p.wait
 	p.wait = func() (any, error) {
-		defer q.t.all.creating.Add(-1)
+		defer q.t.all.volumes.creating.Add(-1)
 		return wait()
 	}
 }
@@ -98,8 +99,8 @@ func (t *mountStream) checkProjectShare(seq uint64, creator [32]byte) (err error
 	if t.projectRight() == keys.RightProjects {
 		return nil
 	}
-	underWay := int(t.all.creating.Load()) - 1 // read first, so that none is missed
-	t.term.View(func(v *state.View) {
+	underWay := int(t.all.volumes.creating.Load()) - 1 // read first, so that none is missed
+	t.all.view(func(v *state.View) {
 		total := v.CountProjects() + underWay
 		most := ownPerFree * (lcfs.MaxProjects - total)
 		if total < most || v.HasResult(t.sid, seq) {
@@ -139,11 +140,11 @@ func (t *mountStream) buildSetProject(seq uint64, s *wire.SetProject) (*state.Se
 // that knows no borders has such a lease only if its worker has taken over from a newer one.
 func (all *Mounts) claimsWriteLeaseInProject(h *wire.Hello) (yes bool) {
 	exist := false
-	if all.term.View(func(v *state.View) { exist = v.HasProjects() }); !exist {
+	if all.view(func(v *state.View) { exist = all.hasProjects(v) }); !exist {
 		return false
 	}
 	for page := range slices.Chunk(h.Write, term.PageSize) {
-		all.term.View(func(v *state.View) {
+		all.view(func(v *state.View) {
 			yes = yes || slices.ContainsFunc(page, func(dir uint64) bool {
 				n, _ := v.Inode(lcfs.Ino(dir))
 				return n.Project() != 0
@@ -153,11 +154,21 @@ func (all *Mounts) claimsWriteLeaseInProject(h *wire.Hello) (yes bool) {
 	return yes || h.Lease != 0
 }
 
+// hasProjects reports whether this volume has a project, or is one.
+func (all *Mounts) hasProjects(v *state.View) bool {
+	if all.project != 0 {
+		return true
+	}
+	_, found := v.Projects(0, 0)
+	return found
+}
+
 // statFS returns the figures for df, in a project or in the volume.
 func (all *Mounts) statFS(id lcfs.ProjectID) *wire.StatFSReply {
+	all.view(func(v *state.View) { id = cmp.Or(v.RulingProject(id), all.project) })
 	reply := all.cfg.Chunks.StatFS(id)
 	if id != 0 {
-		all.term.View(func(v *state.View) { reply = projects.StatFS(v, id, reply) })
+		all.view(func(v *state.View) { reply = projects.StatFS(v, id, reply) })
 	}
 	return reply
 }
@@ -165,7 +176,7 @@ func (all *Mounts) statFS(id lcfs.ProjectID) *wire.StatFSReply {
 func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 	page := []status.Project{} // so that an empty page is a list, not null
 	var next lcfs.ProjectID
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		var found []status.Project
 		found, next = projects.List(v, after)
 		page = append(page, found...)
@@ -179,7 +190,7 @@ func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 
 // addProjectRules completes the answer to a ReserveRoom.
 func (all *Mounts) addProjectRules(answer *wire.Reservation, id lcfs.ProjectID) {
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		left := v.MetadataLeft(id)
 		answer.Replicas, answer.MetadataLeft = uint32(v.AskedReplicas(id)), &left
 	})
@@ -191,7 +202,7 @@ func (t *mountStream) answerRulingProjects(id uint64, numbers []uint64) {
 		return
 	}
 	r := &wire.Ruling{}
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		for _, n := range numbers {
 			r.Projects = append(r.Projects, uint64(v.RulingProject(lcfs.ProjectID(n))))
 			r.Replicas = append(r.Replicas, uint32(v.AskedReplicas(lcfs.ProjectID(n))))

@@ -34,7 +34,7 @@ func (q *commandPipeline) checkBorderCrossing(seq uint64, c *meta.Commit) error 
 	}
 	var projects []lcfs.ProjectID
 	var ok bool
-	if q.term.View(func(v *state.View) { projects, ok = projectsMovedBy(v, c) }); !ok {
+	if q.t.all.view(func(v *state.View) { projects, ok = projectsMovedBy(v, c) }); !ok {
 		return lcfs.Errorf("move a directory", lcfs.CrossDomain, "only a project crosses a border, once all masters can")
 	}
 	for _, id := range projects {
@@ -55,7 +55,7 @@ func (all *Mounts) recallRoomForCrossing(c *meta.Commit, full lcfs.ProjectID) {
 		return
 	}
 	var list []state.Reservation
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		projects, _ := projectsMovedBy(v, c)
 		concerned := func(p state.Project) bool { return p.ID == full || slices.Contains(projects, p.ID) }
 		list = slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {

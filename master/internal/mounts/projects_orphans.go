@@ -18,11 +18,42 @@ const (
 	roundPause = 10 * time.Millisecond
 )
 
-// FreeOrphans frees the inodes that have no name and that no session holds open. It does nothing
-// until all sessions have said hello, as only then are the open inodes known. After freeing many,
-// it schedules another round, since more may follow: the sooner they are freed, the fewer of their
-// rows reach the disk.
-func (all *Mounts) FreeOrphans() { all.freeOrphansWithin(0) }
+// FreeOrphans frees the inodes that have no name and that no session holds open. It skips a volume
+// until all its sessions have said hello, as only then are the open inodes known. After freeing
+// many, it schedules another round, since more may follow: the sooner they are freed, the fewer of
+// their rows reach the disk.
+func (vs *Volumes) FreeOrphans() {
+	freed := 0
+	for after, more := lcfs.Ino(0), true; more && !vs.term.Over(); {
+		pages := map[lcfs.VolumeNumber][]state.Orphan{}
+		vs.term.View(func(v *state.View) {
+			page := v.Orphans(after, term.PageSize)
+			more = len(page) == term.PageSize
+			for _, o := range page {
+				n := v.VolumeOfInode(o.Ino)
+				pages[n], after = append(pages[n], o), o.Ino
+			}
+		})
+		var running sync.WaitGroup
+		for n, page := range pages {
+			if all := vs.Of(n); all != nil && all.isSettled() {
+				free, _ := all.claimUnopenedOrphans(page)
+				freed += len(free)
+				running.Go(func() { all.freeOrphans(free) })
+			}
+		}
+		running.Wait()
+	}
+	if freed >= freeWorkers {
+		vs.term.Wake()
+	}
+}
+
+func (all *Mounts) isSettled() bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.table.Settled()
+}
 
 // freeRound is a call of freeOrphansWithin for which requests wait.
 type freeRound struct {
@@ -63,31 +94,24 @@ func (all *Mounts) runFreeRounds(project lcfs.ProjectID) {
 	}
 }
 
-// freeOrphansWithin does the work of FreeOrphans in a project with its inner projects, or in the
-// whole volume. It reports whether all these orphans are gone, including those that another call
-// frees.
+// freeOrphansWithin does the work of FreeOrphans in a project with its inner projects. It reports
+// whether all these orphans are gone, including those that another call frees.
 func (all *Mounts) freeOrphansWithin(project lcfs.ProjectID) (complete bool) {
-	all.mu.Lock()
-	complete = all.table.Settled()
-	all.mu.Unlock()
+	complete = all.isSettled()
 	freed := 0
 	for after, more := lcfs.Ino(0), complete; more && !all.term.Over(); {
 		var page []state.Orphan
-		all.term.View(func(v *state.View) {
+		all.view(func(v *state.View) {
 			page = v.Orphans(after, term.PageSize)
 			if more = len(page) == term.PageSize; len(page) > 0 {
 				after = page[len(page)-1].Ino
 			}
-			if project != 0 {
-				page = orphansWithin(v, project, page)
-			}
+			page = orphansWithin(v, project, page)
 		})
 		free, taken := all.claimUnopenedOrphans(page)
 		freed += len(free)
 		complete = all.freeOrphans(free) && complete
-		if project != 0 {
-			all.awaitFreed(taken)
-		}
+		all.awaitFreed(taken)
 	}
 	if freed >= freeWorkers {
 		all.term.Wake()

@@ -33,7 +33,7 @@ func amountFromWire(a *wire.Amount) lcfs.Amount {
 // yet. Such a cluster has no projects, so every number stands for the volume.
 func (t *mountStream) isUnsupportedReservation(c *wire.Command) (yes bool) {
 	if c.GetReserveRoom() != nil {
-		t.term.View(func(v *state.View) { yes = v.ClusterVersion() < state.WithProjects })
+		t.all.view(func(v *state.View) { yes = v.ClusterVersion() < state.WithProjects })
 	}
 	return yes
 }
@@ -44,7 +44,7 @@ func (t *mountStream) buildReserveRoom(r *wire.ReserveRoom) (k state.Command) {
 	plain := state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountFromWire(r.Keep),
 		Need: amountFromWire(r.Need), Want: amountFromWire(r.Want)}
 	k = &plain
-	t.term.View(func(v *state.View) {
+	t.all.view(func(v *state.View) {
 		if r.Overdraw && v.ClusterVersion() >= state.WithOverdrafts {
 			k = &state.OverdrawRoom{ReserveRoom: plain}
 		}
@@ -96,7 +96,7 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 	var rivals []state.Reservation
 	var widest lcfs.ProjectID // the outermost project with a quota
 	var orphans bool
-	all.term.View(func(v *state.View) {
+	all.view(func(v *state.View) {
 		chain := v.ProjectChain(project)
 		for _, p := range chain {
 			if p.Quota != (lcfs.Amount{}) {
@@ -125,7 +125,7 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 // knows better.
 func (all *Mounts) holdsReplacedFile(within lcfs.ProjectID, sid lcfs.SessionID, project lcfs.ProjectID) (found bool) {
 	for after, more := lcfs.Ino(0), true; more && !found; {
-		all.term.View(func(v *state.View) {
+		all.view(func(v *state.View) {
 			page := v.Orphans(after, term.PageSize)
 			if more = len(page) == term.PageSize; more {
 				after = page[len(page)-1].Ino
@@ -142,14 +142,14 @@ func (all *Mounts) holdsReplacedFile(within lcfs.ProjectID, sid lcfs.SessionID, 
 	return found
 }
 
-// enforceQuota recalls the reservations in a project if they exceed its quota, which may be new. It
+// EnforceQuota recalls the reservations in a project if they exceed its quota, which may be new. It
 // waits a moment for the mounts to return them.
-func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
+func (all *Mounts) EnforceQuota(ctx context.Context, project lcfs.ProjectID) {
 	ctx, cancel := context.WithTimeout(ctx, returnLimit)
 	defer cancel()
 	for {
 		var excess []state.Reservation
-		all.term.View(func(v *state.View) {
+		all.view(func(v *state.View) {
 			p, _ := v.Project(project)
 			excess = reservationsWithin(v, []state.Project{p}, countsAgainstExceededQuota)
 		})

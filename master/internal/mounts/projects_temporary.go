@@ -45,7 +45,7 @@ type temporaryRequest struct {
 // cannot replace the snapshot of a later one. One flush serves them all.
 func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
 	if slices.ContainsFunc(requests, func(q temporaryRequest) bool { return q.take }) {
-		if without := t.all.snapshots.Flush(t.ctx); len(without) > 0 && t.ctx.Err() == nil {
+		if without := t.all.volumes.snapshots.Flush(t.ctx); len(without) > 0 && t.ctx.Err() == nil {
 			t.all.log.Warn("a temporary snapshot may lack changes that were not synced", "mounts", without)
 		}
 	}
@@ -53,9 +53,9 @@ func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
 		var name string
 		var err error
 		if q.take {
-			name, err = t.all.snapshots.TakeTemporary(t.ctx, t.sid, q.tag)
+			name, err = t.all.volumes.snapshots.TakeTemporary(t.ctx, t.sid, q.tag)
 		} else {
-			err = t.all.snapshots.DropTemporary(t.ctx, t.sid, q.tag)
+			err = t.all.volumes.snapshots.DropTemporary(t.ctx, t.sid, q.tag)
 		}
 		t.temporariesDue.Add(-1)
 		if err != nil {

@@ -32,10 +32,11 @@ func TestProjectsBesideOlderMaster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := New(Config{Term: term.New(t.Context(), term.Config{State: machine, Log: log})})
+	volumes, err := New(Config{Term: term.New(t.Context(), term.Config{State: machine, Log: log})})
 	if err != nil {
 		t.Fatal(err)
 	}
+	all := volumes.Of(lcfs.FirstVolume)
 	all.ring.Store(ring)
 	key := ring.Slots()[0].Member()
 	q := &commandPipeline{term: all.term, t: &mountStream{all: all, term: all.term, memberKey: &key}}

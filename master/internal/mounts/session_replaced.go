@@ -13,16 +13,15 @@ const replacedEvery = 2 * time.Second
 // scheduleReplacedCheck schedules endReplacedSessions for the time when it is clear which sessions
 // are silent. The zero Session stands for the sessions that began under an earlier leader, which
 // may not have run the search.
-func (all *Mounts) scheduleReplacedCheck(s state.Session) {
-	time.AfterFunc(sessions.SilentLimit+time.Second, func() { all.begun.add(s) })
+func (vs *Volumes) scheduleReplacedCheck(s state.Session) {
+	time.AfterFunc(sessions.SilentLimit+time.Second, func() { vs.begun.add(s) })
 }
 
 // endReplacedSessions ends each silent session whose machine, host and mount point a later session
 // uses. Such a session belongs to a dead mount: a mount that was only cut off would have been heard
 // by now. begun lists new sessions, which may have ended meanwhile.
-func (all *Mounts) endReplacedSessions(begun []state.Session) {
-	var known []state.Session
-	all.term.View(func(v *state.View) { known = v.Sessions() })
+func (vs *Volumes) endReplacedSessions(begun []state.Session) {
+	known := vs.readSessions()
 	type place struct{ member, host, mount string }
 	at := func(s state.Session) place { return place{s.Client, s.Host, s.MountPoint} }
 	latest := map[place]int64{}
@@ -31,7 +30,8 @@ func (all *Mounts) endReplacedSessions(begun []state.Session) {
 	}
 	now := time.Now()
 	for _, s := range known {
-		if s.Began == latest[at(s)] {
+		all := vs.find(s.Volume())
+		if all == nil || s.Began == latest[at(s)] {
 			continue
 		}
 		all.mu.Lock()
@@ -41,5 +41,5 @@ func (all *Mounts) endReplacedSessions(begun []state.Session) {
 			all.End(s.SID, "another mount came to the same place after it")
 		}
 	}
-	all.term.Sleep(replacedEvery)
+	vs.term.Sleep(replacedEvery)
 }

@@ -78,11 +78,8 @@ func (all *Mounts) removeSleepNote(sid lcfs.SessionID) error {
 
 // loadSleepNotes loads the sleep notes at the start of a term. The leader waits for the hello of
 // each session without a note.
-func (all *Mounts) loadSleepNotes(now time.Time) {
-	var list []state.PutSleepNote
-	all.term.View(func(v *state.View) {
-		list, all.table.Notes = v.SleepNotes(), v.ClusterVersion() >= state.WithSnapshots
-	})
+func (all *Mounts) loadSleepNotes(now time.Time, list []state.PutSleepNote) {
+	all.view(func(v *state.View) { all.table.Notes = v.ClusterVersion() >= state.WithSnapshots })
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)

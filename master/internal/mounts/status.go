@@ -9,40 +9,44 @@ import (
 )
 
 // ListSessions returns the condition of each mount that has a session.
-func (all *Mounts) ListSessions() []status.Mount {
-	var rows []state.Session
-	all.term.View(func(v *state.View) { rows = v.Sessions() })
-	out := make([]status.Mount, len(rows))
-	for i, row := range rows {
-		out[i] = status.Mount{ID: row.SID.String(), Client: row.Client, MountPoint: row.MountPoint, Host: row.Host,
-			Began: row.Began}
-	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	now := time.Now()
-	for i := range out {
-		m, sid := &out[i], rows[i].SID
-		m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
-		m.Leases, m.Recalled = all.table.Leases(sid)
-		m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
-		m.Traffic = &status.Traffic{}
-		if done := all.tallies.of[sid]; done != nil {
-			m.Tally, *m.Traffic = done.Tally, done.describeTraffic(now)
-		}
-		if t := all.byID[sid]; t != nil {
-			told := t.told.Load()
-			m.Forgeable, m.Unsettled = !t.bindsKeys, told.GetPending()
-			m.Oldest = (time.Duration(told.GetOldest()) * time.Millisecond).Seconds()
+func (vs *Volumes) ListSessions() []status.Mount {
+	rows := vs.readSessions()
+	out := make([]status.Mount, 0, len(rows))
+	for i := range rows {
+		if all := vs.find(rows[i].Volume()); all != nil {
+			out = append(out, all.describeSession(&rows[i]))
 		}
 	}
 	return out
 }
 
+func (all *Mounts) describeSession(row *state.Session) status.Mount {
+	m := status.Mount{ID: row.SID.String(), Client: row.Client, MountPoint: row.MountPoint, Host: row.Host,
+		Began: row.Began}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	now, sid := time.Now(), row.SID
+	m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
+	m.Leases, m.Recalled = all.table.Leases(sid)
+	m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
+	m.Traffic = &status.Traffic{}
+	if done := all.tallies.of[sid]; done != nil {
+		m.Tally, *m.Traffic = done.Tally, done.describeTraffic(now)
+	}
+	if t := all.byID[sid]; t != nil {
+		told := t.told.Load()
+		m.Forgeable, m.Unsettled = !t.bindsKeys, told.GetPending()
+		m.Oldest = (time.Duration(told.GetOldest()) * time.Millisecond).Seconds()
+	}
+	return m
+}
+
 // WithoutShards returns the places of the sessions whose mounts have not said that they decode
-// shards, in a hello to this leader or in a sleep note.
-func (all *Mounts) WithoutShards() (places []string) {
+// shards, in a hello to this leader or in a sleep note. All mounts of further volumes decode them.
+func (vs *Volumes) WithoutShards() (places []string) {
+	all := vs.find(lcfs.FirstVolume)
 	var rows []state.Session
-	all.term.View(func(v *state.View) { rows = v.Sessions() })
+	all.view(func(v *state.View) { rows = v.Sessions() })
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for i := range rows {

@@ -16,11 +16,21 @@ const (
 )
 
 // MountEvents returns a copy of the events.
-func (all *Mounts) MountEvents() status.MountEvents {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return status.MountEvents{Ended: maps.Clone(all.events.Ended), Undone: maps.Clone(all.events.Undone),
-		LostPages: maps.Clone(all.events.LostPages)}
+func (vs *Volumes) MountEvents() status.MountEvents {
+	out := newMountEvents()
+	for _, all := range vs.list() {
+		all.mu.Lock()
+		maps.Copy(out.Ended, all.events.Ended)
+		maps.Copy(out.Undone, all.events.Undone)
+		maps.Copy(out.LostPages, all.events.LostPages)
+		all.mu.Unlock()
+	}
+	return out
+}
+
+func newMountEvents() status.MountEvents {
+	return status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
+		LostPages: map[string]int64{}}
 }
 
 // putEvent adds an event. If the map is full, it first drops all earlier events.
@@ -40,7 +50,7 @@ func (t *mountStream) recordLosses(k *wire.KeepAlive) {
 		return
 	}
 	var s state.Session
-	t.term.View(func(v *state.View) { s, _ = v.Session(t.sid) })
+	t.all.view(func(v *state.View) { s, _ = v.Session(t.sid) })
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if undone {
@@ -68,6 +78,6 @@ func (t *mountStream) recordTakeover(report *wire.Takeover, now int64) {
 	// an older stream may be that of the previous process
 	if known := all.takeovers[t.sid]; all.byID[t.sid] == t && (known == nil || *known != takeover) {
 		all.takeovers[t.sid] = &takeover
-		all.changes.Add(1)
+		all.volumes.changes.Add(1)
 	}
 }

@@ -69,9 +69,18 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 // Tally returns the activity of programs in all mounts since the term began. Mounts report it every
 // ten seconds. The activity of one minute is the difference between two results (tally.Sum.Since),
 // which gives the bytes, Count and Quantile.
-func (all *Mounts) Tally() *tally.Sum {
+func (vs *Volumes) Tally() *tally.Sum {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	sum := vs.former
+	for _, all := range vs.byNumber {
+		all.addTallyTo(&sum)
+	}
+	return &sum
+}
+
+func (all *Mounts) addTallyTo(sum *tally.Sum) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	s := all.tallies.all
-	return &s
+	sum.Add(&all.tallies.all)
 }

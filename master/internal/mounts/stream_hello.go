@@ -15,6 +15,8 @@ import (
 
 const maxDead = 64 // most sessions that one mount may report as dead
 
+var errOthersSession = lcfs.Errorf("open session", lcfs.Unauthenticated, "the session is that of another member")
+
 // handleHello begins or resumes the session. It returns the welcome and the keyring in it. A mount
 // without a slot in the keyring gets the welcome together with the error, so it can see why.
 func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
@@ -30,11 +32,14 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	if err := t.verifyMemberKey(h); err != nil {
 		return nil, nil, err
 	}
+	if err := t.checkAbilities(h); err != nil {
+		return nil, nil, err
+	}
 	var known bool
 	var row state.Session
-	all.term.View(func(v *state.View) { row, known = v.Session(t.sid) })
+	all.view(func(v *state.View) { row, known = v.Session(t.sid) })
 	if known && row.Client != t.client {
-		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the session is that of another member")
+		return nil, nil, errOthersSession
 	}
 	if known || wasServedBefore(h) {
 		// this master may have been suspended while another leader began or ended the session
@@ -88,6 +93,17 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	return w, k, nil
 }
 
+// checkAbilities refuses an older mount in a further volume. It would look for another root. A
+// mount that only poses as one could stop the coding of all volumes.
+func (t *mountStream) checkAbilities(h *wire.Hello) error {
+	if t.all.number == lcfs.FirstVolume ||
+		t.memberKey != nil && h.Volumes && h.Projects && h.Shards && h.Flushes && h.BindsKeys {
+		return nil
+	}
+	return lcfs.Errorf("open session", lcfs.VersionMismatch, "this lcfs can mount only a cluster's first volume").
+		WithRemedy("upgrade lcfs on this machine")
+}
+
 // wasServedBefore reports whether the session has been served before: it has answers, leases or
 // locks. Open files do not count, as they outlive sessions.
 func wasServedBefore(h *wire.Hello) bool {
@@ -139,7 +155,7 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 		}
 	}
 	known := false
-	all.term.View(func(v *state.View) { _, known = v.Session(t.sid) })
+	all.view(func(v *state.View) { _, known = v.Session(t.sid) })
 	if !known { // the session was ended during the hello
 		all.ForgetSession(t.sid)
 		return lcfs.Errorf(op, lcfs.Fenced, "the session has just ended")
@@ -160,13 +176,20 @@ func (t *mountStream) beginSession(h *wire.Hello) error {
 		MountPoint: state.CleanText(h.Mount),
 		Began:      time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
-	if err != nil && lcfs.KindOf(err) != lcfs.Exist {
+	if lcfs.KindOf(err) == lcfs.Exist { // another hello was faster
+		var first state.Session
+		t.all.view(func(v *state.View) { first, _ = v.Session(t.sid) })
+		if err = nil; first.Client != "" && first.Client != t.client {
+			err = errOthersSession
+		}
+	}
+	if err != nil {
 		t.all.mu.Lock()
 		defer t.all.mu.Unlock()
 		delete(t.all.keyless, t.sid)
 		return err
 	}
-	t.all.scheduleReplacedCheck(own)
+	t.all.volumes.scheduleReplacedCheck(own)
 	return nil
 }
 
@@ -176,7 +199,7 @@ func (t *mountStream) endDeadSession(sid []byte) {
 	var old state.Session
 	var known bool
 	if len(sid) == len(t.sid) {
-		t.term.View(func(v *state.View) { old, known = v.Session(lcfs.SessionID(sid)) })
+		t.all.view(func(v *state.View) { old, known = v.Session(lcfs.SessionID(sid)) })
 	}
 	if known && old.Client == t.client && old.SID != t.sid {
 		t.all.End(old.SID, "its process has died")

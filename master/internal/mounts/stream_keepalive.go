@@ -37,25 +37,25 @@ func (t *mountStream) handleKeepAlive(id uint64, k *wire.KeepAlive) {
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
 	if answer && t.beats.Add(1) <= maxAlive { // with more, the quorum is not answering
-		t.all.beats.add(pendingKeepAlive{t, id})
+		t.all.volumes.beats.add(pendingKeepAlive{t, id})
 	}
 }
 
 // answerKeepAlives answers a batch of keep-alives from all mounts, once a majority of the masters
 // has confirmed the leader after their arrival. Keep-alives that arrive meanwhile, or soon after,
 // share the next confirmation.
-func (all *Mounts) answerKeepAlives(beats []pendingKeepAlive) {
-	err := all.term.Node.Verify(all.term.Context())
-	round := uint32(all.cfg.Ports.MountRound().Milliseconds())
+func (vs *Volumes) answerKeepAlives(beats []pendingKeepAlive) {
+	err := vs.term.Node.Verify(vs.term.Context())
+	round := uint32(vs.cfg.Ports.MountRound().Milliseconds())
 	for _, b := range beats {
 		b.from.beats.Add(-1)
 		switch {
 		case err == nil:
-			b.from.out.push(&wire.Down{Id: b.id, Body: &wire.Down_Alive{Alive: &wire.Alive{Term: all.term.Number,
+			b.from.out.push(&wire.Down{Id: b.id, Body: &wire.Down_Alive{Alive: &wire.Alive{Term: vs.term.Number,
 				Now: time.Now().UnixNano(), ProbeRound: round}}})
 		case !errors.Is(err, lcfs.Interrupted):
 			b.from.out.push(errorMessage(b.id, err))
 		}
 	}
-	all.term.Sleep(confirmEvery)
+	vs.term.Sleep(confirmEvery)
 }

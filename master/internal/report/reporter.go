@@ -33,7 +33,7 @@ const (
 type Reporter struct {
 	Term      *term.Term
 	Self      *local.Master
-	Mounts    *mounts.Mounts
+	Mounts    *mounts.Volumes
 	Servers   *chunkservers.Servers
 	Replicas  *replicas.Manager
 	Snapshots *snapshots.Manager
@@ -120,7 +120,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	r.addRepair(s, backlog)
 	r.Self.NameServers(s, r.Term.Hosts())
 	s.Space = r.Replicas.Space()
-	s.KeyRenewal = r.Mounts.KeyRenewal(n.Inodes)
+	s.KeyRenewal = r.Mounts.Of(lcfs.FirstVolume).KeyRenewal(n.Inodes)
 	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
 		s.Snapshots.Yielded = y.Count
 	}
