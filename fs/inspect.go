@@ -109,7 +109,7 @@ type lister interface {
 // does not follow symbolic links.
 func (in *inspector) resolvePath(ctx context.Context, path string) (at tree, ino lcfs.Ino, err error) {
 	const op = "find file"
-	at, ino = tree{in.ops, in.db}, lcfs.RootIno
+	at, ino = tree{in.ops, in.db}, in.db.RootIno()
 	parts := slices.DeleteFunc(strings.Split(path, "/"), func(s string) bool { return s == "" || s == "." })
 	for ; len(parts) > 0 && err == nil; parts = parts[1:] {
 		var a ops.Attr
@@ -144,8 +144,7 @@ type finder interface {
 	Lookup(ctx context.Context, dir lcfs.Ino, name string) (ops.Attr, error)
 }
 
-func lookUpPath(ctx context.Context, in finder, path string) (lcfs.Ino, error) {
-	ino := lcfs.RootIno
+func lookUpPath(ctx context.Context, in finder, ino lcfs.Ino, path string) (lcfs.Ino, error) {
 	for part := range strings.SplitSeq(path, "/") {
 		if part == "" || part == "." {
 			continue

@@ -14,7 +14,7 @@ import (
 func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 	for i := 1; ; i++ {
 		home := salvage.HomeName(i)
-		a, err := in.ops.Lookup(ctx, lcfs.RootIno, home)
+		a, err := in.ops.Lookup(ctx, in.db.RootIno(), home)
 		if lcfs.KindOf(err) == lcfs.NotFound {
 			return dirs, nil
 		}

@@ -152,7 +152,7 @@ func (v *Volume) Chunkservers() int { return v.servers.Count() }
 // DirPaths returns the paths of directories, relative to the top of the volume. The result omits
 // directories that are removed, or that lie below a damaged one.
 func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]string, error) {
-	f := pathFinder{in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
+	f := pathFinder{top: v.RootIno(), in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
 	paths := map[lcfs.Ino]string{}
 	for _, dir := range dirs {
 		p, err := f.dirPath(ctx, dir)
@@ -167,13 +167,14 @@ func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]st
 
 // pathFinder finds the paths of directories. It lists each parent once.
 type pathFinder struct {
+	top   lcfs.Ino
 	in    lister
 	names map[lcfs.Ino]map[lcfs.Ino]string // for each parent: the names of its subdirectories
 }
 
 // dirPath returns the path of a directory. Kind Stale: the directory has no name.
 func (f *pathFinder) dirPath(ctx context.Context, dir lcfs.Ino) (below string, err error) {
-	for seen := map[lcfs.Ino]bool{}; dir != lcfs.RootIno; {
+	for seen := map[lcfs.Ino]bool{}; dir != f.top; {
 		a, err := f.in.GetAttr(ctx, dir)
 		if err != nil {
 			return "", err

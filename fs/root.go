@@ -52,7 +52,7 @@ type Root struct {
 func (v *Volume) Root(ctx context.Context) *Root {
 	who := v.cfg.mountingUser()
 	who.Umask = processUmask()
-	return &Root{v: v, ctx: ctx, top: node{id: lcfs.RootIno}, who: who, keepsSetID: os.Geteuid() == 0}
+	return &Root{v: v, ctx: ctx, top: node{id: v.RootIno()}, who: who, keepsSetID: os.Geteuid() == 0}
 }
 
 // processUmask avoids umask(2), which would change the mask under other goroutines.

@@ -40,7 +40,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	if err != nil || first == last {
 		return nil, err
 	}
-	dirs, err := resolveDirAtMoments(ctx, [2]volumeVersion{before, after}, path)
+	dirs, err := resolveDirAtMoments(ctx, [2]volumeVersion{before, after}, v.RootIno(), path)
 	if err != nil {
 		return nil, err
 	}
@@ -55,9 +55,10 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 // resolveDirAtMoments returns the directory that path names at each of two moments, or 0 where
 // there is none. If that directory exists at both moments, the function returns it for both, even
 // if it has moved. Kind NotFound: path leads nowhere at either moment.
-func resolveDirAtMoments(ctx context.Context, at [2]volumeVersion, path string) (dirs [2]lcfs.Ino, err error) {
+func resolveDirAtMoments(ctx context.Context, at [2]volumeVersion, top lcfs.Ino,
+	path string) (dirs [2]lcfs.Ino, err error) {
 	for i, m := range at {
-		dirs[i], err = lookUpPath(ctx, m, path)
+		dirs[i], err = lookUpPath(ctx, m, top, path)
 		if kind := lcfs.KindOf(err); err != nil && kind != lcfs.NotFound && kind != lcfs.NotDir {
 			return dirs, err
 		}

@@ -81,6 +81,9 @@ type (
 
 func (c *Config) ownerMap() ops.Owners { return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups} }
 
+// volume returns the volume for which this machine has its certificate.
+func (c *Config) volume() lcfs.VolumeNumber { return lcfs.VolumeOfClient(c.Identity.ID) }
+
 // mountingUser returns the stored ids of the user who runs this process.
 func (c *Config) mountingUser() Caller {
 	return c.ownerMap().StoredCaller(Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
@@ -247,14 +250,14 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		Told: v.session.ReportUndone, Log: v.cfg.Log})
 	v.rooms = quota.New(v.session)
 	v.db = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
-		Keep: v.salvager, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
+		Volume: v.cfg.volume(), Keep: v.salvager, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
 		RoundTrip: v.session.RoundTrip, Grants: v.session.Grants,
 		Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
 	v.chunks = masterChunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
 		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
-	v.snapshots = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(),
+	v.snapshots = snapshotfs.New(snapshotfs.Config{Master: v.session, Volume: v.cfg.volume(), Ring: ring, Root: k.RootFID(),
 		Gaps: v.cfg.TarRuns, Off: v.cfg.NoSnapshots, MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.db, BlockSize: p.BlockSize, Written: written,
@@ -315,7 +318,7 @@ func (v *Volume) startGoroutines() {
 // start runs the parts and checks that there is a root directory.
 func (v *Volume) start(ctx context.Context) error {
 	v.startGoroutines()
-	_, err := v.ops.GetAttr(ctx, lcfs.RootIno)
+	_, err := v.ops.GetAttr(ctx, v.RootIno())
 	if lcfs.KindOf(err) == lcfs.Stale {
 		return lcfs.Errorf("open volume", lcfs.NotFound, "the volume has no root directory")
 	}
@@ -449,6 +452,10 @@ func (v *Volume) flush(ctx context.Context) (err error) {
 
 // ID returns the volume's id.
 func (v *Volume) ID() lcfs.VolumeID { return v.Keyring().VID() }
+
+// RootIno returns the number of the root directory. It is lcfs.RootIno only in a cluster's first
+// volume.
+func (v *Volume) RootIno() lcfs.Ino { return v.cfg.volume().Root() }
 
 // Masters returns the current addresses of the masters.
 func (v *Volume) Masters() []string { return v.session.Masters() }

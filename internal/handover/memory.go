@@ -18,7 +18,7 @@ import (
 
 // layout numbers the format of the memory and of all records. Raise it if an earlier release would
 // misread or miss anything, and go on reading the earlier formats.
-const layout = 3
+const layout = 4
 
 // plainLayout is the layout of a new Memory.
 const plainLayout = 1
@@ -28,6 +28,7 @@ const plainLayout = 1
 const (
 	NoSnapshotsLayout = 2
 	OwnersLayout      = 3 // the mount maps owners
+	TopLayout         = 4 // the directory at the mount point is not inode 1
 )
 
 // The file is a header and any number of segments. A segment is a row of slabs. A slab is a head

@@ -178,10 +178,7 @@ func (c *comparison) markAncestors(ctx context.Context, moment int, dir lcfs.Ino
 		if err != nil {
 			return err
 		}
-		if dir == lcfs.RootIno {
-			return nil
-		}
-		dir = a[dir].Parent
+		dir = a[dir].Parent // the root is its own parent
 	}
 	return nil
 }

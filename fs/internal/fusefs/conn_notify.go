@@ -14,7 +14,7 @@ import (
 // pages are locked, and the kernel would wait for that request.
 func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 	if off < 0 {
-		c.notify(newInvalidation(ino, off, 0), 0)
+		c.notify(c.newInvalidation(ino, off, 0), 0)
 	} else {
 		c.dropPages(ino, off, 0)
 	}
@@ -22,25 +22,27 @@ func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 
 // dropPages makes the kernel drop the pages that hold n bytes of a file from off on; n = 0 stands
 // for all the rest. The kernel first writes dirty pages back, and waits for the answers.
-func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(newInvalidation(ino, off, n), 0) }
+func (c *conn) dropPages(ino lcfs.Ino, off, n int64) {
+	c.notifyPages(c.newInvalidation(ino, off, n), 0)
+}
 
 // invalidateNames makes the kernel ask again for the attributes and the names of a directory. No
 // request keeps the pages of a directory locked.
-func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(newInvalidation(dir, 0, 0), 0) }
+func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(c.newInvalidation(dir, 0, 0), 0) }
 
 // kernelHasInode reports whether the kernel has an inode in memory. If so, it asks for the
 // attributes again.
 func (c *conn) kernelHasInode(ino lcfs.Ino) bool {
-	_, err := unix.Write(c.fd, newInvalidation(ino, -1, 0))
+	_, err := unix.Write(c.fd, c.newInvalidation(ino, -1, 0))
 	return err != unix.ENOENT
 }
 
-func newInvalidation(ino lcfs.Ino, off, n int64) []byte {
+func (c *conn) newInvalidation(ino lcfs.Ino, off, n int64) []byte {
 	out := struct {
 		fuse.OutHeader
 		fuse.NotifyInvalInodeOut
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_INODE},
-		fuse.NotifyInvalInodeOut{Ino: uint64(ino), Off: off, Length: n}}
+		fuse.NotifyInvalInodeOut{Ino: c.nodeOf(ino), Off: off, Length: n}}
 	out.OutHeader.Length = uint32(unsafe.Sizeof(out))
 	return bytesOf(&out)
 }
@@ -53,7 +55,7 @@ func (c *conn) raiseSize(ino lcfs.Ino, size int64) {
 		fuse.OutHeader
 		fuse.NotifyStoreOut
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_STORE_CACHE},
-		fuse.NotifyStoreOut{Nodeid: uint64(ino), Offset: uint64(size - 1), Size: 1}}
+		fuse.NotifyStoreOut{Nodeid: c.nodeOf(ino), Offset: uint64(size - 1), Size: 1}}
 	out.OutHeader.Length = uint32(unsafe.Sizeof(out)) + out.Size
 	c.notifyPages(bytesOf(&out), int(out.Size))
 }
@@ -65,7 +67,7 @@ func (c *conn) dropEntry(dir lcfs.Ino, name string) {
 		fuse.OutHeader
 		fuse.NotifyInvalEntryOut
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_ENTRY},
-		fuse.NotifyInvalEntryOut{Parent: uint64(dir), NameLen: uint32(len(name))}}
+		fuse.NotifyInvalEntryOut{Parent: c.nodeOf(dir), NameLen: uint32(len(name))}}
 	head.Length = uint32(int(unsafe.Sizeof(head)) + len(name) + 1)
 	c.notifyPages(append(append(bytesOf(&head), name...), 0), 0)
 }
@@ -76,7 +78,7 @@ func (c *conn) pruneNames(ino lcfs.Ino) bool {
 		fuse.OutHeader
 		fuse.NotifyPruneOut
 		node uint64
-	}{fuse.OutHeader{Status: -fuse.NOTIFY_PRUNE}, fuse.NotifyPruneOut{Count: 1}, uint64(ino)}
+	}{fuse.OutHeader{Status: -fuse.NOTIFY_PRUNE}, fuse.NotifyPruneOut{Count: 1}, c.nodeOf(ino)}
 	prune.Length = uint32(unsafe.Sizeof(prune))
 	_, err := unix.Write(c.fd, bytesOf(&prune))
 	return err != unix.EINVAL

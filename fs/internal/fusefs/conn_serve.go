@@ -16,6 +16,7 @@ import (
 	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
 
@@ -29,7 +30,8 @@ const (
 // and tracks the waiting requests and the attributes sent to the kernel. It knows nothing of files.
 // conn is safe for concurrent use.
 type conn struct {
-	fd           int // of /dev/fuse
+	fd           int      // of /dev/fuse
+	top          lcfs.Ino // the directory at the mount point
 	log          *slog.Logger
 	do           func(*request) fuse.Status // handles a request; set by run
 	longSetxattr bool                       // as the kernel says in its first request
@@ -72,8 +74,24 @@ func newConn(fd int, cfg Config) (*conn, error) {
 	return &conn{fd: fd, log: cfg.Log, tally: cfg.Tally, holder: cfg.Holder, standby: standby, owners: cfg.Owners,
 		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
-		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{})}, nil
+		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
+		top: cmp.Or(cfg.Top, lcfs.RootIno)}, nil
 }
+
+// nodeOf returns the kernel's number for an inode. The kernel calls the top of every mount 1, so
+// these two numbers change places. stat(2) still shows the inode's own number.
+func (c *conn) nodeOf(ino lcfs.Ino) uint64 {
+	switch ino {
+	case c.top:
+		return fuse.FUSE_ROOT_ID
+	case fuse.FUSE_ROOT_ID:
+		return uint64(c.top)
+	}
+	return uint64(ino)
+}
+
+// inoOf is the inverse of nodeOf.
+func (c *conn) inoOf(node uint64) lcfs.Ino { return lcfs.Ino(c.nodeOf(lcfs.Ino(node))) }
 
 // close releases the descriptor and the buffers.
 func (c *conn) close() {

@@ -27,7 +27,7 @@ func (c *cutOff) update(now bool, conn *conn) {
 
 // stat returns the attributes that a request asks for. vol is the tree that has the inode.
 func (c *cutOff) stat(r *request, vol tree) (ops.Attr, error) {
-	if r.ino() != lcfs.RootIno {
+	if r.ino() != r.conn.top {
 		return vol.GetAttr(r.call, r.ino())
 	}
 	known := c.root.Load()
@@ -35,7 +35,7 @@ func (c *cutOff) stat(r *request, vol tree) (ops.Attr, error) {
 		return *known, nil
 	}
 	r.brief = true
-	a, err := vol.GetAttr(r.call, lcfs.RootIno)
+	a, err := vol.GetAttr(r.call, r.conn.top)
 	if err == nil {
 		last := a
 		last.Trust = 0

@@ -88,7 +88,7 @@ func (s *mappingSyncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.
 // of directories, so they work only for processes that this one has started.
 func (s *mappingSyncer) findHiddenName(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
-	if !ok || r.ino() != lcfs.RootIno || !caller.IsChild(r.thread) {
+	if !ok || r.ino() != r.conn.top || !caller.IsChild(r.thread) {
 		return 0, false
 	}
 	s.mu.Lock()

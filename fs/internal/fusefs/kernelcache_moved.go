@@ -83,7 +83,7 @@ func (fs *filesystem) dropMovedEntry(c *conn, m *dirMove) {
 		c.dropEntry(m.from.dir, m.from.name)
 	}
 	fs.places.forgetMove(m)
-	below, point := fs.places.pathOf(m.ino), fs.syncer.dir
+	below, point := fs.places.pathOf(c.top, m.ino), fs.syncer.dir
 	if !c.kernelHasInode(m.ino) || below == "" || deviceAt(point) != fs.files.handles.dev {
 		return
 	}

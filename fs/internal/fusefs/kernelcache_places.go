@@ -48,13 +48,13 @@ func (p *dirPlaces) noteAnswer(r *request) {
 	out := (*fuse.EntryOut)(unsafe.Pointer(&r.payload(page)[0]))
 	switch in := argsOf[fuse.RenameIn](r); r.opcode {
 	case opLookup:
-		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.IsNode(ino) {
+		if ino := r.conn.inoOf(out.NodeId); out.IsDir() && !snapshotfs.IsNode(ino) {
 			if name := nameAfter[fuse.InHeader](r); name != "." && name != ".." {
 				p.noteLookup(r, name, ino)
 			}
 		}
 	case opMkdir:
-		p.noteEntry(place{r.ino(), nameAfter[fuse.MkdirIn](r)}, lcfs.Ino(out.NodeId))
+		p.noteEntry(place{r.ino(), nameAfter[fuse.MkdirIn](r)}, r.conn.inoOf(out.NodeId))
 	case opRename:
 		p.noteRename(r, unsafe.Offsetof(in.Flags), false)
 	case opRename2:
@@ -93,7 +93,7 @@ func (p *dirPlaces) noteEntry(at place, ino lcfs.Ino) {
 
 // noteRename records a rename by a program of this mount. The request has its names at that offset.
 func (p *dirPlaces) noteRename(r *request, names uintptr, exchange bool) {
-	from, to := place{dir: r.ino()}, place{dir: lcfs.Ino(argsOf[fuse.RenameIn](r).Newdir)}
+	from, to := place{dir: r.ino()}, place{dir: r.conn.inoOf(argsOf[fuse.RenameIn](r).Newdir)}
 	from.name, names = r.stringAt(names)
 	to.name, _ = r.stringAt(names)
 	p.mu.Lock()
@@ -155,8 +155,8 @@ func (p *dirPlaces) isTaken(at place) bool {
 	return p.at[at] != 0
 }
 
-// pathOf returns the path from the root to a directory, or "" if a part of it is unknown.
-func (p *dirPlaces) pathOf(ino lcfs.Ino) (below string) {
+// pathOf returns the path from top to a directory, or "" if a part of it is unknown.
+func (p *dirPlaces) pathOf(top, ino lcfs.Ino) (below string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for range len(p.of) + 1 { // old records may form a circle
@@ -164,7 +164,7 @@ func (p *dirPlaces) pathOf(ino lcfs.Ino) (below string) {
 		if !known {
 			break
 		}
-		if below, ino = path.Join(at.name, below), at.dir; ino == lcfs.RootIno {
+		if below, ino = path.Join(at.name, below), at.dir; ino == top {
 			return below
 		}
 	}

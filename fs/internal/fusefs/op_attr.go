@@ -119,7 +119,7 @@ func timeToSet(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *in
 }
 
 func (fs *filesystem) getxattr(r *request) error {
-	r.brief = r.ino() == lcfs.RootIno
+	r.brief = r.ino() == r.conn.top
 	name := nameAfter[fuse.GetXAttrIn](r)
 	value, err := fs.treeOf(r.ino()).GetXattr(r.call, r.ino(), name)
 	return r.answerXattr(r.conn.owners.LocalXattr(name, value), fs.cutOff.adjustError(err))
@@ -142,7 +142,7 @@ func (r *request) answerXattr(value []byte, err error) error {
 }
 
 func (fs *filesystem) listxattr(r *request) error {
-	r.brief = r.ino() == lcfs.RootIno
+	r.brief = r.ino() == r.conn.top
 	list, err := fs.treeOf(r.ino()).ListXattr(r.call, r.ino())
 	var all []byte
 	if len(list) > 0 {
@@ -187,7 +187,7 @@ func (fs *filesystem) statfs(r *request) error {
 	r.brief = true
 	ino := r.ino()
 	if snapshotfs.IsNode(ino) {
-		ino = lcfs.RootIno
+		ino = r.conn.top
 	}
 	f, err := fs.vol.StatFSOf(r.call, ino)
 	if err != nil {
@@ -224,8 +224,8 @@ func splitTime(ns int64) (uint64, uint32) {
 }
 
 func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
-	out.NodeId, out.Generation = uint64(a.Ino), 1
-	if a.Ino == lcfs.RootIno {
+	out.NodeId, out.Generation = r.conn.nodeOf(a.Ino), 1
+	if a.Ino == r.conn.top {
 		out.Generation = 0 // the generation that the kernel gave the root when it mounted
 	}
 	out.SetEntryTimeout(a.Trust)

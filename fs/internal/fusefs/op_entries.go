@@ -12,7 +12,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-func (r *request) ino() lcfs.Ino { return lcfs.Ino(argsOf[fuse.InHeader](r).NodeId) }
+func (r *request) ino() lcfs.Ino { return r.conn.inoOf(argsOf[fuse.InHeader](r).NodeId) }
 
 func (r *request) callerWithUmask(umask uint32) ops.Caller {
 	h := argsOf[fuse.InHeader](r)
@@ -46,7 +46,7 @@ func (fs *filesystem) lookup(r *request) error {
 // that the kernel has forgotten. NFS servers have such handles for all files.
 func (fs *filesystem) lookupByNumber(r *request, above bool) error {
 	a, err := fs.vol.GetAttr(r.call, r.ino())
-	if err == nil && above {
+	if err == nil && above && a.Ino != r.conn.top {
 		a, err = fs.vol.GetAttr(r.call, a.Parent)
 	}
 	return fs.answerEntry(r, &a, err)
@@ -119,7 +119,7 @@ func (fs *filesystem) readlink(r *request) error {
 }
 
 func (fs *filesystem) link(r *request) error {
-	file, name := lcfs.Ino(argsOf[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
+	file, name := r.conn.inoOf(argsOf[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
 	if snapshotfs.IsNode(file) {
 		return unix.EROFS
 	}
@@ -157,7 +157,7 @@ func (fs *filesystem) rename2(r *request) error {
 func (fs *filesystem) renameWithFlags(r *request, names uintptr, flags uint32) error {
 	from, end := r.stringAt(names)
 	to, _ := r.stringAt(end)
-	dir := lcfs.Ino(argsOf[fuse.RenameIn](r).Newdir)
+	dir := r.conn.inoOf(argsOf[fuse.RenameIn](r).Newdir)
 	if snapshotfs.IsNode(dir) {
 		return unix.EROFS
 	}

@@ -15,6 +15,7 @@ import (
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fields"
+	"lcfs/pkg/lcfs"
 )
 
 // The words of a handover.Mount. Its body has the mount point and the device number.
@@ -24,6 +25,7 @@ const (
 	mountDebug
 	mountDirSync
 	mountIdmapped
+	mountTop
 )
 
 // aloneFor is how long a waiting request keeps later ones from starting after a fault.
@@ -34,9 +36,12 @@ func (s *Server) shareWithHolder(cfg Config) error {
 	if cfg.Holder == nil {
 		return nil
 	}
+	if s.conn.top != lcfs.RootIno {
+		cfg.Shared.Require(handover.TopLayout)
+	}
 	cfg.Shared.Put(handover.Mount, fields.AppendBytes(fields.AppendBytes(nil, s.dir), s.dev),
 		handover.Flag(s.conn.longSetxattr), handover.Flag(s.conn.mapsDirect), handover.Flag(cfg.Debug),
-		handover.Flag(s.fs.dirSync), handover.Flag(s.conn.idmapped))
+		handover.Flag(s.fs.dirSync), handover.Flag(s.conn.idmapped), uint64(s.conn.top))
 	return cfg.Holder.Keep(handover.Kernel, s.conn.fd)
 }
 
@@ -50,6 +55,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	if !r.Done() {
 		return nil, errors.New("the record of the mount is damaged")
 	}
+	cfg.Top = lcfs.Ino(record.Word(mountTop))
 	c, err := newConn(fd, cfg)
 	if err != nil {
 		return nil, err

@@ -123,7 +123,7 @@ func (fs *filesystem) forget(r *request) {
 	list := r.in[unsafe.Sizeof(*in):r.length()]
 	count := binary.NativeEndian.Uint32(r.in[unsafe.Sizeof(in.InHeader):])
 	for range min(int(count), len(list)/size) {
-		fs.forgetNode(lcfs.Ino(binary.NativeEndian.Uint64(list)), binary.NativeEndian.Uint64(list[8:]))
+		fs.forgetNode(r.conn.inoOf(binary.NativeEndian.Uint64(list)), binary.NativeEndian.Uint64(list[8:]))
 		list = list[size:]
 	}
 }

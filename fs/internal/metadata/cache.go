@@ -17,6 +17,7 @@ import (
 type cache struct {
 	ring        *keys.Ring
 	root        lcfs.FID
+	rootIno     lcfs.Ino
 	observeTime func(change int64) // receives the ctime of each record that is read
 	restart     func(why error)    // ends the session; see refuseContradiction
 	limits
@@ -40,8 +41,8 @@ type cache struct {
 	newBytes     atomic.Int64 // an estimate of the rows that have come since then
 }
 
-func newCache(ring *keys.Ring, root lcfs.FID, l limits, saw func(int64), restart func(error)) *cache {
-	return &cache{ring: ring, root: root, limits: l, observeTime: saw,
+func newCache(cfg Config, saw func(int64), restart func(error)) *cache {
+	return &cache{ring: cfg.Ring, root: cfg.Root, rootIno: cfg.Volume.Root(), limits: newLimits(cfg), observeTime: saw,
 		restart: restart, nodes: map[lcfs.Ino]*Node{},
 		opens:        openInodes{},
 		dropped:      map[lcfs.Ino]contentHistory{},
@@ -256,7 +257,7 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	}
 	k := keys.recordKey()
 	sums, err := k.Verify(rec.Fields(make([]byte, 0, 256)), rec.Auth)
-	if err == nil && rec.Ino == lcfs.RootIno && rec.FID != c.root {
+	if err == nil && rec.Ino == c.rootIno && rec.FID != c.root {
 		err = lcfs.Errorf("verify", lcfs.Corrupt, "not the root directory of this volume")
 	}
 	if err != nil {

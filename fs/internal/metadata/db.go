@@ -50,8 +50,9 @@ type Master interface {
 
 // Config configures a DB.
 type Config struct {
-	Ring *keys.Ring
-	Root lcfs.FID // fid that the root directory must have
+	Volume lcfs.VolumeNumber
+	Ring   *keys.Ring
+	Root   lcfs.FID // fid that the root directory must have
 	// approximate limit of the cache and the journal, in bytes; 0 = 256 MiB, which is also the
 	// most. The defaults of the next two limits shrink with it.
 	MemoryLimit int64
@@ -108,7 +109,7 @@ func New(cfg Config, m Master) *DB {
 	if cfg.Grants == nil {
 		cfg.Grants = func() uint64 { return 0 }
 	}
-	c := newCache(cfg.Ring, cfg.Root, newLimits(cfg), m.ObserveTime, m.Restart)
+	c := newCache(cfg, m.ObserveTime, m.Restart)
 	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
@@ -342,3 +343,6 @@ func (v *DB) RowsDigest(ctx context.Context, ino lcfs.Ino) (digest seal.Digest, 
 	})
 	return digest, err
 }
+
+// RootIno returns the number of the volume's root directory.
+func (v *DB) RootIno() lcfs.Ino { return v.rootIno }

@@ -167,7 +167,7 @@ func (w *walk) expandDir(d *walkedDir, n *Node) {
 // pathToRoot returns d and its cached ancestors, nearest first. mu is held.
 func (f *fetcher) pathToRoot(d *walkedDir) []*walkedDir {
 	path := []*walkedDir{d}
-	for len(path) < maxClimb && d.Ino != lcfs.RootIno {
+	for len(path) < maxClimb && d.Ino != f.cache.rootIno {
 		n := f.cache.nodes[d.Ino]
 		if n == nil || n.gone {
 			break

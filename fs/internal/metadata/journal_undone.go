@@ -161,7 +161,7 @@ func (u *undoneBatches) describeAndClear() *Undone {
 	slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.sent, b.sent) })
 	p := &undoneTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
 		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
-		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{lcfs.RootIno: ""}}
+		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{u.cache.rootIno: ""}}
 	for _, b := range batches {
 		for _, n := range b.touched {
 			p.touched[n.Rec.Ino] = n

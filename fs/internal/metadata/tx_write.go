@@ -94,11 +94,14 @@ func (tx *Tx) Hold(n *Node) {
 	o.dir, o.firm = n.Rec.Home(), true
 }
 
+// RootIno returns the number of the volume's root directory.
+func (tx *Tx) RootIno() lcfs.Ino { return tx.v.rootIno }
+
 // NewRoot creates the root directory of a new volume.
 func (tx *Tx) NewRoot(rec meta.Inode) {
-	rec.Ino, rec.FID = lcfs.RootIno, tx.v.root
+	rec.Ino, rec.FID = tx.RootIno(), tx.v.root
 	rec.Nlink = 2
-	tx.addInode(lcfs.RootIno, tx.v.root, &rec)
+	tx.addInode(tx.RootIno(), tx.v.root, &rec)
 }
 
 func (tx *Tx) addInode(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {

@@ -54,7 +54,7 @@ func (s *freeSpace) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 
 // StatFSOf is like StatFS, within the quotas of an inode's project.
 func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply, error) {
-	if ino == lcfs.RootIno {
+	if ino == lcfs.RootIno { // only the root of a further volume is in a project
 		return v.StatFS(ctx)
 	}
 	rec, err := ReadRecord(ctx, v.db.Peek, ino)

@@ -244,7 +244,7 @@ func refuseMoveIntoItself(tx *metadata.Tx, n, dir *metadata.Node) error {
 	ino := dir.Rec.Ino
 	for range maxDepth {
 		switch ino {
-		case lcfs.RootIno:
+		case tx.RootIno():
 			return nil
 		case n.Rec.Ino:
 			return &lcfs.Error{Op: "rename", Kind: lcfs.Invalid, Ino: ino}

@@ -47,7 +47,7 @@ type inode struct {
 
 // makePlan compares an incident with the current volume, and returns the plan.
 func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
-	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{lcfs.RootIno: {known: true}}}
+	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{k.db.RootIno(): {known: true}}}
 	now, err := k.readCurrentRecords(ctx, w)
 	if err != nil {
 		return nil, err

@@ -167,7 +167,7 @@ func (k *Salvager) createIncidentDir(ctx context.Context, w *incident) error {
 	for i := 1; home == ""; i++ {
 		home = HomeName(i)
 		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-			n, err := findOrCreateDir(tx, lcfs.RootIno, home, k.cfg.privateRecord(w, meta.TypeDir))
+			n, err := findOrCreateDir(tx, tx.RootIno(), home, k.cfg.privateRecord(w, meta.TypeDir))
 			if err != nil {
 				return err
 			}

@@ -31,6 +31,7 @@ type Master interface {
 // Config holds the dependencies of Snapshots.
 type Config struct {
 	Master Master
+	Volume lcfs.VolumeNumber
 	Ring   *keys.Ring // the volume's present keys
 	Root   lcfs.FID   // fid that the root directory must have
 	Gaps   string     // directory in which the gaps outlive the process; "" = none
@@ -177,7 +178,7 @@ func (s *Snapshots) getOrOpen(i *Info) *Snapshot {
 
 // newSnapshot returns a snapshot with an empty cache.
 func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
-	cfg := metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, Log: s.cfg.Log,
+	cfg := metadata.Config{Volume: s.cfg.Volume, Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, Log: s.cfg.Log,
 		MemoryLimit: s.cfg.MemoryLimit / maxOpen}
 	if cfg.MemoryLimit == 0 || cfg.MemoryLimit > fullMemory {
 		cfg.MemoryLimit, cfg.MaxNodes = 0, maxNodes
