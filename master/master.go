@@ -282,7 +282,7 @@ func (m *Master) CreateToken(role lcfs.Role, ttl time.Duration) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return l.issuer.CreateToken(role, ttl, 1)
+	return l.issuer.CreateToken(lcfs.FirstVolume, role, ttl, 1)
 }
 
 // Dismiss takes out a server that has enrolled and never served, for example because its joining

@@ -22,6 +22,7 @@ import (
 	"lcfs/cmd/lcfs/internal/projectcmd"
 	"lcfs/cmd/lcfs/internal/servercmd"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/cmd/lcfs/internal/volumecmd"
 )
 
 // version is set by scripts/build.
@@ -73,7 +74,7 @@ state-dir, cache-dir and master from there. An option on the command line overri
 	c.SetFlagErrorFunc(cli.ExplainBadFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return settings.Configure(cmd) }
 	c.AddCommand(slices.Concat(mountcmd.Commands(), servercmd.Commands(newRootCommand), admincmd.Commands(),
-		projectcmd.Commands(), filecmd.Commands(), keycmd.Commands(), offsitecmd.Commands())...)
+		projectcmd.Commands(), volumecmd.Commands(), filecmd.Commands(), keycmd.Commands(), offsitecmd.Commands())...)
 	c.AddCommand(manualCommand(), cli.VersionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)

@@ -254,6 +254,7 @@ type PrecheckReply struct {
 	TakesMaster   bool                   `protobuf:"varint,4,opt,name=takes_master,json=takesMaster,proto3" json:"takes_master,omitempty"` // the token admits a master at present
 	Servers       []*ServerPorts         `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`                             // the masters and some chunkservers that run
 	Unreachable   []string               `protobuf:"bytes,6,rep,name=unreachable,proto3" json:"unreachable,omitempty"`                     // the addresses in probe to which the master could not connect
+	VolumeName    string                 `protobuf:"bytes,7,opt,name=volume_name,json=volumeName,proto3" json:"volume_name,omitempty"`     // as in EnrolReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +331,13 @@ func (x *PrecheckReply) GetUnreachable() []string {
 	return nil
 }
 
+func (x *PrecheckReply) GetVolumeName() string {
+	if x != nil {
+		return x.VolumeName
+	}
+	return ""
+}
+
 type ServerPorts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -396,8 +404,9 @@ type EnrolReply struct {
 	Certificate   []byte                 `protobuf:"bytes,2,opt,name=certificate,proto3" json:"certificate,omitempty"` // DER
 	Ca            []byte                 `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`                   // DER
 	Cid           []byte                 `protobuf:"bytes,4,opt,name=cid,proto3" json:"cid,omitempty"`
-	Masters       []string               `protobuf:"bytes,5,rep,name=masters,proto3" json:"masters,omitempty"` // HOST:PORT of all
-	Secrets       []byte                 `protobuf:"bytes,6,opt,name=secrets,proto3" json:"secrets,omitempty"` // masters only: the masters' key, with which CA and ticket keys are sealed in the state
+	Masters       []string               `protobuf:"bytes,5,rep,name=masters,proto3" json:"masters,omitempty"`                         // HOST:PORT of all
+	Secrets       []byte                 `protobuf:"bytes,6,opt,name=secrets,proto3" json:"secrets,omitempty"`                         // masters only: the masters' key, with which CA and ticket keys are sealed in the state
+	VolumeName    string                 `protobuf:"bytes,7,opt,name=volume_name,json=volumeName,proto3" json:"volume_name,omitempty"` // of the further volume that the token is for; "": the first volume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +481,13 @@ func (x *EnrolReply) GetSecrets() []byte {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *EnrolReply) GetVolumeName() string {
+	if x != nil {
+		return x.VolumeName
+	}
+	return ""
 }
 
 type RenewRequest struct {
@@ -9498,11 +9514,13 @@ func (x *StatusReply) GetJson() []byte {
 }
 
 // ttl is in nanoseconds. uses: the number of machines; 0 = 1. An older master ignores it, and answers without it.
+// The same goes for volume, the name of a further volume.
 type CreateTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          uint32                 `protobuf:"varint,1,opt,name=role,proto3" json:"role,omitempty"`
 	Ttl           int64                  `protobuf:"varint,2,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`
+	Volume        string                 `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9558,10 +9576,18 @@ func (x *CreateTokenRequest) GetUses() uint32 {
 	return 0
 }
 
+func (x *CreateTokenRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
 type CreateTokenReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Uses          uint32                 `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9610,6 +9636,311 @@ func (x *CreateTokenReply) GetUses() uint32 {
 	return 0
 }
 
+func (x *CreateTokenReply) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+// The rules of a volume have no project and no label. ttl: of the token, in nanoseconds; 0: an hour
+type CreateVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Rules         *SetProject            `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateVolumeRequest) Reset() {
+	*x = CreateVolumeRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateVolumeRequest) ProtoMessage() {}
+
+func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
+func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+}
+
+func (x *CreateVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateVolumeRequest) GetRules() *SetProject {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *CreateVolumeRequest) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
+type CreateVolumeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateVolumeReply) Reset() {
+	*x = CreateVolumeReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateVolumeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateVolumeReply) ProtoMessage() {}
+
+func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
+func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+}
+
+func (x *CreateVolumeReply) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CreateVolumeReply) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+type SetVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Rules         *SetProject            `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetVolumeRequest) Reset() {
+	*x = SetVolumeRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetVolumeRequest) ProtoMessage() {}
+
+func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
+func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+}
+
+func (x *SetVolumeRequest) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *SetVolumeRequest) GetRules() *SetProject {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+type SetVolumeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetVolumeReply) Reset() {
+	*x = SetVolumeReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetVolumeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetVolumeReply) ProtoMessage() {}
+
+func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
+func (*SetVolumeReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+}
+
+// A name can be used again, so a repeated request must have the number.
+type DestroyVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyVolumeRequest) Reset() {
+	*x = DestroyVolumeRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyVolumeRequest) ProtoMessage() {}
+
+func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
+func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+}
+
+func (x *DestroyVolumeRequest) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type DestroyVolumeProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FilesLeft     int64                  `protobuf:"varint,1,opt,name=files_left,json=filesLeft,proto3" json:"files_left,omitempty"`
+	Done          bool                   `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyVolumeProgress) Reset() {
+	*x = DestroyVolumeProgress{}
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyVolumeProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyVolumeProgress) ProtoMessage() {}
+
+func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
+func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+}
+
+func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
+	if x != nil {
+		return x.FilesLeft
+	}
+	return 0
+}
+
+func (x *DestroyVolumeProgress) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 type RevokeTokensRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -9619,7 +9950,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9631,7 +9962,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9644,7 +9975,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -9663,7 +9994,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +10006,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +10019,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -9706,7 +10037,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9718,7 +10049,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9731,7 +10062,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 type ListTokensReply struct {
@@ -9743,7 +10074,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9755,7 +10086,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9768,7 +10099,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -9786,13 +10117,14 @@ type ListedToken struct {
 	UsesLeft      uint32                 `protobuf:"varint,3,opt,name=uses_left,json=usesLeft,proto3" json:"uses_left,omitempty"`
 	Expires       int64                  `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
 	Invitation    bool                   `protobuf:"varint,5,opt,name=invitation,proto3" json:"invitation,omitempty"`
+	Volume        string                 `protobuf:"bytes,6,opt,name=volume,proto3" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9804,7 +10136,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9817,7 +10149,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListedToken) GetId() string {
@@ -9855,6 +10187,13 @@ func (x *ListedToken) GetInvitation() bool {
 	return false
 }
 
+func (x *ListedToken) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
 type InviterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Proof         []byte                 `protobuf:"bytes,1,opt,name=proof,proto3" json:"proof,omitempty"`   // keys.Claim without a session, signed by the member of the keyring's first slot
@@ -9866,7 +10205,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9878,7 +10217,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9891,7 +10230,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -9926,7 +10265,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9938,7 +10277,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9951,7 +10290,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -9981,7 +10320,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9993,7 +10332,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10006,7 +10345,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -10047,7 +10386,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10059,7 +10398,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10072,7 +10411,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -10100,7 +10439,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10112,7 +10451,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10125,7 +10464,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -10151,7 +10490,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10163,7 +10502,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10176,7 +10515,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -10195,7 +10534,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10207,7 +10546,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10220,7 +10559,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -10240,7 +10579,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10252,7 +10591,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10265,7 +10604,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -10288,7 +10627,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10300,7 +10639,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10313,7 +10652,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -10347,7 +10686,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10359,7 +10698,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10372,7 +10711,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -10398,7 +10737,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10410,7 +10749,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10423,7 +10762,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -10443,7 +10782,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10455,7 +10794,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10468,7 +10807,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -10493,7 +10832,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10505,7 +10844,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10518,7 +10857,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -10532,7 +10871,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10544,7 +10883,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10557,7 +10896,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -10584,7 +10923,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10596,7 +10935,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10609,7 +10948,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -10636,7 +10975,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10648,7 +10987,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10661,7 +11000,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -10691,7 +11030,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10703,7 +11042,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10716,7 +11055,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -10759,7 +11098,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10771,7 +11110,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10784,7 +11123,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -10812,7 +11151,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10824,7 +11163,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10837,7 +11176,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -10863,7 +11202,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10875,7 +11214,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10888,7 +11227,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -10909,7 +11248,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10921,7 +11260,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10934,7 +11273,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -10971,7 +11310,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11322,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11335,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -11037,7 +11376,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11049,7 +11388,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11062,7 +11401,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -11092,7 +11431,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11104,7 +11443,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11117,7 +11456,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -11149,7 +11488,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11161,7 +11500,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11174,7 +11513,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 type ScrubRequest struct {
@@ -11185,7 +11524,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11197,7 +11536,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11210,7 +11549,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -11228,7 +11567,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11240,7 +11579,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11253,7 +11592,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -11312,7 +11651,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11324,7 +11663,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11337,7 +11676,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -11379,7 +11718,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11391,7 +11730,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11404,7 +11743,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -11441,7 +11780,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11453,7 +11792,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11466,7 +11805,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -11500,7 +11839,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11512,7 +11851,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11525,7 +11864,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -11556,7 +11895,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11568,7 +11907,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11581,7 +11920,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -11634,7 +11973,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11646,7 +11985,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11659,7 +11998,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -11677,7 +12016,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11689,7 +12028,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11702,7 +12041,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -11751,18 +12090,20 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0fPrecheckRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04seat\x18\x02 \x01(\fR\x04seat\x12\x14\n" +
-	"\x05probe\x18\x03 \x03(\tR\x05probe\"\xc8\x01\n" +
+	"\x05probe\x18\x03 \x03(\tR\x05probe\"\xe9\x01\n" +
 	"\rPrecheckReply\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12\x18\n" +
 	"\amasters\x18\x03 \x03(\tR\amasters\x12!\n" +
 	"\ftakes_master\x18\x04 \x01(\bR\vtakesMaster\x12.\n" +
 	"\aservers\x18\x05 \x03(\v2\x14.lcfs.v1.ServerPortsR\aservers\x12 \n" +
-	"\vunreachable\x18\x06 \x03(\tR\vunreachable\"I\n" +
+	"\vunreachable\x18\x06 \x03(\tR\vunreachable\x12\x1f\n" +
+	"\vvolume_name\x18\a \x01(\tR\n" +
+	"volumeName\"I\n" +
 	"\vServerPorts\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
-	"\x06gossip\x18\x03 \x01(\tR\x06gossip\"\x94\x01\n" +
+	"\x06gossip\x18\x03 \x01(\tR\x06gossip\"\xb5\x01\n" +
 	"\n" +
 	"EnrolReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
@@ -11770,7 +12111,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x02ca\x18\x03 \x01(\fR\x02ca\x12\x10\n" +
 	"\x03cid\x18\x04 \x01(\fR\x03cid\x12\x18\n" +
 	"\amasters\x18\x05 \x03(\tR\amasters\x12\x18\n" +
-	"\asecrets\x18\x06 \x01(\fR\asecrets\" \n" +
+	"\asecrets\x18\x06 \x01(\fR\asecrets\x12\x1f\n" +
+	"\vvolume_name\x18\a \x01(\tR\n" +
+	"volumeName\" \n" +
 	"\fRenewRequest\x12\x10\n" +
 	"\x03csr\x18\x01 \x01(\fR\x03csr\">\n" +
 	"\n" +
@@ -12458,21 +12801,40 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"N\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"f\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\rR\x04role\x12\x10\n" +
 	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\x12\x12\n" +
-	"\x04uses\x18\x03 \x01(\rR\x04uses\"<\n" +
+	"\x04uses\x18\x03 \x01(\rR\x04uses\x12\x16\n" +
+	"\x06volume\x18\x04 \x01(\tR\x06volume\"T\n" +
 	"\x10CreateTokenReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
-	"\x04uses\x18\x02 \x01(\rR\x04uses\"%\n" +
+	"\x04uses\x18\x02 \x01(\rR\x04uses\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\"f\n" +
+	"\x13CreateVolumeRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
+	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12\x10\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"A\n" +
+	"\x11CreateVolumeReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"U\n" +
+	"\x10SetVolumeRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12)\n" +
+	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\"\x10\n" +
+	"\x0eSetVolumeReply\".\n" +
+	"\x14DestroyVolumeRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"J\n" +
+	"\x15DestroyVolumeProgress\x12\x1d\n" +
+	"\n" +
+	"files_left\x18\x01 \x01(\x03R\tfilesLeft\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"%\n" +
 	"\x13RevokeTokensRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"-\n" +
 	"\x11RevokeTokensReply\x12\x18\n" +
 	"\arevoked\x18\x01 \x01(\rR\arevoked\"\x13\n" +
 	"\x11ListTokensRequest\"?\n" +
 	"\x0fListTokensReply\x12,\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x14.lcfs.v1.ListedTokenR\x06tokens\"\x88\x01\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x14.lcfs.v1.ListedTokenR\x06tokens\"\xa0\x01\n" +
 	"\vListedToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\rR\x04role\x12\x1b\n" +
@@ -12480,7 +12842,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x1e\n" +
 	"\n" +
 	"invitation\x18\x05 \x01(\bR\n" +
-	"invitation\"P\n" +
+	"invitation\x12\x16\n" +
+	"\x06volume\x18\x06 \x01(\tR\x06volume\"P\n" +
 	"\x0eInviterRequest\x12\x14\n" +
 	"\x05proof\x18\x01 \x01(\fR\x05proof\x12\x10\n" +
 	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\x12\x16\n" +
@@ -12614,14 +12977,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xe5\x12\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xc2\x14\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
 	"\fRevokeTokens\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12G\n" +
 	"\vRevokeToken\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12B\n" +
 	"\n" +
-	"ListTokens\x12\x1a.lcfs.v1.ListTokensRequest\x1a\x18.lcfs.v1.ListTokensReply\x12@\n" +
+	"ListTokens\x12\x1a.lcfs.v1.ListTokensRequest\x1a\x18.lcfs.v1.ListTokensReply\x12H\n" +
+	"\fCreateVolume\x12\x1c.lcfs.v1.CreateVolumeRequest\x1a\x1a.lcfs.v1.CreateVolumeReply\x12?\n" +
+	"\tSetVolume\x12\x19.lcfs.v1.SetVolumeRequest\x1a\x17.lcfs.v1.SetVolumeReply\x12P\n" +
+	"\rDestroyVolume\x12\x1d.lcfs.v1.DestroyVolumeRequest\x1a\x1e.lcfs.v1.DestroyVolumeProgress0\x01\x12@\n" +
 	"\x0eOpenInvitation\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12<\n" +
 	"\n" +
 	"AwaitGuest\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12A\n" +
@@ -12668,7 +13034,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 170)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 176)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -12798,49 +13164,55 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*StatusReply)(nil),              // 125: lcfs.v1.StatusReply
 	(*CreateTokenRequest)(nil),       // 126: lcfs.v1.CreateTokenRequest
 	(*CreateTokenReply)(nil),         // 127: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 128: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 129: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 130: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 131: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 132: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 133: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 134: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 135: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 136: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 137: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 138: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 139: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 140: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 141: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 142: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 143: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 144: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 145: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 146: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 147: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 148: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 149: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 150: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 151: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 152: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 153: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 154: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 155: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 156: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 157: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 158: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 159: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 160: lcfs.v1.Tally
-	(*Operations)(nil),               // 161: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 162: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 163: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 164: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 165: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 166: lcfs.v1.DashboardReply
-	nil,                              // 167: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 168: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 169: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 170: lcfs.v1.SetReply.ValuesEntry
+	(*CreateVolumeRequest)(nil),      // 128: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 129: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 130: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 131: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 132: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 133: lcfs.v1.DestroyVolumeProgress
+	(*RevokeTokensRequest)(nil),      // 134: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 135: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 136: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 137: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 138: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 139: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 140: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 141: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 142: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 143: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 144: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 145: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 146: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 147: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 148: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 149: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 150: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 151: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 152: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 153: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 154: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 155: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 156: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 157: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 158: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 159: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 160: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 161: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 162: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 163: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 164: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 165: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 166: lcfs.v1.Tally
+	(*Operations)(nil),               // 167: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 168: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 169: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 170: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 171: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 172: lcfs.v1.DashboardReply
+	nil,                              // 173: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 174: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 175: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 176: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -12891,7 +13263,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	73,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	67,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	160, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	166, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -12956,109 +13328,117 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	26,  // 110: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 111: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	61,  // 112: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	167, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	173, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	63,  // 114: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	168, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	174, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	106, // 116: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	24,  // 117: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 118: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 119: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
 	66,  // 120: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	132, // 121: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	135, // 122: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	135, // 123: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	169, // 124: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	170, // 125: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	154, // 126: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 127: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 128: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	161, // 129: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	164, // 130: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 131: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 132: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 133: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 134: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 135: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	124, // 136: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	126, // 137: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	128, // 138: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	128, // 139: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	130, // 140: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	133, // 141: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	133, // 142: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	133, // 143: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	136, // 144: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	112, // 145: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	114, // 146: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	116, // 147: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	118, // 148: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	120, // 149: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	122, // 150: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	138, // 151: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	140, // 152: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	142, // 153: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	144, // 154: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	146, // 155: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	148, // 156: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	158, // 157: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	152, // 158: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	155, // 159: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	155, // 160: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	150, // 161: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 162: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 163: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 164: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 165: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	165, // 166: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 167: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	108, // 168: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	110, // 169: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	162, // 170: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 171: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 172: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 173: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 174: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 175: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	125, // 176: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	127, // 177: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	129, // 178: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	129, // 179: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	131, // 180: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	134, // 181: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	134, // 182: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	134, // 183: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	137, // 184: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	113, // 185: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	115, // 186: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	117, // 187: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	119, // 188: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	121, // 189: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	123, // 190: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	139, // 191: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	141, // 192: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	143, // 193: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	145, // 194: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	147, // 195: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	149, // 196: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	159, // 197: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	153, // 198: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	156, // 199: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	157, // 200: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	151, // 201: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 202: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 203: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 204: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 205: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	166, // 206: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	107, // 207: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	109, // 208: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	111, // 209: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	163, // 210: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	171, // [171:211] is the sub-list for method output_type
-	131, // [131:171] is the sub-list for method input_type
-	131, // [131:131] is the sub-list for extension type_name
-	131, // [131:131] is the sub-list for extension extendee
-	0,   // [0:131] is the sub-list for field type_name
+	35,  // 121: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 122: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	138, // 123: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	141, // 124: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	141, // 125: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	175, // 126: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	176, // 127: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	160, // 128: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 129: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 130: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	167, // 131: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	170, // 132: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 133: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 134: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 135: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 136: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	77,  // 137: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	124, // 138: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	126, // 139: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	134, // 140: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	134, // 141: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	136, // 142: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	128, // 143: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	130, // 144: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	132, // 145: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	139, // 146: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	139, // 147: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	139, // 148: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	142, // 149: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	112, // 150: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	114, // 151: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	116, // 152: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	118, // 153: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	120, // 154: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	122, // 155: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	144, // 156: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	146, // 157: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	148, // 158: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	150, // 159: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	152, // 160: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	154, // 161: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	164, // 162: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	158, // 163: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	161, // 164: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	161, // 165: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	156, // 166: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	97,  // 167: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	99,  // 168: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	101, // 169: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	103, // 170: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	171, // 171: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	105, // 172: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	108, // 173: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	110, // 174: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	168, // 175: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 176: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 177: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 178: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 179: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	87,  // 180: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	125, // 181: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	127, // 182: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	135, // 183: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	135, // 184: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	137, // 185: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	129, // 186: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	131, // 187: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	133, // 188: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	140, // 189: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	140, // 190: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	140, // 191: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	143, // 192: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	113, // 193: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	115, // 194: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	117, // 195: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	119, // 196: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	121, // 197: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	123, // 198: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	145, // 199: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	147, // 200: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	149, // 201: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	151, // 202: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	153, // 203: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	155, // 204: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	165, // 205: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	159, // 206: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	162, // 207: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	163, // 208: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	157, // 209: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	98,  // 210: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	100, // 211: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	102, // 212: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	104, // 213: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	172, // 214: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	107, // 215: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	109, // 216: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	111, // 217: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	169, // 218: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	176, // [176:219] is the sub-list for method output_type
+	133, // [133:176] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -13155,7 +13535,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   170,
+			NumMessages:   176,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

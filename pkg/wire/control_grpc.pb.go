@@ -410,6 +410,9 @@ const (
 	Admin_RevokeTokens_FullMethodName      = "/lcfs.v1.Admin/RevokeTokens"
 	Admin_RevokeToken_FullMethodName       = "/lcfs.v1.Admin/RevokeToken"
 	Admin_ListTokens_FullMethodName        = "/lcfs.v1.Admin/ListTokens"
+	Admin_CreateVolume_FullMethodName      = "/lcfs.v1.Admin/CreateVolume"
+	Admin_SetVolume_FullMethodName         = "/lcfs.v1.Admin/SetVolume"
+	Admin_DestroyVolume_FullMethodName     = "/lcfs.v1.Admin/DestroyVolume"
 	Admin_OpenInvitation_FullMethodName    = "/lcfs.v1.Admin/OpenInvitation"
 	Admin_AwaitGuest_FullMethodName        = "/lcfs.v1.Admin/AwaitGuest"
 	Admin_CloseInvitation_FullMethodName   = "/lcfs.v1.Admin/CloseInvitation"
@@ -454,6 +457,9 @@ type AdminClient interface {
 	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
 	RevokeToken(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensReply, error)
+	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeReply, error)
+	SetVolume(ctx context.Context, in *SetVolumeRequest, opts ...grpc.CallOption) (*SetVolumeReply, error)
+	DestroyVolume(ctx context.Context, in *DestroyVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DestroyVolumeProgress], error)
 	// (c) Only the leader answers the four calls of an invitation.
 	OpenInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
 	AwaitGuest(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
@@ -549,6 +555,45 @@ func (c *adminClient) ListTokens(ctx context.Context, in *ListTokensRequest, opt
 	return out, nil
 }
 
+func (c *adminClient) CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateVolumeReply)
+	err := c.cc.Invoke(ctx, Admin_CreateVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) SetVolume(ctx context.Context, in *SetVolumeRequest, opts ...grpc.CallOption) (*SetVolumeReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetVolumeReply)
+	err := c.cc.Invoke(ctx, Admin_SetVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) DestroyVolume(ctx context.Context, in *DestroyVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DestroyVolumeProgress], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_DestroyVolume_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[DestroyVolumeRequest, DestroyVolumeProgress]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_DestroyVolumeClient = grpc.ServerStreamingClient[DestroyVolumeProgress]
+
 func (c *adminClient) OpenInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(InviterReply)
@@ -601,7 +646,7 @@ func (c *adminClient) IdentifyCluster(ctx context.Context, in *IdentifyClusterRe
 
 func (c *adminClient) LockOffsite(ctx context.Context, in *LockOffsiteRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[OffsiteLock], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_LockOffsite_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_LockOffsite_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -620,7 +665,7 @@ type Admin_LockOffsiteClient = grpc.ServerStreamingClient[OffsiteLock]
 
 func (c *adminClient) ScanState(ctx context.Context, in *ScanStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StatePart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_ScanState_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_ScanState_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -679,7 +724,7 @@ func (c *adminClient) Set(ctx context.Context, in *SetRequest, opts ...grpc.Call
 
 func (c *adminClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_Backup_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_Backup_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -718,7 +763,7 @@ func (c *adminClient) EndBackup(ctx context.Context, in *EndBackupRequest, opts 
 
 func (c *adminClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_Drain_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[4], Admin_Drain_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -747,7 +792,7 @@ func (c *adminClient) Remove(ctx context.Context, in *RemoveRequest, opts ...grp
 
 func (c *adminClient) Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScrubProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[4], Admin_Scrub_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[5], Admin_Scrub_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -776,7 +821,7 @@ func (c *adminClient) ListLostChunks(ctx context.Context, in *LostChunksRequest,
 
 func (c *adminClient) RefillChunk(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RefillProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[5], Admin_RefillChunk_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[6], Admin_RefillChunk_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -805,7 +850,7 @@ func (c *adminClient) ConfirmRefill(ctx context.Context, in *RefillRequest, opts
 
 func (c *adminClient) ReplaceAuthority(ctx context.Context, in *ReplaceAuthorityRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceAuthorityProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[6], Admin_ReplaceAuthority_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[7], Admin_ReplaceAuthority_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -924,6 +969,9 @@ type AdminServer interface {
 	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
 	RevokeToken(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error)
+	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeReply, error)
+	SetVolume(context.Context, *SetVolumeRequest) (*SetVolumeReply, error)
+	DestroyVolume(*DestroyVolumeRequest, grpc.ServerStreamingServer[DestroyVolumeProgress]) error
 	// (c) Only the leader answers the four calls of an invitation.
 	OpenInvitation(context.Context, *InviterRequest) (*InviterReply, error)
 	AwaitGuest(context.Context, *InviterRequest) (*InviterReply, error)
@@ -983,6 +1031,15 @@ func (UnimplementedAdminServer) RevokeToken(context.Context, *RevokeTokensReques
 }
 func (UnimplementedAdminServer) ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTokens not implemented")
+}
+func (UnimplementedAdminServer) CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateVolume not implemented")
+}
+func (UnimplementedAdminServer) SetVolume(context.Context, *SetVolumeRequest) (*SetVolumeReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetVolume not implemented")
+}
+func (UnimplementedAdminServer) DestroyVolume(*DestroyVolumeRequest, grpc.ServerStreamingServer[DestroyVolumeProgress]) error {
+	return status.Error(codes.Unimplemented, "method DestroyVolume not implemented")
 }
 func (UnimplementedAdminServer) OpenInvitation(context.Context, *InviterRequest) (*InviterReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method OpenInvitation not implemented")
@@ -1184,6 +1241,53 @@ func _Admin_ListTokens_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_CreateVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).CreateVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_CreateVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).CreateVolume(ctx, req.(*CreateVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_SetVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).SetVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_SetVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).SetVolume(ctx, req.(*SetVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_DestroyVolume_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(DestroyVolumeRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).DestroyVolume(m, &grpc.GenericServerStream[DestroyVolumeRequest, DestroyVolumeProgress]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_DestroyVolumeServer = grpc.ServerStreamingServer[DestroyVolumeProgress]
 
 func _Admin_OpenInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(InviterRequest)
@@ -1704,6 +1808,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_ListTokens_Handler,
 		},
 		{
+			MethodName: "CreateVolume",
+			Handler:    _Admin_CreateVolume_Handler,
+		},
+		{
+			MethodName: "SetVolume",
+			Handler:    _Admin_SetVolume_Handler,
+		},
+		{
 			MethodName: "OpenInvitation",
 			Handler:    _Admin_OpenInvitation_Handler,
 		},
@@ -1797,6 +1909,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "DestroyVolume",
+			Handler:       _Admin_DestroyVolume_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "LockOffsite",
 			Handler:       _Admin_LockOffsite_Handler,

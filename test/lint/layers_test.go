@@ -25,11 +25,11 @@ var layers = []struct {
 	{folders: []string{"test"}},
 	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
 	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "offsitecmd",
-		"hint", "complete"), sealed: true},
+		"volumecmd", "hint", "complete"), sealed: true},
 	{folders: commandFolders("target")},
 	{folders: commandFolders("destination")},
 	{folders: commandFolders("membership")},
-	{folders: commandFolders("settings", "process"), sealed: true},
+	{folders: commandFolders("settings", "process", "ruleflags"), sealed: true},
 	{folders: commandFolders("cli")},
 	{folders: commandFolders("bucket", "csi", "daemon", "holder", "host", "suspend", "systemd", "treecopy")},
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before

@@ -62,6 +62,10 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	if err != nil {
 		return nil, err
 	}
+	if lcfs.VolumeOfClient(id) != t.Volume {
+		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for another volume than %s has joined", id).
+			WithRemedy("get a token for that volume")
+	}
 	ca := i.Term.Secrets().CA
 	certificate, err := ca.Issue(r.Csr, role, id, time.Now())
 	if err != nil {
@@ -72,7 +76,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	}
 	cid := i.Term.CID
 	reply := &wire.EnrolReply{Id: id, Certificate: certificate, Ca: ca.Cert().Raw, Cid: cid[:],
-		Masters: i.Term.Masters()}
+		Masters: i.Term.Masters(), VolumeName: t.volumeName}
 	if role == lcfs.RoleMaster {
 		reply.Secrets = i.Self.Dir.Key[:]
 	}
@@ -140,12 +144,7 @@ func (i *Issuer) chooseName(t *admission, r *wire.EnrolRequest) (string, error) 
 	case t.seat.Names[role] != "":
 		return t.seat.Names[role], i.checkRepeatedEnrolment(role, t.seat.Names[role])
 	case role == lcfs.RoleClient:
-		var n [8]byte
-		rand.Read(n[:])
-		if t.Role == lcfs.RoleMachine || t.invitation {
-			return pki.MachinePrefix + hex.EncodeToString(n[:]), nil
-		}
-		return ClientPrefix + hex.EncodeToString(n[:]), nil
+		return t.newClientName(), nil
 	case id == "":
 		i.Term.View(func(v *state.View) { id = FreeName(v, role) })
 	}
@@ -156,6 +155,31 @@ func (i *Issuer) chooseName(t *admission, r *wire.EnrolRequest) (string, error) 
 		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: only the names of clients begin with %q", id, ClientPrefix)
 	}
 	return id, i.checkNameIsFree(lcfs.ServerID(id))
+}
+
+func (a *admission) newClientName() string {
+	prefix := ClientPrefix
+	if a.Volume != lcfs.FirstVolume {
+		prefix = a.Volume.ClientPrefix()
+	} else if a.Role == lcfs.RoleMachine || a.invitation {
+		prefix = pki.MachinePrefix
+	}
+	var n [8]byte
+	rand.Read(n[:])
+	return prefix + hex.EncodeToString(n[:])
+}
+
+// IsClientName reports whether enrolment could have given a client this name.
+func IsClientName(name string) bool {
+	prefix := ClientPrefix
+	if n := lcfs.VolumeOfClient(name); n != lcfs.FirstVolume {
+		prefix = n.ClientPrefix()
+	} else if strings.HasPrefix(name, pki.MachinePrefix) {
+		prefix = pki.MachinePrefix
+	}
+	number, is := strings.CutPrefix(name, prefix)
+	_, err := hex.DecodeString(number)
+	return is && err == nil && len(number) == 16
 }
 
 // checkRepeatedEnrolment allows a machine to get another certificate for a name from its own seat,

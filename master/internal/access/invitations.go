@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxInvitations = 16
+	maxInvitations = 16   // of one volume
 	maxAnswers     = 8    // that wait for one inviter
 	maxAnswerSize  = 1024 // bytes
 	awaitFor       = 2 * time.Second
@@ -70,18 +70,21 @@ func isInvitation(v *state.View, t state.Token) bool {
 	return t.Role == lcfs.RoleClient && v.Option(usesPrefix+hexHash(t.Hash)) == "1"
 }
 
-// listInvitations returns the tokens of the open invitations, by hexHash.
-func (i *Issuer) listInvitations() (open map[string]state.Token) {
+// listInvitations returns the tokens of the open invitations to a client's volume, by hexHash.
+func (i *Issuer) listInvitations(client string) (open map[string]state.Token) {
 	i.Term.View(func(v *state.View) {
 		open = liveTokens(v)
-		maps.DeleteFunc(open, func(_ string, t state.Token) bool { return !isInvitation(v, t) })
+		maps.DeleteFunc(open, func(_ string, t state.Token) bool {
+			return t.Volume != lcfs.VolumeOfClient(client) || !isInvitation(v, t)
+		})
 	})
 	return open
 }
 
-// checkOpen refuses an invitation that is over. Kind Unauthenticated.
-func (i *Issuer) checkOpen(hash [32]byte) error {
-	if _, open := i.listInvitations()[hexHash(hash)]; open {
+// checkOpen refuses an invitation that is over, or is not for the client's volume. Kind
+// Unauthenticated.
+func (i *Issuer) checkOpen(client string, hash [32]byte) error {
+	if _, open := i.listInvitations(client)[hexHash(hash)]; open {
 		return nil
 	}
 	return lcfs.Errorf("invite", lcfs.Unauthenticated, "the invitation is used, withdrawn or expired").
@@ -95,11 +98,11 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 	}
 	i.inviting.Lock()
 	defer i.inviting.Unlock()
-	if len(i.listInvitations()) >= maxInvitations {
+	if len(i.listInvitations(client)) >= maxInvitations {
 		return "", lcfs.Errorf("invite", lcfs.Limit, "%d invitations are open", maxInvitations).
 			WithRemedy("end one with Ctrl-C, or with 'lcfs token revoke ID' on a master")
 	}
-	t, err := i.createToken(lcfs.RoleClient, time.Duration(r.Ttl), 1, true)
+	t, err := i.createToken(lcfs.VolumeOfClient(client), lcfs.RoleClient, time.Duration(r.Ttl), 1, true)
 	if err != nil {
 		return "", err
 	}
@@ -112,7 +115,7 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 func (i *Issuer) AwaitGuest(ctx context.Context, client string, r *wire.InviterRequest) (*wire.Guest, error) {
 	hash, err := i.findInvitation(client, r)
 	if err == nil {
-		err = i.checkOpen(hash)
+		err = i.checkOpen(client, hash)
 	}
 	if err != nil {
 		return nil, err
@@ -131,20 +134,22 @@ func (i *Issuer) AwaitGuest(ctx context.Context, client string, r *wire.InviterR
 func (i *Issuer) CloseInvitation(client string, r *wire.InviterRequest) error {
 	hash, err := i.findInvitation(client, r)
 	if err == nil {
-		_, err = i.RevokeToken(hexHash(hash))
+		_, err = i.expireTokens(func(_ *state.View, t state.Token) bool {
+			return t.Hash == hash && t.Volume == lcfs.VolumeOfClient(client)
+		})
 	}
 	return err
 }
 
 // AnswerInvitation passes a guest's keys to the inviter. Kinds: Invalid; Unauthenticated if the
 // invitation is over, and has not admitted this guest.
-func (i *Issuer) AnswerInvitation(r *wire.GuestRequest) (*wire.GuestReply, error) {
+func (i *Issuer) AnswerInvitation(client string, r *wire.GuestRequest) (*wire.GuestReply, error) {
 	if len(r.Secret) != 16 || r.Guest == nil || proto.Size(r.Guest) > maxAnswerSize {
 		return nil, lcfs.Errorf("answer an invitation", lcfs.Invalid, "the answer is malformed")
 	}
 	hash := pki.TokenHash([16]byte(r.Secret))
-	over := i.checkOpen(hash) // first, because the inviter closes after it has admitted
-	admitted := isMember(i.readKeyring(), r.Guest.Member)
+	over := i.checkOpen(client, hash) // first, because the inviter closes after it has admitted
+	admitted := isMember(i.readKeyring(client), r.Guest.Member)
 	if over != nil && !admitted {
 		return nil, over
 	}
@@ -161,7 +166,7 @@ func (i *Issuer) findInvitation(client string, r *wire.InviterRequest) ([32]byte
 
 // checkCreator refuses a client that has not shown the member key of the keyring's first slot.
 func (i *Issuer) checkCreator(client string, r *wire.InviterRequest) error {
-	if k := i.readKeyring(); k != nil && len(k.Slots()) > 0 {
+	if k := i.readKeyring(client); k != nil && len(k.Slots()) > 0 {
 		creator := k.Slots()[0].Member()
 		if (keys.Claim{CID: i.Term.CID, Machine: client}).SignedBy(creator[:], r.Proof) {
 			return nil
@@ -171,10 +176,10 @@ func (i *Issuer) checkCreator(client string, r *wire.InviterRequest) error {
 		WithRemedy("run this on the machine that made the volume; if that is gone, see 'The creator is gone' in docs/12-repair.md")
 }
 
-// readKeyring returns the keyring, or nil if there is no volume.
-func (i *Issuer) readKeyring() *keys.Keyring {
+// readKeyring returns the keyring of a client's volume, or nil if it has none.
+func (i *Issuer) readKeyring(client string) *keys.Keyring {
 	var row state.Keyring
-	i.Term.View(func(v *state.View) { row, _ = v.Keyring() })
+	i.Term.View(func(v *state.View) { row, _ = v.In(lcfs.VolumeOfClient(client)).Keyring() })
 	k, err := keys.ParseKeyring(row.Data)
 	if err != nil {
 		return nil

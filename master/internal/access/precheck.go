@@ -34,7 +34,7 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 		return nil, lcfs.Errorf("check machine", lcfs.Invalid, "%d addresses of a %s", len(r.Probe), a.Role)
 	}
 	reply := &wire.PrecheckReply{Now: now.UnixNano(), Master: string(self.ID), Masters: self.Masters(),
-		TakesMaster: a.checkRole(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe)}
+		TakesMaster: a.checkRole(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe), VolumeName: a.volumeName}
 	if len(r.Probe) > 0 {
 		self.Log.Info("checking the ports of a machine that wants to join", "addrs", state.CleanText(strings.Join(r.Probe, " ")))
 	}

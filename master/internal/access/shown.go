@@ -8,12 +8,14 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
 
 // MountedLast reports whether a member of the volume has had its latest mount on a client.
 func MountedLast(v *state.View, client string) bool {
-	return slices.ContainsFunc(v.LastMounts(), func(m state.LastMount) bool { return m.Client == client })
+	last := v.In(lcfs.VolumeOfClient(client)).LastMounts()
+	return slices.ContainsFunc(last, func(m state.LastMount) bool { return m.Client == client })
 }
 
 // HasSession reports whether a client has a session, connected or not.

@@ -35,18 +35,22 @@ const (
 
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
 // secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
-func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (string, error) {
-	t, err := i.createToken(role, ttl, uses, uses > 1 || role == lcfs.RoleMachine)
+func (i *Issuer) CreateToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.Duration, uses int) (string, error) {
+	t, err := i.createToken(volume, role, ttl, uses, uses > 1 || role == lcfs.RoleMachine)
 	if err != nil {
 		return "", err
 	}
 	return t.String(), nil
 }
 
-func (i *Issuer) createToken(role lcfs.Role, ttl time.Duration, uses int, shared bool) (*pki.Token, error) {
+func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.Duration, uses int,
+	shared bool) (*pki.Token, error) {
 	const op = "create token"
 	if role < lcfs.RoleMaster || role > lcfs.RoleMachine {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "role %d", role)
+	}
+	if volume != lcfs.FirstVolume && role != lcfs.RoleClient {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "the token of a further volume admits only clients")
 	}
 	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
 		return nil, err
@@ -58,7 +62,7 @@ func (i *Issuer) createToken(role lcfs.Role, ttl time.Duration, uses int, shared
 		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
 	var ring state.Keyring
 	var formatted bool
-	i.Term.View(func(v *state.View) { ring, formatted = v.Keyring() })
+	i.Term.View(func(v *state.View) { ring, formatted = v.In(volume).Keyring() })
 	if formatted {
 		k, err := keys.ParseKeyring(ring.Data)
 		if err != nil {
@@ -78,7 +82,7 @@ func (i *Issuer) createToken(role lcfs.Role, ttl time.Duration, uses int, shared
 		}
 	}
 	if _, err := i.Term.Propose(&state.CreateToken{Token: state.Token{Hash: t.Hash(), Role: role,
-		Expiry: t.Expiry.UnixNano()}}); err != nil {
+		Expiry: t.Expiry.UnixNano(), Volume: volume}}); err != nil {
 		return nil, err
 	}
 	return &t, nil
@@ -111,7 +115,8 @@ func (i *Issuer) ListTokens() (list []*wire.ListedToken) {
 			uses, _ := strconv.Atoi(v.Option(usesPrefix + hash))
 			if left := max(uses, 1) - used[hash]; left > 0 || isInvitation(v, t) {
 				list = append(list, &wire.ListedToken{Id: pki.TokenID(t.Hash), Role: uint32(t.Role),
-					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: isInvitation(v, t)})
+					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: isInvitation(v, t),
+					Volume: nameVolume(v, t.Volume)})
 			}
 		}
 	})
@@ -127,11 +132,11 @@ func (i *Issuer) RevokeToken(id string) (int, error) {
 	return i.expireTokens(func(_ *state.View, t state.Token) bool { return strings.HasPrefix(hexHash(t.Hash), id) })
 }
 
-// RevokeSharedTokens makes the shared tokens invalid. A machine that is removed may have one, and
-// must not come back with it.
-func (i *Issuer) RevokeSharedTokens() error {
+// RevokeSharedTokens makes a volume's shared tokens invalid. A machine that is removed may have
+// one, and must not come back with it.
+func (i *Issuer) RevokeSharedTokens(volume lcfs.VolumeNumber) error {
 	_, err := i.expireTokens(func(v *state.View, t state.Token) bool {
-		return v.Option(usesPrefix+hexHash(t.Hash)) != "" && !isInvitation(v, t)
+		return t.Volume == volume && v.Option(usesPrefix+hexHash(t.Hash)) != "" && !isInvitation(v, t)
 	})
 	return err
 }
@@ -184,6 +189,12 @@ func (i *Issuer) forgetUsesOfExpiredTokens() error {
 	return nil
 }
 
+// nameVolume returns the name of a volume. The first one has none.
+func nameVolume(v *state.View, n lcfs.VolumeNumber) string {
+	row, _ := v.Volume(n)
+	return row.Name
+}
+
 func hexHash(hash [32]byte) string { return hex.EncodeToString(hash[:]) }
 
 // liveTokens returns the tokens that have not expired, by hexHash.
@@ -233,6 +244,7 @@ type admission struct {
 	masters  int    // in the cluster
 
 	invitation bool
+	volumeName string
 }
 
 // findAdmission looks a token up. Kinds: Invalid; Unauthenticated if the token admits this machine
@@ -255,6 +267,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 				a.Token = t
 			}
 		}
+		a.volumeName = nameVolume(v, a.Volume)
 		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.isShared() {
 			return
 		}
@@ -268,7 +281,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		}
 		maps.DeleteFunc(a.seat.Names, func(_ lcfs.Role, name string) bool {
 			row, _ := v.Server(lcfs.ServerID(name))
-			return row.State == state.ServerLeft // the machine needs a new name
+			return row.State == state.ServerLeft || lcfs.VolumeOfClient(name) != a.Volume // the machine needs a new name
 		})
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleMaster && s.State != state.ServerLeft {

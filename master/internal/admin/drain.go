@@ -85,7 +85,7 @@ func (l *Leader) promoteSuccessor(ctx context.Context) (err error) {
 // The server's machine loses its tokens and its keyless client first: once the server has left, an
 // interrupted command cannot be repeated. See shutOutKeylessClient for drained.
 func (l *Leader) removeServer(ctx context.Context, id lcfs.ServerID, drained bool) error {
-	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeylessClient(id, drained)); err != nil {
+	if err := cmp.Or(l.Issuer.RevokeSharedTokens(lcfs.FirstVolume), l.shutOutKeylessClient(id, drained)); err != nil {
 		return err
 	}
 	row, _ := l.Self.Server(id)

@@ -33,8 +33,8 @@ func (s *Service) CloseInvitation(ctx context.Context, r *wire.InviterRequest) (
 
 // AnswerInvitation passes a guest's keys to the inviter.
 func (s *Service) AnswerInvitation(ctx context.Context, r *wire.GuestRequest) (*wire.GuestReply, error) {
-	return answerClient(ctx, s, func(i *access.Issuer, _ string) (*wire.GuestReply, error) {
-		return i.AnswerInvitation(r)
+	return answerClient(ctx, s, func(i *access.Issuer, client string) (*wire.GuestReply, error) {
+		return i.AnswerInvitation(client, r)
 	})
 }
 

@@ -2,17 +2,14 @@ package admin
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 
 	"lcfs/internal/units"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -154,15 +151,12 @@ func (l *Leader) RefuseMachine(machine string) bool {
 // master that has left, since older masters know no other kind of row and ignore this kind.
 func (l *Leader) shutOutClient(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	// A client has no row until it is removed, so only the form of the name can reveal a typo.
-	number, is := strings.CutPrefix(string(id), pki.MachinePrefix)
-	if !is {
-		number, is = strings.CutPrefix(string(id), access.ClientPrefix)
-	}
-	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
+	volume, exists := lcfs.VolumeOfClient(string(id)), false
+	if l.Term.View(func(v *state.View) { exists = v.HasVolume(volume) }); !exists || !access.IsClientName(string(id)) {
 		return nil, lcfs.Errorf("remove", lcfs.NotFound, "there is no server or client %q",
 			state.CleanText(string(id))).WithRemedy("'lcfs status' names servers, and with --json clients")
 	}
-	if err := l.Issuer.RevokeSharedTokens(); err != nil {
+	if err := l.Issuer.RevokeSharedTokens(volume); err != nil {
 		return nil, err
 	}
 	if err := l.Issuer.AddServer(state.Server{ID: id, Role: lcfs.RoleMaster}); err != nil {

@@ -106,6 +106,7 @@ func checkMayTakeSnapshot(v *state.View, role lcfs.Role, id string) error {
 // CheckWriter refuses a machine on which no member may change the volume. If the volume has
 // read-only members, it also refuses a machine that has not mounted yet. Kind AccessDenied.
 func CheckWriter(v *state.View, machine string) error {
+	v = v.In(lcfs.VolumeOfClient(machine))
 	row, _ := v.Keyring()
 	k, err := keys.ParseKeyring(row.Data)
 	if err != nil || !slices.ContainsFunc(k.Slots(), keys.Slot.OnlyReads) {

@@ -115,9 +115,13 @@ func (s *Service) Dashboard(context.Context, *wire.DashboardRequest) (*wire.Dash
 // CreateToken makes a token with which a machine joins the cluster.
 func (s *Service) CreateToken(ctx context.Context, r *wire.CreateTokenRequest) (*wire.CreateTokenReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.CreateToken, r, func(l *Leader) (*wire.CreateTokenReply, error) {
+		n, err := l.findVolume(r.Volume)
+		if err != nil {
+			return nil, err
+		}
 		uses := max(r.Uses, 1)
-		token, err := l.Issuer.CreateToken(lcfs.Role(r.Role), time.Duration(r.Ttl), int(uses))
-		return &wire.CreateTokenReply{Token: token, Uses: uses}, err
+		token, err := l.Issuer.CreateToken(n, lcfs.Role(r.Role), time.Duration(r.Ttl), int(uses))
+		return &wire.CreateTokenReply{Token: token, Uses: uses, Volume: r.Volume}, err
 	})
 }
 

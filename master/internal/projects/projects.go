@@ -47,3 +47,26 @@ func StatFS(v *state.View, id lcfs.ProjectID, volume *wire.StatFSReply) *wire.St
 	}
 	return reply
 }
+
+// DecodeChange returns the command for a request to change a project. Kind Invalid.
+func DecodeChange(s *wire.SetProject) (*state.SetProject, error) {
+	const op = "change the project"
+	switch {
+	case s == nil:
+		return &state.SetProject{}, nil
+	case s.GetReplicas() > lcfs.MaxReplicas:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%d replicas, of at most %d", s.GetReplicas(), lcfs.MaxReplicas)
+	case len(s.GetLabel()) > lcfs.MaxProjectLabel:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "the label has more than %d bytes", lcfs.MaxProjectLabel)
+	}
+	k := &state.SetProject{ID: lcfs.ProjectID(s.Project), Quota: lcfs.Amount{Bytes: s.GetBytes(), Files: s.GetFiles()},
+		Rules: state.Rules{Replicas: uint8(s.GetReplicas()), NoSnapshots: s.GetNoSnapshots()}, Label: s.GetLabel()}
+	for part, present := range map[state.ProjectParts]bool{state.PartBytes: s.Bytes != nil,
+		state.PartFiles: s.Files != nil, state.PartReplicas: s.Replicas != nil,
+		state.PartSnapshots: s.NoSnapshots != nil, state.PartLabel: s.Label != nil} {
+		if present {
+			k.Parts |= part
+		}
+	}
+	return k, nil
+}

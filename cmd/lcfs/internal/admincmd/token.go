@@ -1,7 +1,6 @@
 package admincmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/units"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -28,7 +26,7 @@ func tokenCommand() *cobra.Command {
 
 func tokenCreateCommand() *cobra.Command {
 	a := &target.Master{}
-	var role string
+	var role, volume string
 	var ttl time.Duration
 	var uses uint32
 	var asJSON bool
@@ -36,43 +34,46 @@ func tokenCreateCommand() *cobra.Command {
 		Use: "create", Short: "Make a token with which machines can join",
 		Long: `Makes a token and prints it. Run this on a master. Without --role, the token is for 'lcfs cluster join': it
 admits a chunkserver and mounts, and a master while the cluster has fewer than three. With --role it admits only that.
-A token gives no key; for a machine that only mounts, use 'lcfs key invite'.
+A token gives no key; for a machine that only mounts, use 'lcfs key invite'. With --volume, the token admits
+clients of that further volume, and nothing else.
 
 A token is a secret until it is used up or expires: paste it where a command asks for it, or put it into a file. Every
 user of a machine can read the command lines there.`,
 		Example: `  lcfs token create --uses 10
   lcfs token create --role chunkserver
-  lcfs token create --role client --ttl 10m`,
+  lcfs token create --role client --ttl 10m
+  lcfs token create --volume hr`,
 		Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := lcfs.RoleMachine, error(nil)
+			if cmd.Flags().Changed("volume") {
+				r = lcfs.RoleClient
+				if volume, err = lcfs.ParseVolumeName(volume); err != nil {
+					return cli.Fail("make a token", err, "")
+				}
+			}
 			if cmd.Flags().Changed("role") { // also if it is empty, as with an unset shell variable
 				r, err = lcfs.ParseRole(strings.ToLower(role))
 			}
 			if err != nil {
 				return cli.UsageError(cmd, "--role is master, chunkserver or client")
 			}
+			if volume != "" && r != lcfs.RoleClient {
+				return cli.UsageError(cmd, "servers belong to all volumes, so --volume goes only with --role client")
+			}
 			if uses == 0 {
 				return cli.UsageError(cmd, "--uses cannot be 0")
 			}
-			token, err := a.CreateToken(cmd.Context(), r, ttl, uses)
+			token, err := a.CreateTokenIn(cmd.Context(), volume, r, ttl, uses)
 			if err != nil {
 				return err
 			}
-			if !asJSON {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), token)
-				return err
-			}
-			t, err := pki.ParseToken(token)
-			if err != nil {
-				return cli.Fail("make a token", err, "")
-			}
-			return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"token": token, "id": pki.TokenID(t.Hash()),
-				"role": r.String(), "uses": uses, "expires": t.Expiry})
+			return target.PrintToken(cmd.OutOrStdout(), token, volume, uses, asJSON)
 		},
 	}
 	a.DeclareFlags(cmd)
 	cmd.Flags().StringVar(&role, "role", "", "admit only this role: master, chunkserver or client")
+	cmd.Flags().StringVar(&volume, "volume", "", "admit clients of the further volume with this `NAME`")
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
 	cmd.Flags().Uint32Var(&uses, "uses", 1, "how many machines can join with the token")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
@@ -86,6 +87,7 @@ type listedToken struct {
 	UsesLeft   uint32    `json:"uses_left"`
 	Expires    time.Time `json:"expires"`
 	Invitation bool      `json:"invitation"`
+	Volume     string    `json:"volume,omitempty"`
 }
 
 func tokenListCommand() *cobra.Command {
@@ -97,14 +99,14 @@ func tokenListCommand() *cobra.Command {
 keep no secret of a token, so the command cannot show a token again: 'lcfs token create' makes a new one.`,
 		Example: "  lcfs token list\n  lcfs token list --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reply, err := callOwnMaster(cmd.Context(), a, wire.AdminClient.ListTokens, &wire.ListTokensRequest{})
+			reply, err := target.CallOwnMaster(cmd.Context(), a, wire.AdminClient.ListTokens, &wire.ListTokensRequest{})
 			if err != nil {
 				return cli.Fail("list the tokens", err, "")
 			}
 			list := []listedToken{}
 			for _, t := range reply.Tokens {
 				list = append(list, listedToken{t.Id, lcfs.Role(t.Role).String(), t.UsesLeft,
-					time.Unix(0, t.Expires).Truncate(time.Second), t.Invitation})
+					time.Unix(0, t.Expires).Truncate(time.Second), t.Invitation, t.Volume})
 			}
 			if asJSON {
 				return cli.PrintJSON(cmd.OutOrStdout(), list)
@@ -116,6 +118,9 @@ keep no secret of a token, so the command cannot show a token again: 'lcfs token
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			fmt.Fprintln(w, "ID\tADMITS\tUSES LEFT\tEXPIRES")
 			for _, t := range list {
+				if t.Volume != "" {
+					t.Role += " of " + cli.Escape(t.Volume)
+				}
 				if t.Invitation {
 					t.Role += " (invitation)"
 				}
@@ -149,7 +154,7 @@ token has leaked. Machines that have joined stay; 'lcfs cluster remove' takes on
 					return cli.UsageError(cmd, "expected an ID from 'lcfs token list', or no argument for all tokens")
 				}
 			}
-			reply, err := callOwnMaster(cmd.Context(), a, call, q)
+			reply, err := target.CallOwnMaster(cmd.Context(), a, call, q)
 			switch {
 			case err != nil:
 				return cli.Fail("revoke the tokens", err, "")
@@ -165,17 +170,4 @@ token has leaked. Machines that have joined stay; 'lcfs cluster remove' takes on
 	a.DeclareFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
-}
-
-// callOwnMaster makes one call through the control socket of the master on this machine.
-func callOwnMaster[Q, R any](ctx context.Context, a *target.Master, call client.AdminCall[Q, R], q *Q) (*R, error) {
-	c, done, err := a.DialLocal()
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	ctx, cancel := cli.WithPatience(ctx)
-	defer cancel()
-	r, err := call(c, ctx, q)
-	return r, wire.FromStatus(err)
 }

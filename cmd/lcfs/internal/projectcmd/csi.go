@@ -17,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/csi"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/process"
+	"lcfs/cmd/lcfs/internal/ruleflags"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 )
@@ -140,7 +141,7 @@ func (o *csiOptions) buildConfig(cmd *cobra.Command, dir string) (c csi.Config, 
 func parseVolumeRules(parameters map[string]string) (rules fs.ProjectChange, err error) {
 	known := []string{"files", "replicas", "snapshots"}
 	options := &cobra.Command{}
-	declareRuleFlags(options, &rules)
+	ruleflags.DeclareForProject(options, &rules)
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
 		name := strings.ToLower(strings.TrimSpace(key))
 		if !slices.Contains(known, name) {

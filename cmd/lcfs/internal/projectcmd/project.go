@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/ruleflags"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 )
@@ -64,7 +65,7 @@ until you remove it. If the command is killed, no file is lost: run it again.`,
   lcfs project create /mnt/team/scratch --quota 500G --snapshots off --label scratch
   lcfs project create /mnt/team/contracts --replicas 3 --yes`,
 	}, o.createProject)
-	declareRuleFlags(cmd, &o.change)
+	ruleflags.DeclareForProject(cmd, &o.change)
 	return cmd
 }
 
@@ -83,7 +84,7 @@ top directory. A quota may be lower than the use: the files stay, but the projec
 		}
 		return nil
 	}
-	declareRuleFlags(cmd, &o.change)
+	ruleflags.DeclareForProject(cmd, &o.change)
 	return cmd
 }
 

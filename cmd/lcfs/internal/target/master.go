@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -273,23 +272,15 @@ func (a *Master) HasLeader(ctx context.Context) bool {
 	return err == nil && s.Leader() != ""
 }
 
-// CreateToken gets a token through the control socket of a master on this machine. The error has
-// kind NotFound if no master runs here.
-func (a *Master) CreateToken(ctx context.Context, role lcfs.Role, ttl time.Duration, uses uint32) (string, error) {
-	const what = "make a token"
+// CallOwnMaster makes one call through the control socket of the master on this machine.
+func CallOwnMaster[Q, R any](ctx context.Context, a *Master, call client.AdminCall[Q, R], q *Q) (*R, error) {
 	c, done, err := a.DialLocal()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer done()
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
-	reply, err := c.CreateToken(ctx, &wire.CreateTokenRequest{Role: uint32(role), Ttl: int64(ttl), Uses: uses})
-	err = wire.FromStatus(err)
-	if role == lcfs.RoleMachine && lcfs.KindOf(err) == lcfs.Invalid && pki.CheckTokenLimits(ttl, int(uses)) == nil ||
-		err == nil && uses > max(reply.Uses, 1) {
-		return "", cli.Fail(what, errors.New("a master runs lcfs 0.2 or older, whose tokens are for one role and one use"),
-			"upgrade the masters, or give --role and no --uses")
-	}
-	return reply.GetToken(), cli.Fail(what, err, "")
+	r, err := call(c, ctx, q)
+	return r, wire.FromStatus(err)
 }

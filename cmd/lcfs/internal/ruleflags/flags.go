@@ -1,4 +1,4 @@
-package projectcmd
+package ruleflags
 
 import (
 	"errors"
@@ -36,18 +36,25 @@ func (o *optional[T]) Set(text string) error {
 	return err
 }
 
-// declareRuleFlags declares the flags that describe a project.
-func declareRuleFlags(cmd *cobra.Command, c *fs.ProjectChange) {
+// DeclareForProject declares the flags that describe a project.
+func DeclareForProject(cmd *cobra.Command, c *fs.ProjectChange) {
+	declare(cmd, c, "project")
+	cmd.Flags().Var(newOptional(&c.Label, "TEXT", parseLabel), "label",
+		"a name for events, metrics and the web page; unlike the path, the masters can read it")
+}
+
+// DeclareForVolume declares the flags that describe a further volume.
+func DeclareForVolume(cmd *cobra.Command, c *fs.ProjectChange) { declare(cmd, c, "volume") }
+
+func declare(cmd *cobra.Command, c *fs.ProjectChange, noun string) {
 	f := cmd.Flags()
 	f.Var(newOptional(&c.Bytes, "SIZE", parseQuota), "quota",
 		"most bytes, such as 500G or 1.5T, or none; T and TiB count by 1024, TB by 1000")
 	f.Var(newOptional(&c.Files, "COUNT", parseFiles), "files",
 		"most files and directories, such as 50k or 1M (a million), or none")
 	f.Var(newOptional(&c.Replicas, "N", parseReplicas), "replicas",
-		"copies of each chunk, or default: as many as outside the project")
-	f.Var(newOptional(&c.Snapshots, "on|off", parseSwitch), "snapshots", "whether new snapshots include the project")
-	f.Var(newOptional(&c.Label, "TEXT", parseLabel), "label",
-		"a name for events, metrics and the web page; unlike the path, the masters can read it")
+		"copies of each chunk, or default: as many as outside the "+noun)
+	f.Var(newOptional(&c.Snapshots, "on|off", parseSwitch), "snapshots", "whether new snapshots include the "+noun)
 }
 
 func parseQuota(text string) (int64, error) {

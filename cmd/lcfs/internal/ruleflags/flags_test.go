@@ -1,4 +1,4 @@
-package projectcmd
+package ruleflags
 
 import "testing"
 

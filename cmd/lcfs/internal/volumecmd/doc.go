@@ -1,0 +1,2 @@
+// Package volumecmd has the commands with which the operator manages further volumes.
+package volumecmd
