@@ -43,6 +43,8 @@ func checkState(t testing.TB, m *Machine) {
 		case tServer:
 			s := mustParse(key, val, parseRecord[Server])
 			servers[s.ID] = s.State == ServerAlive
+		case tVolume:
+			links[mustParse(key, val, parseRecord[Volume]).Number.Root()] = 1
 		case tSession:
 			want.Sessions++
 		case tOpen, tUnfin, tHeld, tErase:
