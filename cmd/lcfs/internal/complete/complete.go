@@ -64,6 +64,9 @@ func Install(cmd *cobra.Command) {
 			_ = cmd.RegisterFlagCompletionFunc(option, f) // fails only if the option has its own
 		}
 	}
+	if settings.VolumeFlag(cmd) != nil {
+		_ = cmd.RegisterFlagCompletionFunc("volume", offerNames(listJoinedVolumes))
+	}
 	for _, sub := range cmd.Commands() {
 		Install(sub)
 	}

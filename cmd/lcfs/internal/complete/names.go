@@ -1,12 +1,15 @@
 package complete
 
 import (
+	"cmp"
 	"maps"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
 )
@@ -50,9 +53,14 @@ func listServersAndClients(cmd *cobra.Command, _ []string) []string {
 	return names
 }
 
+func listJoinedVolumes(cmd *cobra.Command, _ []string) []string {
+	dir, _ := cmd.Flags().GetString("state-dir")
+	return settings.ListVolumes(cmp.Or(dir, os.Getenv("LCFS_STATE_DIR"), settings.DefaultStateDir()))
+}
+
 func listLabels(cmd *cobra.Command, _ []string) (labels []string) {
 	point, _ := cmd.Flags().GetString("mount")
-	p, q, err := (&target.Volume{Point: point}).FindProcess(cmd.Context())
+	p, q, err := (&target.Volume{Point: point, Name: settings.VolumeOf(cmd)}).FindProcess(cmd.Context())
 	if err != nil {
 		return nil
 	}

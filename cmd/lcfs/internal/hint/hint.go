@@ -103,6 +103,10 @@ func Execute(ctx context.Context, root *cobra.Command, line []string) (*cobra.Co
 			f.What += " (lcfs drain)"
 		}
 	}
+	if f.Status != cli.ExitUsage {
+		volume := settings.VolumeOf(cmd)
+		f.Why, f.Remedy = cli.NameVolume(f.Why, volume), cli.NameVolume(f.Remedy, volume)
+	}
 	return cmd, err
 }
 

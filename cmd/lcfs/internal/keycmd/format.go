@@ -40,11 +40,13 @@ func formatCommand() *cobra.Command {
 				}
 				return cli.Fail("format", err, remedy)
 			}
-			cmd.PrintErrf("The volume's key is in %s: keep it, and a copy elsewhere ('lcfs key recovery')\n", m.Dir)
+			cmd.PrintErrf("The volume's key is in %s: keep it, and a copy elsewhere ('%s')\n", m.Dir,
+				cli.NameVolume("lcfs key recovery", m.VolumeName()))
 			return nil
 		},
 	}
 	settings.DeclareStateDir(cmd, &stateDir)
+	settings.DeclareVolume(cmd, new(string))
 	settings.DeclareMasters(cmd, &masters)
 	return cmd
 }

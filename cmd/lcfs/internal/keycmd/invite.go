@@ -154,9 +154,14 @@ func (v *inviter) printInvitation(cmd *cobra.Command) (err error) {
 			"see 'From one machine to three' in docs/03-cluster.md")
 	}
 	if v.asJSON {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"invitation": v.invitation.String(), "expires": until})
+		line := map[string]any{"invitation": v.invitation.String(), "expires": until}
+		if v.mount.Name != "" {
+			line["volume_name"] = v.mount.Name
+		}
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(line)
 	}
-	cmd.PrintErrln("On the other machine, run 'lcfs mount --join - MOUNTPOINT', and paste this secret line:")
+	cmd.PrintErrf("On the other machine, run '%s', and paste this secret line:\n",
+		cli.NameVolume("lcfs mount --join - MOUNTPOINT", v.mount.Name))
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), v.invitation)
 	cmd.PrintErrf("Waiting for that machine until %s. Ctrl-C withdraws the invitation.\n", until.Format("2006-01-02 15:04"))
 	return err

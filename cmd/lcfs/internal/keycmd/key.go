@@ -30,6 +30,7 @@ func keyCommand() *cobra.Command {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount
 			settings.DeclareStateDir(c, &stateDir)
+			settings.DeclareVolume(c, new(string))
 		}
 	}
 	return cmd

@@ -11,4 +11,7 @@
 //	invited       exists if the machine has answered an invitation
 //	mount-points  where the machine has accepted an invitation, or has mounted its own cluster
 //	data-dir      the data directory, if the cluster is a mount's own
+//
+// A further volume has the state directory STATE-DIR/volumes/NAME. If a new volume takes the name,
+// the old membership moves into a directory earlier-* there.
 package membership

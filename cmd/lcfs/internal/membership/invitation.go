@@ -31,8 +31,12 @@ const (
 // AcceptInvitation joins the cluster unless this machine has joined it, and returns when the
 // inviter has added this machine's key. It can be repeated after an interruption. It calls slow
 // once if the inviter does not answer soon.
-func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, slow func()) (*Membership, error) {
-	m, err := joinAsGuest(ctx, filepath.Join(stateDir, i.Token.CID.String()), i.Token)
+func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invitation,
+	slow func()) (*Membership, error) {
+	if err := precheckVolume(ctx, i.Token, volume); err != nil {
+		return nil, err
+	}
+	m, err := joinAsGuest(ctx, filepath.Join(stateDir, i.Token.CID.String()), volume, i.Token)
 	if err != nil {
 		return nil, err
 	}
@@ -55,23 +59,24 @@ func AcceptInvitation(ctx context.Context, stateDir string, i pki.Invitation, sl
 	return m, m.awaitAdmission(ctx, i)
 }
 
-func joinAsGuest(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+func joinAsGuest(ctx context.Context, dir, volume string, t pki.Token) (*Membership, error) {
 	old, _ := keys.LoadIdentity(filepath.Join(dir, KeyFile)) // Load and Enrol report a damaged file
-	if old != nil && old.Volume != t.VID && old.Volume != (lcfs.VolumeID{}) {
+	isOther := old != nil && old.Volume != t.VID && old.Volume != (lcfs.VolumeID{})
+	if isOther && volume == "" {
 		return nil, cli.Fail(accepting, fmt.Errorf("%s has the key of another volume", dir), "choose another --state-dir")
 	}
-	if hasJoined(ctx, dir, t) {
+	if !isOther && hasJoined(ctx, dir, t) {
 		m, err := Load(dir)
 		if err == nil {
 			m.Masters = t.Masters
 		}
 		return m, err
 	}
-	m, err := Enrol(ctx, dir, t)
+	m, err := enrol(ctx, dir, volume, t, (*Membership).makeKey)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		return nil, cli.Fail(accepting, fmt.Errorf("it is used, withdrawn or expired (%s)", cli.Reason(err)), inviteAgain)
 	}
-	if err == nil && old != nil && !old.HasRoot() {
+	if err == nil && old != nil && m.aside == "" && !old.HasRoot() {
 		err = cli.Fail(accepting, m.replaceRemovedKey(ctx), "")
 	}
 	return m, err

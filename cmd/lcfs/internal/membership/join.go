@@ -21,8 +21,12 @@ import (
 
 // Join enrols this machine with a token, and saves the new membership. It writes nothing if
 // the token is refused. The machine keeps a key that it has for the volume from another cluster.
-func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
+// The token must be for the volume with this name; the first volume has none.
+func Join(ctx context.Context, dir, volume string, t pki.Token) (*Membership, error) {
 	if err := CheckClientToken(t); err != nil {
+		return nil, err
+	}
+	if err := precheckVolume(ctx, t, volume); err != nil {
 		return nil, err
 	}
 	dir = filepath.Join(dir, t.CID.String())
@@ -30,7 +34,7 @@ func Join(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 		return nil, cli.Fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", dir),
 			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
 	}
-	m, err := enrol(ctx, dir, t, (*Membership).inheritKey)
+	m, err := enrol(ctx, dir, volume, t, (*Membership).inheritKey)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +61,7 @@ func CheckClientToken(t pki.Token) error {
 // Enrol gets a certificate, and saves it in dir with the other files of a membership. It keeps a
 // key that is there.
 func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
-	return enrol(ctx, dir, t, (*Membership).makeKey)
+	return enrol(ctx, dir, anyVolume, t, (*Membership).makeKey)
 }
 
 // makeKey gives m a new key.
@@ -69,7 +73,10 @@ func (m *Membership) makeKey(volume lcfs.VolumeID) (err error) {
 	return m.SaveKeys(m.Keys)
 }
 
-func enrol(ctx context.Context, dir string, t pki.Token,
+// anyVolume stands for the name of a volume, and lets the token decide.
+const anyVolume = "*"
+
+func enrol(ctx context.Context, dir, volume string, t pki.Token,
 	getKey func(*Membership, lcfs.VolumeID) error) (*Membership, error) {
 	if err := refuseFullDisk(dir); err != nil { // before the token is used up
 		return nil, cli.Fail("keep a key in "+dir, cli.WithoutPath(err), "make room on that disk, and run this again")
@@ -78,6 +85,11 @@ func enrol(ctx context.Context, dir string, t pki.Token,
 	identity, reply, err := client.Network{}.Enrol(ctx, t, lcfs.RoleClient, "", "", "")
 	if err != nil {
 		return nil, cli.Fail("join the cluster", err, "")
+	}
+	if volume != anyVolume {
+		if err := m.enterVolume(reply.VolumeName, volume, t.VID); err != nil {
+			return nil, cli.Fail("put the earlier key aside", err, "")
+		}
 	}
 	m.Identity = identity
 	if len(reply.Masters) > 0 {

@@ -65,10 +65,14 @@ func findClusterOfMachine(cmd *cobra.Command, stateDir string, anyToken bool) (c
 }
 
 // FormatMountFlags returns the flags with which this machine mounts a cluster that it has joined.
-func FormatMountFlags(stateDir string, masters []string) string {
+func FormatMountFlags(stateDir, volume string, masters []string) string {
 	var flags []string
+	if volume != "" {
+		flags = []string{"--volume", volume}
+		stateDir, _ = settings.SplitVolumeDir(stateDir)
+	}
 	if len(masters) > 0 {
-		flags = []string{"--master", strings.Join(masters, ",")}
+		flags = append(flags, "--master", strings.Join(masters, ","))
 	}
 	if stateDir != settings.DefaultStateDir() {
 		flags = append(flags, "--state-dir", cli.QuoteForShell(stateDir))

@@ -41,6 +41,7 @@ type Membership struct {
 	Masters  []string
 
 	replaced []string // the directories of the clusters whose place this one has just taken
+	aside    string   // the new place of the membership of an earlier volume with the same name
 }
 
 // MastersOfJoinedClusters returns the masters of each cluster that is not a mount's own. A cluster

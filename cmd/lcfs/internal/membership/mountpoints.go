@@ -38,15 +38,15 @@ func KeepMountPoint(dir, point string) error {
 // ClaimMountPoint makes a mount at point without options mount m's volume. It does nothing if
 // another volume belongs there, because a script may expect that one.
 func (m *Membership) ClaimMountPoint(point string) error {
-	if len(listVolumesAt(filepath.Dir(m.Dir), point)) > 0 {
+	if len(listMembershipsAt(filepath.Dir(m.Dir), point)) > 0 {
 		return nil
 	}
 	return KeepMountPoint(m.Dir, point)
 }
 
-// listVolumesAt lists the memberships whose volumes belong at point. A local volume that only lcfs
-// 0.3 or older has mounted may belong anywhere.
-func listVolumesAt(stateDir, point string) (dirs []string) {
+// listMembershipsAt lists the memberships whose volumes belong at point. A local volume that only
+// lcfs 0.3 or older has mounted may belong anywhere.
+func listMembershipsAt(stateDir, point string) (dirs []string) {
 	for _, dir := range settings.ListMembershipDirs(stateDir) {
 		points := readMountPoints(dir)
 		data, err := os.ReadFile(filepath.Join(dir, settings.DataFile))
@@ -63,7 +63,7 @@ func listVolumesAt(stateDir, point string) (dirs []string) {
 
 // ClusterOfMountPoint is ClusterOfMachine, unless a volume belongs at point.
 func ClusterOfMountPoint(cmd *cobra.Command, stateDir, point string) lcfs.ClusterID {
-	dirs := listVolumesAt(stateDir, point)
+	dirs := listMembershipsAt(stateDir, point)
 	if len(dirs) == 1 && joinedWithToken(dirs[0]) {
 		if identity, err := pki.Load(dirs[0]); err == nil {
 			return identity.CID

@@ -46,7 +46,8 @@ func ListSeenKeyrings(stateDir string, volume lcfs.VolumeID) (all []*keys.Keyrin
 // inheritKey gives m the key that this machine has for the volume in another cluster, or else a new
 // one. The last keyring comes along, so that the new masters cannot show an older one.
 func (m *Membership) inheritKey(volume lcfs.VolumeID) error {
-	for _, old := range listWithVolume(filepath.Dir(m.Dir), volume) {
+	stateDir := filepath.Dir(m.Dir)
+	for _, old := range append(listWithVolume(stateDir, volume), listEarlier(stateDir, volume)...) {
 		if _, err := os.Readlink(filepath.Join(old.Dir, KeyFile)); err == nil {
 			continue // the key of AdoptKeyDir must not get onto this disk
 		}
@@ -81,8 +82,12 @@ func (m *Membership) replaceLostClusters(ctx context.Context) error {
 	return nil
 }
 
-// WarnOfReplaced tells a person who has just joined which clusters m has replaced.
+// WarnOfReplaced tells a person who has just joined which memberships m has replaced.
 func (m *Membership) WarnOfReplaced(w io.Writer) {
+	if m.aside != "" {
+		fmt.Fprintf(w, "lcfs: warning: this is not the volume %s that this machine had before. The old key, "+
+			"which backups may need, is now in %s\n", m.VolumeName(), m.aside)
+	}
 	for _, dir := range m.replaced {
 		fmt.Fprintf(w, "lcfs: warning: the volume's earlier cluster does not answer, so this one takes its place in all "+
 			"mounts and commands. If this one is only a trial, end it with:\n  rm -r %s %s\n",

@@ -36,6 +36,8 @@ func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
 	case err != nil || o.Show.Source != "": // mount(8) is silent
 	case o.isCopy():
 		cli.PrintSuccess(cmd, "Mounted the offsite copy at %s", o.point)
+	case o.Volume != "":
+		cli.PrintSuccess(cmd, "Mounted the volume %s at %s", o.Volume, o.point)
 	case o.hasOwnCluster():
 		cli.PrintSuccess(cmd, "Mounted the local volume of %s at %s", o.dataDir, o.point)
 	default:

@@ -30,6 +30,8 @@ import (
 	"lcfs/pkg/pki"
 )
 
+var errNoMaster = errors.New("this machine knows no master of its cluster")
+
 // checkAndMount reads the configuration, checks the mount, and calls mount once o.mountSettings is
 // complete. If mount fails, it removes a mount point that it has created.
 func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount func() error) (err error) {
@@ -145,11 +147,17 @@ func (o *mountOptions) check(cmd *cobra.Command) error {
 	if o.offsite.mountsCopy {
 		return process.CheckFileSizeLimit("mount at " + o.point)
 	}
+	if err := o.chooseVolume(cmd); err != nil {
+		return err
+	}
 	if o.keysFrom != "" {
 		return o.useKeyDir()
 	}
 	if err := o.skipJoin(cmd.Context()); err != nil {
 		return err
+	}
+	if o.Volume != "" {
+		return o.useFurtherVolume(cmd)
 	}
 	if err := o.useMachineCluster(cmd); err != nil {
 		return err
@@ -187,6 +195,9 @@ func (o *mountOptions) useKeyDir() error {
 	}
 	if given.Keys.Volume == (lcfs.VolumeID{}) { // the mount would make a volume, and keep its root key
 		return cli.Fail(what, errors.New("the key names no volume"), "give a directory that 'lcfs key create' has made")
+	}
+	if o.Volume != "" && !given.IsFurther() {
+		return cli.Fail(what, errors.New("they are for the cluster's first volume"), "leave out --volume")
 	}
 	o.identityDir = filepath.Join(o.stateDir, given.Identity.CID.String())
 	if !o.fake {
@@ -235,7 +246,7 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 		o.Masters = m.Masters
 	}
 	if len(o.Masters) == 0 {
-		return cli.Fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
+		return cli.Fail("mount at "+o.point, errNoMaster, "give --master HOST")
 	}
 	return nil
 }
@@ -249,7 +260,7 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, i,
+	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, o.Volume, i,
 		func() { cmd.PrintErrln("waiting for 'lcfs key invite' to add this machine's key") })
 	if m != nil {
 		m.WarnOfReplaced(cmd.ErrOrStderr())
@@ -308,7 +319,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 		}
 	}
 	if o.identityDir = dir; len(o.Masters) == 0 {
-		return cli.Fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
+		return cli.Fail("mount at "+o.point, errNoMaster, "give --master HOST")
 	}
 	return nil
 }
@@ -324,7 +335,7 @@ func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membershi
 	if err != nil {
 		return nil, err
 	}
-	m, err := membership.Join(cmd.Context(), o.stateDir, t)
+	m, err := membership.Join(cmd.Context(), o.stateDir, "", t)
 	if err != nil {
 		return nil, err
 	}
@@ -336,7 +347,12 @@ func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membershi
 func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 	var remedies []string
 	for _, masters := range membership.MastersOfJoinedClusters(o.stateDir) {
-		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+membership.FormatMountFlags(o.stateDir, masters), o.point))
+		flags := membership.FormatMountFlags(o.stateDir, "", masters)
+		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+flags, o.point))
+	}
+	for _, name := range settings.ListVolumes(o.stateDir) {
+		flags := membership.FormatMountFlags(settings.VolumeDir(o.stateDir, name), name, nil)
+		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+flags, o.point))
 	}
 	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
 	if err != nil {
@@ -349,6 +365,9 @@ func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 		return nil
 	}
 	why := "this machine has joined a cluster, and without --master this would make a new volume"
+	if len(settings.ListVolumes(o.stateDir)) > 0 {
+		why = "this machine has joined a further volume, and without --volume this would make a new one"
+	}
 	if o.blank != "" {
 		why = o.blank + " is empty"
 	}

@@ -35,7 +35,7 @@ func TestTypedPathsInRemedies(t *testing.T) {
 		t.Errorf("a missing mount point gives %v", err)
 	}
 	const want = "lcfs mount --master a --state-dir '/my state' /mnt"
-	if got := cli.QuoteCommand("lcfs mount "+membership.FormatMountFlags("/my state", []string{"a"}), "/mnt"); got != want {
+	if got := cli.QuoteCommand("lcfs mount "+membership.FormatMountFlags("/my state", "", []string{"a"}), "/mnt"); got != want {
 		t.Errorf("the command is %s, want %s", got, want)
 	}
 }

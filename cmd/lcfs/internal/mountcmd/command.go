@@ -52,6 +52,9 @@ Without options, the command mounts the first of these: the volume whose invitat
 machine's local volume, the volume of its cluster, or a new local volume. A local volume needs no servers, and keeps its
 data in --data-dir. Give --data-dir to choose a local volume, or --master to choose among several clusters.
 
+With --volume, the command mounts a further volume of a cluster. The first machine joins with the token of
+'lcfs volume create', makes the volume's key, and invites the others.
+
 The mount keeps the encrypted data that it reads and writes in a disk cache, also for later mounts. With
 --cache-size auto, the cache takes 10 GiB, but at most a tenth of the free space, and is off if a chunkserver runs on this
 machine. See 'lcfs warm' and 'lcfs cache'.
@@ -80,6 +83,7 @@ func mountCommand() *cobra.Command {
 		Example: `  lcfs mount ~/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
+  lcfs mount --volume hr --join - /mnt/hr
   lcfs mount --master host-a:9400,host-b:9400 /mnt/team
   lcfs mount --snapshots=off /mnt/export
   lcfs mount --offsite /media/usb --key lcfs-recovery.txt --from yesterday /mnt/old

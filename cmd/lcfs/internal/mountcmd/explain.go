@@ -78,7 +78,7 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 			label = " --label " + strings.ReplaceAll(host, "?", "_")
 		}
 		if !s.hasOwnCluster() && s.identityDir == "" {
-			again = "mount here with " + membership.FormatMountFlags(s.stateDir, f.Masters)
+			again = "mount here with " + membership.FormatMountFlags(s.stateDir, s.Volume, f.Masters)
 		}
 		return cli.Fail(what, errors.New("this machine has no key for it"),
 			fmt.Sprintf("get one with 'lcfs key invite', or on the machine that made the volume run 'lcfs key add %s %s%s', or here 'lcfs key restore' "+

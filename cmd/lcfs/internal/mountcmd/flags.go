@@ -23,6 +23,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.dataDir, "data-dir", settings.DefaultDataDir(), "data of a local volume")
 	settings.DeclareStateDir(cmd, &o.stateDir)
+	settings.DeclareVolume(cmd, &o.Volume)
 	settings.DeclareMasters(cmd, &o.Masters)
 	membership.DeclareJoin(cmd, &o.Join, lcfs.RoleClient)
 	settings.DeclareIfNew(cmd, &o.ifNew, "--join")

@@ -34,6 +34,7 @@ type mountSettings struct {
 	cacheDir    string // "" = no disk cache
 
 	Masters     []string          `json:"masters,omitempty"`
+	Volume      string            `json:"volume,omitempty"` // the name of a further volume
 	Zone        string            `json:"zone,omitempty"`
 	MemoryLimit int64             `json:"memory_limit,omitempty"` // bytes; 0 = no limit
 	CacheSize   int64             `json:"cache_size,omitempty"`   // as fs.CacheConfig.Size
@@ -82,11 +83,15 @@ func (s *mountSettings) hasOwnCluster() bool { return len(s.Masters) == 0 && s.J
 // argument.
 func (s *mountSettings) formatNextMount(cmd *cobra.Command, m *membership.Membership) string {
 	var masters []string
-	if s.dataDir != settings.DefaultDataDir() || cmd.Flags().Changed("data-dir") ||
+	if s.Volume != "" {
+		if len(settings.ListMembershipDirs(s.stateDir)) > 1 {
+			masters = m.Masters
+		}
+	} else if s.dataDir != settings.DefaultDataDir() || cmd.Flags().Changed("data-dir") ||
 		membership.ClusterOfMountPoint(cmd, s.stateDir, s.point) != m.Identity.CID {
 		masters = m.Masters
 	}
-	return strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(s.stateDir, masters))
+	return strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(s.stateDir, s.Volume, masters))
 }
 
 // forSuccessors returns the settings that the first worker leaves with the holder, once it has

@@ -73,7 +73,9 @@ func newWorker(cmd *cobra.Command, link *holder.Link, s mountSettings) (w *worke
 	return w, cmp.Or(err, w.openOffsite())
 }
 
-func (w *worker) say(format string, args ...any) { fmt.Fprintf(w.messages, format+"\n", args...) }
+func (w *worker) say(format string, args ...any) {
+	fmt.Fprintln(w.messages, cli.NameVolume(fmt.Sprintf(format, args...), w.Volume))
+}
 
 // serveForStarter is the first worker of a mount in the background. The typed command has made the
 // checks, and waits at readyFD for the outcome.
@@ -85,7 +87,7 @@ func serveForStarter(cmd *cobra.Command, link *holder.Link, readyFD int) error {
 		err = serveFirstMount(cmd, link, s, starter)
 	}
 	if err != nil {
-		fmt.Fprintln(starter, failedMark+cli.OneLine(err))
+		fmt.Fprintln(starter, failedMark+cli.NameVolume(cli.OneLine(err), s.Volume))
 	}
 	return err
 }
@@ -297,11 +299,16 @@ func (w *worker) joinOrFindMembership(ctx context.Context) (*membership.Membersh
 	if err != nil {
 		return nil, err
 	}
-	m, err := membership.Join(ctx, w.stateDir, t)
+	m, err := membership.Join(ctx, w.stateDir, w.Volume, t)
 	if err != nil {
 		return nil, err
 	}
 	m.WarnOfReplaced(w.messages)
+	if w.Volume != "" {
+		if err := m.ClaimMountPoint(w.point); err != nil {
+			return nil, cli.Fail("keep identity", err, "")
+		}
+	}
 	return m, m.MarkJoined()
 }
 

@@ -64,7 +64,7 @@ func findProjects(ctx context.Context, mount target.Volume, args []string) (list
 	case len(args) > 0:
 		d, err = openProjectDir(ctx, what, args[0])
 		err = addKnownProjects(ctx, args[0], err)
-	case point != "":
+	case point != "" && mount.Name == "":
 		if d, err = openProjectDir(ctx, what, point); err == nil {
 			d.request.Project.Dir = lcfs.RootIno // point may be a bind mount
 		}

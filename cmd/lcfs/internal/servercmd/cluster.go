@@ -255,7 +255,7 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 	mount := "sudo lcfs mount /mnt/team"
 	setting, _ := settings.OfService(p.cmd, "mount") // readAndLock has read the file
 	if membership.ClusterOfMachine(p.cmd, p.stateDir) != t.CID || setting("data-dir") != settings.DefaultDataDir() {
-		mount = "sudo lcfs mount " + membership.FormatMountFlags(p.stateDir, m.Masters) + " /mnt/team"
+		mount = "sudo lcfs mount " + membership.FormatMountFlags(p.stateDir, "", m.Masters) + " /mnt/team"
 	}
 	p.say("\nTo use the files here: %s", mount)
 	if m.Keys.HasRoot() {

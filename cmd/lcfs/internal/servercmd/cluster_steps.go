@@ -93,7 +93,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 			err = chunkserver.Join(ctx, p.chunks, t.String())
 		default:
 			var m *membership.Membership
-			if m, err = membership.Join(ctx, p.stateDir, t); err == nil {
+			if m, err = membership.Join(ctx, p.stateDir, "", t); err == nil {
 				err = m.MarkJoined()
 			}
 		}

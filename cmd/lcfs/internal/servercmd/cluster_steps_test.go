@@ -53,7 +53,7 @@ func TestAwaitServersWithNewClient(t *testing.T) {
 	c.Disks, c.Seat = []string{filepath.Join(dir, "c")}, token.Seat
 	c.Listen, c.Gossip, c.HTTP, c.Log = "127.0.0.1:0", "", "", nil
 	must(chunkserver.Join(ctx, *c, token.String()))
-	first, err := membership.Join(ctx, p.stateDir, token)
+	first, err := membership.Join(ctx, p.stateDir, "", token)
 	must(err)
 	running.Go(func() { _ = chunkserver.Run(ctx, *c, nil) }) // awaitServers notices a failure
 	must(operator.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) error {
@@ -62,7 +62,7 @@ func TestAwaitServersWithNewClient(t *testing.T) {
 	}))
 
 	token = newToken()
-	_, err = membership.Join(ctx, p.stateDir, token)
+	_, err = membership.Join(ctx, p.stateDir, "", token)
 	must(err)
 	_, err = p.awaitServers(ctx, token)
 	must(err)

@@ -47,7 +47,8 @@ func IsSetting(cmd *cobra.Command, flag string) bool {
 	if slices.Contains(services, name) {
 		return !CommandLineOnly[flag]
 	}
-	return slices.Contains(sharedSettings, flag) || slices.Contains(ownSettings[name], flag)
+	return slices.Contains(sharedSettings, flag) || slices.Contains(ownSettings[name], flag) ||
+		flag == "volume" && VolumeFlag(cmd) != nil
 }
 
 // Configure sets each setting that is not on the command line from the environment or the
@@ -77,7 +78,10 @@ func Configure(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return ResolvePaths(cmd, fileOf)
+	if err := ResolvePaths(cmd, fileOf); err != nil {
+		return err
+	}
+	return enterVolumeDir(cmd)
 }
 
 // configured is the annotation of a flag that Configure has set.

@@ -30,7 +30,7 @@ func DirsOfMount(root *cobra.Command, line systemd.Line) []string {
 	dir := func(flag string) string { // mount units run in /
 		return filepath.Join("/", cmd.Flags().Lookup(flag).Value.String())
 	}
-	if masters, _ := MastersOf(line.Source); len(masters) > 0 || cmd.Flags().Changed("master") {
+	if masters, _ := MastersOf(line.Source); len(masters) > 0 || cmd.Flags().Changed("master") || VolumeOf(cmd) != "" {
 		return []string{dir("state-dir")}
 	}
 	return []string{dir("state-dir"), dir("data-dir")}

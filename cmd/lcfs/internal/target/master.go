@@ -34,6 +34,7 @@ type Master struct {
 	cmd      *cobra.Command // the command that owns these flags
 	dataDir  string
 	stateDir string
+	volume   string // the further volume as whose member the command asks
 	masters  []string
 	Mount    string // a path in a mount of the cluster
 	notLocal error  // set if the chosen mount's masters are not in dataDir
@@ -54,7 +55,7 @@ func MasterOfFlags(cmd *cobra.Command, mount string) (*Master, error) {
 		return value
 	}
 	a := &Master{cmd: cmd, dataDir: cmp.Or(flag("data-dir"), settings.DefaultDataDir()), stateDir: flag("state-dir"),
-		Mount: cmp.Or(mount, flag("mount"))}
+		volume: settings.VolumeOf(cmd), Mount: cmp.Or(mount, flag("mount"))}
 	if cmd.Flags().Changed("master") {
 		a.masters, _ = cmd.Flags().GetStringSlice("master")
 	}
@@ -74,6 +75,7 @@ func (a *Master) DeclareFlags(cmd *cobra.Command) {
 func (a *Master) DeclareClientFlags(cmd *cobra.Command) {
 	a.DeclareFlags(cmd)
 	settings.DeclareStateDir(cmd, &a.stateDir)
+	settings.DeclareVolume(cmd, &a.volume)
 	settings.DeclareMasters(cmd, &a.masters)
 }
 
@@ -143,6 +145,8 @@ func (a *Master) noMasterError() error {
 	}
 	if len(hosts) > 0 {
 		f.Why, f.Remedy = "no master runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
+	} else if names := settings.ListVolumes(a.identitiesDir()); a.stateDir != "" && len(names) > 0 {
+		f.Remedy = "run this on a master, or add --volume " + strings.Join(names, " or --volume ")
 	} else if a.stateDir != "" { // the command also works as a client
 		f.Cause = cli.ErrNothingOfUser
 	}

@@ -37,7 +37,7 @@ var ErrMountedCopy = lcfs.WithRemedy(errors.New("the mount is an offsite copy, a
 // applies decides:
 //
 //  1. --mount names a mount.
-//  2. --data-dir or --master names a cluster.
+//  2. --volume, --data-dir or --master names a cluster.
 //  3. The working directory lies in a mount. If the machine has another usual cluster, a command
 //     that changes something refuses to choose.
 //  4. The machine has a usual cluster: a master in the default place, or a cluster that it has
@@ -55,7 +55,13 @@ func (a *Master) chooseCluster(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
+		if err := refuseOtherVolume(cmd, p); err != nil {
+			return err
+		}
 		return a.useMount(p)
+	}
+	if a.volume != "" {
+		return a.useVolume(ctx)
 	}
 	a.awaitTakeover(ctx)
 	if cmd.Flags().Changed("data-dir") || len(a.masters) > 0 {
@@ -76,6 +82,26 @@ func (a *Master) chooseCluster(cmd *cobra.Command) error {
 		return nil
 	}
 	return a.useOnlyMount(ctx)
+}
+
+// useVolume makes a ask as a member of a further volume, also on a master.
+func (a *Master) useVolume(ctx context.Context) error {
+	if settings.OnCommandLine(a.cmd, "data-dir") {
+		return cli.UsageError(a.cmd, "--data-dir asks as the operator, and --volume as a member: give one of them")
+	}
+	a.notLocal = cli.Fail("find a master", errors.New("only the cluster's operator may do this"),
+		"run this on a master, without --volume")
+	if len(settings.ListMembershipDirs(a.stateDir)) == 0 {
+		return membership.NotJoinedError(a.stateDir)
+	}
+	if len(a.masters) > 0 {
+		return nil
+	}
+	m, err := membership.Find(ctx, a.stateDir, nil)
+	if err == nil {
+		a.masters = m.Masters
+	}
+	return err
 }
 
 // awaitTakeover waits while the mount that runs the cluster in the data directory is between two
@@ -141,7 +167,7 @@ func (a *Master) useMount(p *daemon.Client) error {
 		a.dataDir, a.masters = p.DataDir, nil
 	case p.IdentityDir == "":
 		return cli.Fail("ask the process behind the mount", daemon.ErrOlder, "unmount, and mount again")
-	case runs && local == clusterID(p):
+	case runs && local == clusterID(p) && a.volume == "":
 		a.masters = nil
 	default:
 		a.stateDir, a.masters = filepath.Dir(p.IdentityDir), p.Masters

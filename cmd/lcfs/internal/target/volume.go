@@ -11,6 +11,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 )
@@ -19,28 +20,59 @@ import (
 type Volume struct {
 	Point    string
 	StateDir string // only 'key list' has this flag
+	// Name is --volume. FindProcess sets it to the name of the volume that it has found.
+	Name string
+	cmd  *cobra.Command // nil without flags
 }
 
-// DeclareFlags adds --mount.
+// DeclareFlags adds --mount and --volume.
 func (k *Volume) DeclareFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.Point, "mount", "", "mount point of the volume, if several volumes are mounted")
+	settings.DeclareVolume(cmd, &k.Name)
+	k.cmd = cmd
 }
 
-// FindProcess returns the process behind --mount. Without that flag, the volume is the one in which
-// the working directory lies, or the only one that this user has mounted. Several identities may
-// have mounted that volume: FindProcess prefers the identity in the state directory, then the
-// volume's creator, who alone may change keys.
-func (k *Volume) FindProcess(ctx context.Context) (*daemon.Client, daemon.Request, error) {
-	if k.Point != "" {
-		return FindProcess(ctx, k.Point)
+// FindProcess returns the process behind --mount or --volume. Without these flags, the volume is
+// the one in which the working directory lies, or the only one that this user has mounted. Several
+// identities may have mounted that volume: FindProcess prefers the identity in the state directory,
+// then the volume's creator, who alone may change keys.
+func (k *Volume) FindProcess(ctx context.Context) (p *daemon.Client, q daemon.Request, err error) {
+	if k.Point == "" {
+		p, q, err = k.chooseProcess(ctx)
+	} else if p, q, err = FindProcess(ctx, k.Point); err == nil && k.cmd != nil {
+		err = refuseOtherVolume(k.cmd, p)
 	}
+	if err == nil {
+		k.Name = membership.VolumeNameIn(p.IdentityDir)
+	}
+	return p, q, err
+}
+
+// refuseOtherVolume refuses a mount's process that contradicts --volume on the command line.
+func refuseOtherVolume(cmd *cobra.Command, p *daemon.Client) error {
+	name := settings.VolumeOf(cmd)
+	if name != "" && settings.OnCommandLine(cmd, "volume") && name != membership.VolumeNameIn(p.IdentityDir) {
+		return cli.UsageError(cmd, "the mount does not show the volume %s: give either the mount or --volume", name)
+	}
+	return nil
+}
+
+func (k *Volume) chooseProcess(ctx context.Context) (*daemon.Client, daemon.Request, error) {
 	all, here := daemon.Mounting(ctx), daemon.MountAround(daemon.WorkingDir())
+	if k.Name != "" {
+		all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return membership.VolumeNameIn(p.IdentityDir) != k.Name })
+		if len(all) == 0 {
+			return nil, daemon.Request{}, &cli.Failure{What: "find the volume " + k.Name, Cause: cli.ErrNothingOfUser,
+				Why: "this user has not mounted it on this machine", Status: cli.ExitFailure,
+				Remedy: "check the name, or run 'lcfs mount MOUNTPOINT' first"}
+		}
+	}
 	volumes := map[string]bool{}
 	// A volume and its restored copy differ only in the cluster, which older processes do not tell.
 	told := !slices.ContainsFunc(all, func(p *daemon.Client) bool { return clusterID(p) == "" })
 	volumeOf := func(p *daemon.Client) string {
 		if told || p.IsCopy {
-			return clusterID(p)
+			return clusterID(p) + p.Volume
 		}
 		return p.Volume
 	}
