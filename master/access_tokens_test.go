@@ -23,7 +23,7 @@ import (
 
 func sharedToken(t *testing.T, m *Master, role lcfs.Role, uses int) pki.Token {
 	t.Helper()
-	text, err := m.leading.Load().issuer.CreateToken(role, time.Hour, uses)
+	text, err := m.leading.Load().issuer.CreateToken(lcfs.FirstVolume, role, time.Hour, uses)
 	if err != nil {
 		t.Fatal(err)
 	}

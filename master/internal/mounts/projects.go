@@ -93,10 +93,11 @@ func (t *mountStream) buildCreateProject(seq uint64) (*state.CreateProject, erro
 	return k, t.checkProjectShare(seq, k.Creator)
 }
 
-// checkProjectShare keeps a key that may manage only its own projects from using up those of the
-// volume. The other creations that are under way count as the key's.
+// checkProjectShare keeps a further volume, or a key that may manage only its own projects, from
+// using up the projects of the cluster. The other creations that are under way count as its own.
 func (t *mountStream) checkProjectShare(seq uint64, creator [32]byte) (err error) {
-	if t.projectRight() == keys.RightProjects {
+	further := t.all.number != lcfs.FirstVolume
+	if t.projectRight() == keys.RightProjects && !further {
 		return nil
 	}
 	underWay := int(t.all.volumes.creating.Load()) - 1 // read first, so that none is missed
@@ -106,7 +107,9 @@ func (t *mountStream) checkProjectShare(seq uint64, creator [32]byte) (err error
 		if total < most || v.HasResult(t.sid, seq) {
 			return
 		}
-		if own := v.CountProjectsOf(creator); own+underWay >= most {
+		if all, _ := v.Projects(0, lcfs.MaxProjects); further && len(all)+underWay >= most {
+			err = lcfs.Errorf("create project", lcfs.Limit, "the volume has %d projects, which is its share of the cluster's", len(all))
+		} else if own := v.CountProjectsOf(creator); own+underWay >= most {
 			err = lcfs.Errorf("create project", lcfs.Limit,
 				"this machine's key has %d projects, which is its share with --projects=own", own)
 		}

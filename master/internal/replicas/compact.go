@@ -176,7 +176,8 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		d.tight, d.pinned, d.waiting = tight, 0, 0
 	}
 	var best []*state.Chunk
-	servers := m.recentSurvey()
+	servers, mounted := m.recentSurvey(), m.mounts.WithWriters()
+	slow := map[lcfs.VolumeNumber]bool{} // their mounts have not done what they were asked
 	d.live = lcfs.MaxChunkSize
 	pins, fits := m.readSnapshotPins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
 	var room int64
@@ -192,7 +193,9 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 			case !isWorthCompacting(c, tight), !servers.canRead(c):
 			case !pins.allowsCompaction(c, tight, room):
 				d.countPinnedGarbage(c, pins, fits(c))
-			case !asked && fits(c):
+			case asked:
+				slow[c.Volume] = true
+			case mounted[c.Volume] && fits(c):
 				best = append(best, c)
 			}
 		}
@@ -206,6 +209,10 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 			return c.Dead() + lcfs.MaxChunkSize
 		}
 		return c.Dead()
+	}
+	isSlow := func(c *state.Chunk) bool { return slow[c.Volume] }
+	if others := slices.DeleteFunc(slices.Clone(best), isSlow); len(others) > 0 {
+		best = others
 	}
 	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(gain(b), gain(a)) })
 	most := maxCompact

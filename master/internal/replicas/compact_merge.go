@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -37,10 +38,9 @@ type merger struct {
 	// A scan takes only the chunks that have this rule, as mounts keep other bytes apart.
 	rule state.Rule
 
-	scan  chunkScan
-	took  time.Duration // of the scan so far
-	moved bool          // a batch of this scan has moved
-	batch mergeBatch
+	scan    chunkScan
+	took    time.Duration                     // of the scan so far
+	batches map[lcfs.VolumeNumber]*mergeBatch // a chunk has the bytes of one volume
 }
 
 // setback says until when a chunk is left out, and how long that pause is.
@@ -51,8 +51,9 @@ type setback struct {
 
 // mergeBatch lists small chunks whose bytes move together.
 type mergeBatch struct {
-	chunks []lcfs.ChunkID
-	live   int64
+	chunks  []lcfs.ChunkID
+	live    int64
+	follows bool // an earlier batch of this scan has moved, and its new chunk is still open
 }
 
 func (b *mergeBatch) isFull() bool { return b.live >= mergeBytes || len(b.chunks) >= mergeChunks }
@@ -65,29 +66,31 @@ func (g *merger) scanAndMerge() (more bool) {
 		return false
 	}
 	if g.scan.isOver() {
-		g.scan, g.took, g.moved, g.batch = chunkScan{lists: []chunkList{listOfAllChunks()}}, 0, false, mergeBatch{}
+		g.scan, g.took = chunkScan{lists: []chunkList{listOfAllChunks()}}, 0
+		g.batches = map[lcfs.VolumeNumber]*mergeBatch{}
 		maps.DeleteFunc(g.stuck, func(_ lcfs.ChunkID, s setback) bool {
 			return time.Since(s.until) > max(s.pause, 24*time.Hour)
 		})
 	}
 	began := time.Now()
-	g.fillBatch()
+	g.fillBatches()
 	g.took += time.Since(began)
-	if !g.batch.isFull() && !g.scan.isOver() {
-		return true
-	}
-	// Even a small rest follows the earlier batches of a scan: their chunk is still open.
-	if !g.batch.isFull() && !g.moved && g.batch.live < int64(g.c.m.cfg.CodingLeast) {
-		g.next = time.Now().Add(mergeRest * g.took)
-		return false
-	}
-	for chunks := range slices.Chunk(g.batch.chunks, mergeAtOnce) {
-		if !g.mergeChunks(chunks) {
-			g.scan = chunkScan{}
-			return false
+	inVain := g.scan.isOver()
+	for _, b := range g.batches {
+		if due := b.isFull() || g.scan.isOver() && (b.follows || b.live >= int64(g.c.m.cfg.CodingLeast)); !due {
+			continue
 		}
+		for chunks := range slices.Chunk(b.chunks, mergeAtOnce) {
+			if !g.mergeChunks(chunks) {
+				g.scan = chunkScan{}
+				return false
+			}
+		}
+		*b, inVain = mergeBatch{follows: true}, false
 	}
-	g.moved, g.batch = true, mergeBatch{}
+	if inVain {
+		g.next = time.Now().Add(mergeRest * g.took)
+	}
 	return !g.scan.isOver()
 }
 
@@ -112,9 +115,9 @@ func (g *merger) chooseRule() bool {
 	return true
 }
 
-// fillBatch adds the small chunks of the next pages to the batch, until that is full.
-func (g *merger) fillBatch() {
-	m, now := g.c.m, g.c.m.recentSurvey()
+// fillBatches adds the small chunks of the next pages to the batches, until one is full.
+func (g *merger) fillBatches() {
+	m, now, mounted := g.c.m, g.c.m.recentSurvey(), g.c.m.mounts.WithWriters()
 	for n := 0; n < noPages && !g.scan.isOver() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
@@ -122,11 +125,12 @@ func (g *merger) fillBatch() {
 		for i := range page {
 			c := &page[i]
 			if c.Rule() != g.rule || !isWorthMerging(c) || time.Now().Before(g.stuck[c.ID].until) ||
-				!m.isMergeable(c) || !now.canRead(c) {
+				!mounted[c.Volume] || !m.isMergeable(c) || !now.canRead(c) {
 				continue
 			}
-			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live
-			if g.batch.isFull() {
+			b := cmp.Or(g.batches[c.Volume], &mergeBatch{})
+			g.batches[c.Volume], b.chunks, b.live = b, append(b.chunks, c.ID), b.live+c.Live
+			if b.isFull() {
 				g.scan = chunkScan{lists: before.lists, after: c.ID}
 				return
 			}

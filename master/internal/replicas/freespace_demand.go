@@ -126,7 +126,7 @@ func (g *gainCache) canMakeRoom(c *compactor) bool {
 // canFree reports whether compaction can free this many bytes. That takes enough garbage in
 // compactable chunks, and room for the live bytes of one of them to start with.
 func (c *compactor) canFree(bytes int64) bool {
-	m, t := c.m, chunkScan{}
+	m, t, mounted := c.m, chunkScan{}, c.m.mounts.WithWriters()
 	m.term.View(func(v *state.View) { t = newGarbageScan(v, true) })
 	pins, fits, begins := m.readSnapshotPins(), c.newFitTest(), false
 	for n := 0; n < noPages && !t.isOver() && !m.term.Over(); n++ {
@@ -134,7 +134,7 @@ func (c *compactor) canFree(bytes int64) bool {
 		m.term.View(func(v *state.View) { page, _ = t.nextPage(v, term.PageSize) })
 		for i := range page {
 			chunk := &page[i]
-			if wins, _ := pins.compactionFrees(chunk); wins && isWorthCompacting(chunk, true) {
+			if wins, _ := pins.compactionFrees(chunk); wins && mounted[chunk.Volume] && isWorthCompacting(chunk, true) {
 				bytes -= chunk.Dead()
 				begins = begins || fits(chunk)
 			}

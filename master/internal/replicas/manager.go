@@ -37,6 +37,8 @@ type Servers interface {
 type Mounts interface {
 	// Compact asks mounts to move the live bytes out of chunks, and reports whether any mount can.
 	Compact(*wire.Compact) bool
+	// WithWriters returns the volumes that have a mount which can compact now.
+	WithWriters() map[lcfs.VolumeNumber]bool
 	// WithoutShards names the mounts that have not said that they can decode shards.
 	WithoutShards() []string
 	// Merge is Compact with all windows for one mount; another turn chooses another mount.

@@ -214,6 +214,9 @@ func (t *tx) allocateInodeRange(owner rangeOwner, count uint32) *Result {
 	if units == 0 || units > MaxRange/RangeUnit || (first+units)*RangeUnit > 1<<lcfs.GroupBits {
 		return refuseCommand(lcfs.Invalid, "inode numbers out of range")
 	}
+	if !t.countRanges(int64(units)) {
+		return refuseCommand(lcfs.Quota, "the volume uses up inode numbers too fast")
+	}
 	for u := first; u < first+units; u++ {
 		t.putRecord(idKey(tRange, u), &owner)
 	}

@@ -12,6 +12,7 @@ type Volume struct {
 	Name    string
 	Project lcfs.ProjectID // has the volume's use, quota and rules; its top is the root
 	Created int64
+	Ranges  int64 // of inode numbers that its sessions have got
 	// Tolerated is the metadata that the volume had when its quota was last set.
 	Tolerated int64
 	// Destroyed: the volume gets no new session, and FreeVolume deletes its rows.
@@ -25,6 +26,7 @@ func (v *Volume) fields(c *codec) {
 	stringField(c, &v.Name)
 	u64Field(c, &v.Project)
 	u64Field(c, &v.Created)
+	u64Field(c, &v.Ranges)
 	u64Field(c, &v.Tolerated)
 	c.boolField(&v.Destroyed)
 	u8Field(c, &v.stage)

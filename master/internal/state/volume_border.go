@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -161,4 +162,22 @@ func (t *tx) metadataOverCeiling() int64 {
 		return 0
 	}
 	return max(0, p.Metadata-2*max(p.metadataAllowance(), v.Tolerated)-t.margin)
+}
+
+// A further volume starts with rangesAtFirst, and earns a range every rangeEvery. Inode numbers
+// never come back, and a changed program could otherwise use up the cluster's within an hour.
+const (
+	rangesAtFirst = 1 << 18
+	rangeEvery    = time.Second / 4
+)
+
+// countRanges counts new ranges for the session's volume, and reports whether it may have them.
+func (t *tx) countRanges(n int64) bool {
+	v, further := t.furtherVolume(t.volume)
+	if !further {
+		return true
+	}
+	v.Ranges += n
+	t.putVolume(&v)
+	return v.Ranges <= rangesAtFirst+max(0, t.now-v.Created)/int64(rangeEvery)
 }

@@ -389,10 +389,25 @@ func TestVolumeBoundsMetadata(t *testing.T) {
 	}
 }
 
+func TestVolumeEarnsInodeNumbers(t *testing.T) {
+	w := newNeighbours(t, 1)
+	g := w.all[1]
+	w.m.Load(0, func(l *Loader) {
+		g.Ranges, g.Created = rangesAtFirst, -int64(2*rangeEvery)
+		l.t.putVolume(&g.Volume)
+	})
+	for i, want := range []lcfs.Kind{0, 0, lcfs.Quota} {
+		if got := w.do(g, &NewRange{1}).Kind; got != want {
+			t.Errorf("range %d gets %v", i, got)
+		}
+	}
+}
+
 // volumeRecords returns one of each row and command of further volumes.
 func volumeRecords() []record {
 	return []record{
-		&Volume{Number: 1, Name: "a", Project: 2, Created: 3, Tolerated: 4, Destroyed: true, stage: 5, resume: "n"},
+		&Volume{Number: 1, Name: "a", Project: 2, Created: 3, Ranges: 6, Tolerated: 4, Destroyed: true,
+			stage: 5, resume: "n"},
 		&rangeOwner{Session: lcfs.SessionID{1}},
 		&rangeOwner{Session: lcfs.SessionID{1}, Volume: 2},
 		&Token{Expiry: 1, Volume: 2},
