@@ -84,6 +84,7 @@ var types = map[uint32]string{meta.TypeFIFO: "pipe", meta.TypeChar: "character d
 // An inspector locates the bytes of a volume's files and verifies their replicas. Its fields are
 // set once, before Open returns the Volume.
 type inspector struct {
+	top       lcfs.Ino // the directory at which paths begin
 	ops       *ops.Volume
 	db        *metadata.DB
 	snapshots *snapshotfs.Snapshots
@@ -105,11 +106,11 @@ type lister interface {
 	List(context.Context, lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error)
 }
 
-// resolvePath resolves path from the root directory, also into the snapshots of a directory. It
+// resolvePath resolves path from the top directory, also into the snapshots of a directory. It
 // does not follow symbolic links.
 func (in *inspector) resolvePath(ctx context.Context, path string) (at tree, ino lcfs.Ino, err error) {
 	const op = "find file"
-	at, ino = tree{in.ops, in.db}, in.db.RootIno()
+	at, ino = tree{in.ops, in.db}, in.top
 	parts := slices.DeleteFunc(strings.Split(path, "/"), func(s string) bool { return s == "" || s == "." })
 	for ; len(parts) > 0 && err == nil; parts = parts[1:] {
 		var a ops.Attr

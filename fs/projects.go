@@ -1,7 +1,6 @@
 package fs
 
 import (
-	"cmp"
 	"context"
 	"path"
 	"time"
@@ -42,7 +41,10 @@ type ProjectChange struct {
 func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	c ProjectChange) (lcfs.ProjectID, error) {
 	const op = "create project"
-	if err := cmp.Or(CheckProjectName(parent, name), checkCaller(who)); err != nil {
+	if err := CheckProjectName(lcfs.RootIno, name); err != nil && parent == v.RootIno() {
+		return 0, err
+	}
+	if err := checkCaller(who); err != nil {
 		return 0, err
 	}
 	if v.snapshots.Hidden(ctx, name) {
@@ -78,6 +80,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 }
 
 // CheckProjectName refuses the one directory that cannot be a project: the volume's lost+found.
+// lcfs.RootIno stands for the root of any volume.
 func CheckProjectName(parent lcfs.Ino, name string) error {
 	if parent == lcfs.RootIno && name == salvage.HomeName(1) {
 		return lcfs.Errorf("create project", lcfs.Invalid,
@@ -118,7 +121,8 @@ func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
 }
 
 // Projects lists the projects in the order of their numbers. Their use lacks the changes that
-// other mounts have not committed yet. Kind Unsupported: a master runs an older release.
+// other mounts have not committed yet. A further volume is itself a project, which only the
+// operator can change. Kind Unsupported: a master runs an older release.
 func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
 	ops.CommitGrowth(ctx, v.ops)
 	all, err := v.session.Projects(ctx)
@@ -149,10 +153,10 @@ func InSnapshots(ino lcfs.Ino) bool { return snapshotfs.IsNode(ino) }
 // Chunkservers returns the number of chunkservers that the masters have named to this mount.
 func (v *Volume) Chunkservers() int { return v.servers.Count() }
 
-// DirPaths returns the paths of directories, relative to the top of the volume. The result omits
+// DirPaths returns the paths of directories, relative to the root directory. The result omits
 // directories that are removed, or that lie below a damaged one.
 func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]string, error) {
-	f := pathFinder{top: v.RootIno(), in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
+	f := pathFinder{root: v.RootIno(), in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
 	paths := map[lcfs.Ino]string{}
 	for _, dir := range dirs {
 		p, err := f.dirPath(ctx, dir)
@@ -167,14 +171,14 @@ func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]st
 
 // pathFinder finds the paths of directories. It lists each parent once.
 type pathFinder struct {
-	top   lcfs.Ino
+	root  lcfs.Ino
 	in    lister
 	names map[lcfs.Ino]map[lcfs.Ino]string // for each parent: the names of its subdirectories
 }
 
 // dirPath returns the path of a directory. Kind Stale: the directory has no name.
 func (f *pathFinder) dirPath(ctx context.Context, dir lcfs.Ino) (below string, err error) {
-	for seen := map[lcfs.Ino]bool{}; dir != f.top; {
+	for seen := map[lcfs.Ino]bool{}; dir != f.root; {
 		a, err := f.in.GetAttr(ctx, dir)
 		if err != nil {
 			return "", err

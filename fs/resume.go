@@ -92,6 +92,7 @@ func (v *Volume) inheritParts(kernel int, why handover.Reason) (_ *fusefs.Server
 	tree := snapshotfs.NewTree(v.snapshots, v.ops, v.shared)
 	srv, err := fusefs.Inherit(v.ops, tree, kernel, v.kernelConfig(MountOptions{}))
 	if err == nil {
+		v.top = srv.Top() // Config.Subdir may name another directory by now
 		ops.InheritOpens(v.ops)
 		ops.KeepPromises(v.ops, promises)
 	}

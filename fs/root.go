@@ -41,8 +41,8 @@ type Root struct {
 	keepsSetID bool // the process is root's
 }
 
-// Root returns the top directory of the volume. The call is cheap, so each request of a server can
-// have its own Root.
+// Root returns the top directory of the volume, or Config.Subdir. The call is cheap, so each
+// request of a server can have its own Root.
 //
 // Calls wait while the servers are unreachable. When ctx ends, all calls of the Root and of its
 // Handles fail with the error of ctx. An interrupted change may still take effect.
@@ -52,7 +52,7 @@ type Root struct {
 func (v *Volume) Root(ctx context.Context) *Root {
 	who := v.cfg.mountingUser()
 	who.Umask = processUmask()
-	return &Root{v: v, ctx: ctx, top: node{id: v.RootIno()}, who: who, keepsSetID: os.Geteuid() == 0}
+	return &Root{v: v, ctx: ctx, top: node{id: v.top}, who: who, keepsSetID: os.Geteuid() == 0}
 }
 
 // processUmask avoids umask(2), which would change the mask under other goroutines.

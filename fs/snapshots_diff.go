@@ -40,7 +40,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	if err != nil || first == last {
 		return nil, err
 	}
-	dirs, err := resolveDirAtMoments(ctx, [2]volumeVersion{before, after}, v.RootIno(), path)
+	dirs, err := resolveDirAtMoments(ctx, [2]volumeVersion{before, after}, v.top, path)
 	if err != nil {
 		return nil, err
 	}

@@ -53,6 +53,9 @@ type Config struct {
 	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
 	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap
+	// Subdir is the path of the directory at which the mount, Root and all path arguments begin;
+	// "" = the root. It has no ".." and no symbolic links. It protects nothing.
+	Subdir string
 	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
 	// how long to look for the leader; 0 = until the context ends
@@ -147,6 +150,7 @@ var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
 //   - NotFound: the masters report no volume, or Format has not finished.
 //   - Unavailable: no master answers.
 //   - Unauthenticated: the keys have no slot, or belong to another volume.
+//   - Invalid: Config.Subdir names no directory.
 func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -167,6 +171,9 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	}
 	if err == nil {
 		err = v.start(ctx)
+	}
+	if err == nil {
+		v.top, err = v.findSubdir(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, v.shutDown(ctx))
@@ -325,6 +332,25 @@ func (v *Volume) start(ctx context.Context) error {
 	return err
 }
 
+// findSubdir returns the directory that Config.Subdir names.
+func (v *Volume) findSubdir(ctx context.Context) (lcfs.Ino, error) {
+	var a Attr
+	ino, err := lookUpPath(ctx, v.ops, v.RootIno(), v.cfg.Subdir)
+	if err == nil {
+		a, err = v.ops.GetAttr(ctx, ino)
+	}
+	switch kind := lcfs.KindOf(err); {
+	case kind == lcfs.NotFound, kind == lcfs.Stale, kind == lcfs.NameTooLong:
+		return 0, lcfs.Errorf("open volume", lcfs.Invalid, "the volume has no directory %.300q", v.cfg.Subdir).
+			WithRemedy("give a path from the top of the volume, outside the snapshots; " +
+				"a mount of the whole volume can create it")
+	case kind == lcfs.NotDir, err == nil && !a.IsDir():
+		return 0, lcfs.Errorf("open volume", lcfs.Invalid, "%.300q is not a directory", v.cfg.Subdir).
+			WithRemedy("give the path of a directory, without symbolic links")
+	}
+	return ino, err
+}
+
 // Close makes all changes durable and ends the session. If ctx ends first, changes that were not
 // durable yet may be lost, and the error says so. Close interrupts the calls of all Roots.
 func (v *Volume) Close(ctx context.Context) error {
@@ -456,6 +482,9 @@ func (v *Volume) ID() lcfs.VolumeID { return v.Keyring().VID() }
 // RootIno returns the number of the root directory. It is lcfs.RootIno only in a cluster's first
 // volume.
 func (v *Volume) RootIno() lcfs.Ino { return v.cfg.volume().Root() }
+
+// TopIno returns the number of the directory that Config.Subdir named at Open, or of the root.
+func (v *Volume) TopIno() lcfs.Ino { return v.top }
 
 // Masters returns the current addresses of the masters.
 func (v *Volume) Masters() []string { return v.session.Masters() }

@@ -165,5 +165,6 @@ func TestOlderReleaseShowsNoSnapshots(t *testing.T) {
 	if got := h.refused(t, 1, "mount", "--map-user=1:2", off); !strings.Contains(got, "older release") {
 		t.Errorf("a map of owners beside an older process: %s", got)
 	}
+	h.says(t, h.command("mount", "--subdir=a", off), 1, "older release")
 	h.run(t, "umount", on)
 }

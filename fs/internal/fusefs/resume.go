@@ -88,6 +88,9 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	return s, nil
 }
 
+// Top returns the directory at the mount point.
+func (s *Server) Top() lcfs.Ino { return s.conn.top }
+
 // inheritedRequest is a request that the previous process has read and not answered.
 type inheritedRequest struct {
 	record handover.Record

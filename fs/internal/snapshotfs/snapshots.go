@@ -217,13 +217,13 @@ func checkNamesKept(ctx context.Context, m Master, number uint64, dir lcfs.Ino) 
 }
 
 // checkDir returns an error of Kind AccessDenied if dir is the top of a project that the snapshot
-// lacks, or lies in one.
+// lacks, or lies in one. The root of a further volume is such a top, and is its own parent.
 func (s *Snapshot) checkDir(ctx context.Context, dir lcfs.Ino) error {
 	a, err := s.GetAttr(ctx, dir)
 	if err != nil || a.Project() == 0 {
 		return err
 	}
-	if above, err := s.GetAttr(ctx, a.Parent); err != nil || above.Project() == a.Project() {
+	if above, err := s.GetAttr(ctx, a.Parent); err != nil || a.Parent != dir && above.Project() == a.Project() {
 		return err
 	}
 	return checkNamesKept(ctx, s.master, s.Number, dir)

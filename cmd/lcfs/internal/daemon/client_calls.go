@@ -22,6 +22,8 @@ func fetch[T any](ctx context.Context, c *Client, name string, q Request) (resul
 func (c *Client) AddMount(ctx context.Context, point string, how Showing) error {
 	name, q := "mount", Request{Mount: point, Show: &how}
 	switch {
+	case how.Subdir != "":
+		name = "mount-subdir"
 	case how.MapsOwners():
 		name = "mount-with-owners"
 	case how.NoSnapshots:

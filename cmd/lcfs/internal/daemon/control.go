@@ -103,13 +103,14 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	}
 	on("mount", func(ctx context.Context, q Request) (any, error) {
 		how := s.cfg.Show
-		how.NoSnapshots, how.MapUsers, how.MapGroups = false, nil, nil
+		how.NoSnapshots, how.MapUsers, how.MapGroups, how.Subdir = false, nil, nil, ""
 		return nil, s.attach(ctx, q, how)
 	})
 	// calls of their own, because older processes would ignore q.Show, or its newer fields
 	on("mount-as", s.attachWithOptions)
 	on("mount-without-snapshots", s.attachWithOptions)
 	on("mount-with-owners", s.attachWithOptions)
+	on("mount-subdir", s.attachWithOptions)
 	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.holdMount(ctx, q) })
@@ -122,7 +123,8 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 			if err != nil {
 				return nil, err
 			}
-			return call(ctx, m.volume, q)
+			result, err := call(ctx, m.volume, q)
+			return result, m.explainRemovedTop(ctx, err)
 		})
 	}
 	c := &control{srv: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, file: file,
@@ -168,7 +170,12 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"info":     func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Info(ctx, q.Path) },
 	"contents": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Contents(ctx, q.Path) },
 	"verify":   func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Verify(ctx, q.Chunks) },
-	"salvaged": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Salvaged(ctx) },
+	"salvaged": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) {
+		if v.TopIno() != v.RootIno() {
+			return nil, lcfs.Errorf("list lost+found", lcfs.Unsupported, "the mount shows only a part of the volume")
+		}
+		return v.Salvaged(ctx)
+	},
 	"changes": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},

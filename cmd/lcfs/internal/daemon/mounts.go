@@ -33,6 +33,18 @@ type mount struct {
 	aborted bool
 }
 
+// explainRemovedTop replaces the error of a call if the directory of --subdir is gone.
+func (m *mount) explainRemovedTop(ctx context.Context, err error) error {
+	if lcfs.KindOf(err) != lcfs.Stale || m.how.Subdir == "" {
+		return err
+	}
+	if _, e := m.volume.Files().GetAttr(ctx, m.volume.TopIno()); lcfs.KindOf(e) != lcfs.Stale {
+		return err
+	}
+	return lcfs.Errorf("find file", lcfs.Stale, "the mount's directory %q was removed", m.how.Subdir).
+		WithRemedy("unmount it, then mount it again")
+}
+
 // attachWithOptions calls attach with the options of the request.
 func (s *Server) attachWithOptions(ctx context.Context, q Request) (any, error) {
 	if q.Show == nil {
@@ -123,7 +135,7 @@ func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point str
 func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	cfg := s.cfg.Volume
 	cfg.Masters, cfg.Name, cfg.ReadOnly, cfg.NoSnapshots = s.Masters(), point, how.ReadOnly, how.NoSnapshots
-	cfg.MapUsers, cfg.MapGroups = how.MapUsers, how.MapGroups
+	cfg.MapUsers, cfg.MapGroups, cfg.Subdir = how.MapUsers, how.MapGroups, how.Subdir
 	cfg.Remains = filepath.Join(rundir.Sessions(), cfg.Identity.CID.String())
 	return cfg
 }

@@ -32,8 +32,12 @@ type ProjectRequest struct {
 // ProjectList is the answer to project-list.
 type ProjectList struct {
 	Projects []fs.Project `json:"projects"`
-	// Paths leads from the top of the volume to Dir and to the projects' directories, unless they
-	// are removed.
+	// Root is the volume's root, and Top the directory at the mount point. Older processes send
+	// neither: both are lcfs.RootIno.
+	Root lcfs.Ino `json:"root,omitempty"`
+	Top  lcfs.Ino `json:"top,omitempty"`
+	// Paths leads from Root to Top, to Dir and to the projects' directories, unless they are
+	// removed.
 	Paths        map[lcfs.Ino][]byte `json:"paths,omitempty"`
 	Chunkservers int                 `json:"chunkservers"`
 }
@@ -48,11 +52,15 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 	defer cancel()
 	_ = v.Files().Persist(brief) // programs get the error of a loss from their own calls
 	all, err := v.Projects(ctx)
-	list := ProjectList{Projects: all, Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers()}
+	list := ProjectList{Projects: all, Root: v.RootIno(), Top: v.TopIno(),
+		Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers()}
 	if err != nil || !r.Paths {
 		return list, err
 	}
-	dirs := []lcfs.Ino{r.Dir}
+	dirs := []lcfs.Ino{list.Top, r.Dir}
+	if r.Dir == lcfs.RootIno { // stands for the root of any volume
+		dirs[1] = list.Root
+	}
 	for _, p := range all {
 		dirs = append(dirs, p.Inode)
 	}

@@ -75,6 +75,7 @@ type Showing struct {
 	NoSnapshots bool     `json:"no_snapshots,omitempty"`
 	MapUsers    fs.IDMap `json:"map_users,omitempty"`
 	MapGroups   fs.IDMap `json:"map_groups,omitempty"`
+	Subdir      string   `json:"subdir,omitempty"`
 }
 
 // MapsOwners reports whether the mount shows some owners with other ids.

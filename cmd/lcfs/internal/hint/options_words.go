@@ -35,6 +35,7 @@ var optionSynonyms = []struct{ option, names string }{
 	{"memory-limit", "buffer-size max-memory"},
 	{"cache-size", "cache no-cache disk-cache cache-limit vfs-cache-max-size"},
 	{"cache-dir", "cache-path cache-location"},
+	{"subdir", "subdirectory subfolder subpath subvol prefix root"},
 	{"map-user", "uid user owner"},
 	{"map-group", "gid group"},
 	{"keys-from", "key key-file keyfile identity"},

@@ -59,6 +59,9 @@ The mount keeps the encrypted data that it reads and writes in a disk cache, als
 --cache-size auto, the cache takes 10 GiB, but at most a tenth of the free space, and is off if a chunkserver runs on this
 machine. See 'lcfs warm' and 'lcfs cache'.
 
+With --subdir, the mount shows one directory of the volume, and follows it if it is renamed. This protects nothing: the
+machine's key still opens the whole volume.
+
 With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
 still takes snapshots, and other mounts show them.
 

@@ -3,11 +3,14 @@ package mountcmd
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/destination"
@@ -39,6 +42,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 		"copies of each chunk, for a new local volume")
 	f.BoolVar(&o.Show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
 	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
+	f.Var(subdirValue{&o.Show.Subdir}, "subdir", "show only this directory of the volume; a convenience, no protection")
 	f.BoolVar(&o.Show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")
 	f.Var(idMapValue{&o.Show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
 	f.Var(idMapValue{&o.Show.MapGroups}, "map-group", "like --map-user, for a group")
@@ -130,6 +134,27 @@ func splitOptions(list string) []string {
 		}
 		return r == ',' && !quoted
 	})
+}
+
+// subdirValue is the value of --subdir: a clean path from the top of the volume, or "" for the top.
+type subdirValue struct{ path *string }
+
+// String returns the path.
+func (v subdirValue) String() string { return *v.path }
+
+// Type returns the name of the value in the help.
+func (subdirValue) Type() string { return "DIR" }
+
+// Set checks and cleans a path.
+func (v subdirValue) Set(s string) error {
+	switch {
+	case s == "", slices.Contains(strings.Split(s, "/"), ".."):
+		return errors.New(`want a path from the top of the volume without "..", such as films/2026, or / for all`)
+	case len(s) >= unix.PathMax, !utf8.ValidString(s): // the control socket carries it as text
+		return fmt.Errorf("want text in UTF-8, shorter than %d bytes", unix.PathMax)
+	}
+	*v.path = path.Clean("/" + s)[1:]
+	return nil
 }
 
 // idMapValue is the value of --map-user and --map-group. Each use of the flag adds pairs.

@@ -91,7 +91,11 @@ func (s *mountSettings) formatNextMount(cmd *cobra.Command, m *membership.Member
 		membership.ClusterOfMountPoint(cmd, s.stateDir, s.point) != m.Identity.CID {
 		masters = m.Masters
 	}
-	return strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(s.stateDir, s.Volume, masters))
+	next := strings.TrimSpace("lcfs mount " + membership.FormatMountFlags(s.stateDir, s.Volume, masters))
+	if s.Show.Subdir != "" {
+		next += " --subdir " + cli.QuoteForShell(s.Show.Subdir)
+	}
+	return next
 }
 
 // forSuccessors returns the settings that the first worker leaves with the holder, once it has

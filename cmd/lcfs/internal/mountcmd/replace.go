@@ -132,6 +132,9 @@ func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daem
 	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
 		args = append(args, "--map-user=1:1")
 	}
+	if w.inFurtherVolume || slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.Subdir != "" }) {
+		args = append(args, "--subdir=/")
+	}
 	if w.Offsite != nil {
 		args = append(args, "--offsite=/")
 	}

@@ -56,6 +56,8 @@ type worker struct {
 	messages io.Writer      // for the person who has mounted
 	fallback fs.Fallback    // nil without --offsite
 	copyKey  *keys.Identity // opens a mounted copy
+
+	inFurtherVolume bool // also with --keys-from, which needs no --volume
 }
 
 // newWorker prepares this process to serve mounts with the settings s.
@@ -375,6 +377,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 
 func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membership) daemon.Config {
 	host, _ := os.Hostname()
+	w.inFurtherVolume = m.IsFurther()
 	c := daemon.Config{IdentityDir: m.Dir, SaveKeys: m.SaveKeys, Cluster: cluster, DataDir: w.dataDir,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: m.Keys,

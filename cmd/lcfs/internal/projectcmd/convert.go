@@ -74,7 +74,7 @@ func (c *conversion) openDirs(ctx context.Context, path string) (err error) {
 	if c.dir, err = openProjectDir(ctx, c.what, path); err != nil {
 		return err
 	}
-	if c.dir.ino() == lcfs.RootIno {
+	if c.dir.isRoot() {
 		return c.dir.refuseTop()
 	}
 	if _, is := c.dir.projectAtTop(); is && daemon.Mounted(c.dir.path) {
@@ -87,7 +87,7 @@ func (c *conversion) openDirs(ctx context.Context, path string) (err error) {
 		return err
 	}
 	c.name = filepath.Base(c.dir.path)
-	if err := fs.CheckProjectName(c.parent.ino(), c.name); err != nil {
+	if err := fs.CheckProjectName(lcfs.RootIno, c.name); err != nil && c.parent.isRoot() {
 		return cli.Fail(c.what, err, "")
 	}
 	c.in, err = treecopy.Open(c.parent.path)

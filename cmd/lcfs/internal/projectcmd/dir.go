@@ -1,6 +1,7 @@
 package projectcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,9 @@ func openProject(ctx context.Context, what, path string) (*projectDir, fs.Projec
 	if err != nil {
 		return nil, fs.Project{}, addKnownProjects(ctx, path, err)
 	}
+	if d.isRoot() {
+		return nil, fs.Project{}, d.refuseTop()
+	}
 	p, ok := d.projectAtTop()
 	if !ok {
 		err = d.explainNoProject(ctx)
@@ -97,6 +101,9 @@ func suggestProject(name string, all []listedProject) string {
 
 func (d *projectDir) ino() lcfs.Ino { return d.request.Project.Dir }
 
+// isRoot reports whether the directory is the volume's root. d.list must have been read.
+func (d *projectDir) isRoot() bool { return d.ino() == cmp.Or(d.list.Root, lcfs.RootIno) }
+
 // projectAtTop returns the project whose top is this directory.
 func (d *projectDir) projectAtTop() (fs.Project, bool) {
 	i := slices.IndexFunc(d.list.Projects, func(p fs.Project) bool { return p.Inode == d.ino() })
@@ -107,13 +114,12 @@ func (d *projectDir) projectAtTop() (fs.Project, bool) {
 }
 
 func (d *projectDir) explainNoProject(ctx context.Context) error {
-	if d.ino() == lcfs.RootIno {
-		return d.refuseTop()
-	}
 	if err := d.readProjects(ctx, true); err != nil {
 		return err
 	}
-	if around, _ := d.projectsAroundAndInside(); len(around) > 0 {
+	around, _ := d.projectsAroundAndInside()
+	around = slices.DeleteFunc(around, func(p listedProject) bool { return p.AboveMount || p.Inode == d.list.Root })
+	if len(around) > 0 {
 		return cli.Fail(d.what, fmt.Errorf("the directory is not the top of a project: it lies in the project %s",
 			cli.Escape(around[len(around)-1].Path)), "give that path, or make this one a project with 'lcfs project create'")
 	}
@@ -122,7 +128,11 @@ func (d *projectDir) explainNoProject(ctx context.Context) error {
 }
 
 func (d *projectDir) refuseTop() error {
-	return cli.Fail(d.what, errors.New("the directory is the top of the volume, which has the rules of 'lcfs set'"),
+	rules := "'lcfs set'"
+	if d.ino() != lcfs.RootIno {
+		rules = "the operator's 'lcfs volume set'"
+	}
+	return cli.Fail(d.what, errors.New("the directory is the top of the volume, which has the rules of "+rules),
 		"give a directory below it")
 }
 

@@ -24,7 +24,10 @@ import (
 // listedProject is the JSON form of a project.
 type listedProject struct {
 	fs.Project
-	Path string `json:"path"` // "" if the directory is removed
+	Path string `json:"path"` // "" if the directory is removed, or above the mount
+	// AboveMount: the project contains the directory that a mount with --subdir shows.
+	AboveMount bool `json:"above_mount,omitempty"`
+	inVolume   string
 }
 
 func projectListCommand() *cobra.Command {
@@ -81,44 +84,58 @@ func findProjects(ctx context.Context, mount target.Volume, args []string) (list
 	if err != nil {
 		return nil, err
 	}
-	if d.ino() == lcfs.RootIno {
+	if len(args) == 0 || d.isRoot() {
 		return d.sortedProjects(), nil
 	}
 	around, inside := d.projectsAroundAndInside()
 	return append(around, inside...), nil
 }
 
-// sortedProjects returns all projects of d.list, each before the projects inside it.
+// sortedProjects returns the projects of d.list, each before the projects inside it. It leaves out
+// those that lie beside the directory which a mount with --subdir shows.
 func (d *projectDir) sortedProjects() (all []listedProject) {
+	top := "/"
+	if d.list.Top != d.list.Root {
+		top = d.pathInVolume(d.list.Top)
+	}
 	for _, p := range d.list.Projects {
-		all = append(all, listedProject{p, d.pathOf(p.Inode)})
+		l := listedProject{Project: p, inVolume: d.pathInVolume(p.Inode)}
+		if contains(top, l.inVolume) {
+			l.Path = filepath.Join(d.request.Mount, l.inVolume[len(top):])
+		} else if l.AboveMount = contains(l.inVolume, top); !l.AboveMount && top != "/" {
+			continue
+		}
+		all = append(all, l)
 	}
 	slices.SortStableFunc(all, func(a, b listedProject) int {
-		return slices.Compare(strings.Split(a.Path, "/"), strings.Split(b.Path, "/"))
+		return slices.Compare(strings.Split(a.inVolume, "/"), strings.Split(b.inVolume, "/"))
 	})
 	return all
 }
 
-// pathOf returns the path of a directory that d.list names, or "".
-func (d *projectDir) pathOf(dir lcfs.Ino) string {
+// pathInVolume returns the path from the volume's root to a directory that d.list names, or "".
+func (d *projectDir) pathInVolume(dir lcfs.Ino) string {
 	below, ok := d.list.Paths[dir]
 	if !ok {
 		return ""
 	}
-	return filepath.Join(d.request.Mount, string(below))
+	return "/" + string(below)
+}
+
+// contains reports whether path is dir or lies in it. Both come from pathInVolume.
+func contains(dir, path string) bool {
+	_, ok := daemon.Below(dir, path)
+	return ok && dir != "" && path != ""
 }
 
 // projectsAroundAndInside returns the projects that contain the directory or begin at it, and the
 // projects inside it. d.list must have paths.
 func (d *projectDir) projectsAroundAndInside() (around, inside []listedProject) {
-	here := d.pathOf(d.ino())
+	here := d.pathInVolume(d.ino())
 	for _, p := range d.sortedProjects() {
-		if p.Path == "" || here == "" {
-			continue
-		}
-		if _, ok := daemon.Below(p.Path, here); ok {
+		if contains(p.inVolume, here) {
 			around = append(around, p)
-		} else if _, ok := daemon.Below(here, p.Path); ok {
+		} else if contains(here, p.inVolume) {
 			inside = append(inside, p)
 		}
 	}
@@ -139,6 +156,10 @@ func printProjects(out io.Writer, list []listedProject) error {
 		if p.Snapshots {
 			snapshots = "on"
 		}
+		path := cmp.Or(cli.Escape(p.Path), "(removed)")
+		if p.AboveMount {
+			path = "(above the mount)"
+		}
 		metadata := "-"
 		if p.Metadata.Used > 0 {
 			metadata = cli.Size(uint64(p.Metadata.Used))
@@ -146,7 +167,7 @@ func printProjects(out io.Writer, list []listedProject) error {
 		if p.Metadata.Limit > 0 {
 			metadata = cli.Size(uint64(p.Metadata.Used)) + " of " + cli.Size(uint64(p.Metadata.Limit))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", cmp.Or(cli.Escape(p.Path), "(removed)"),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", path,
 			cli.Size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, metadata, p.ID,
 			cmp.Or(cli.Escape(p.Label), "-"))
 	}

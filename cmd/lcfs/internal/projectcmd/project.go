@@ -148,7 +148,7 @@ func (o *projectOptions) deleteProject(ctx context.Context, path string) error {
 		return err
 	}
 	if o.asJSON {
-		return json.NewEncoder(o.out).Encode(listedProject{p, dir.path})
+		return json.NewEncoder(o.out).Encode(listedProject{Project: p, Path: dir.path})
 	}
 	_, err = fmt.Fprintf(o.out, "%s is no project any more; its files stay\n", cli.Escape(dir.path))
 	return err
@@ -183,9 +183,9 @@ func (o *projectOptions) printProject(dir *projectDir, p fs.Project, path string
 		warn("snapshots stay off, because they are off in a project around this one; turn them on there")
 	}
 	if o.asJSON {
-		return json.NewEncoder(o.out).Encode(listedProject{p, path})
+		return json.NewEncoder(o.out).Encode(listedProject{Project: p, Path: path})
 	}
-	return printProjects(o.out, []listedProject{{p, path}})
+	return printProjects(o.out, []listedProject{{Project: p, Path: path}})
 }
 
 // projectRemedies explains the masters' refusals.

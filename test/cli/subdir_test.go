@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"lcfs/test/cluster"
+)
+
+// TestSubdir mounts one directory, which another mount then moves and removes.
+func TestSubdir(t *testing.T) {
+	t.Parallel()
+	h := held{home: newHome(t)}
+	whole := h.mount(t, "whole")
+	h.run(t, "project", "create", "@/whole/media", "--quota", "10M")
+	h.run(t, "project", "create", "@/whole/beside")
+	h.write(t, "whole/media/films/file", "old")
+	h.shell(t, `cd "$1"; mkdir part; ln -s media whole/link`, h.dir)
+	for path, why := range map[string]string{"none": "has no directory", ".snapshots": "has no directory",
+		"media/films/file": "is not a directory", "link/films": "without symbolic links"} {
+		h.says(t, h.command("mount", "--subdir", path, "@/part"), 1, why)
+	}
+	for _, path := range []string{"", "media/..", "\xff", strings.Repeat("a/", 3000)} {
+		h.says(t, h.command("mount", "--subdir", path, "@/part"), 2, "--subdir cannot be")
+	}
+	h.run(t, "umount", whole)
+
+	part := h.mount(t, "part", "-o", "subdir=/media/films/")
+	h.mount(t, "whole") // it must not get the options of the first mount
+	if got := memoryLayouts(t, h); !slices.Equal(got, []uint64{1, 4}) {
+		t.Errorf("the mounts have the layouts %v; a release that shows the root takes over up to 3", got)
+	}
+	h.run(t, "project", "create", "@/part/inner")
+	h.run(t, "snapshot", "create", "before")
+	h.shell(t, `cd "$1" && printf new >file && mkdir dir && mv file dir && mv dir/file . && rmdir dir`, part)
+	h.shell(t, `cd "$1" && mv films moved && mkdir films`, whole+"/media")
+	_, worker := h.pair(t)
+	must(t, syscall.Kill(worker, syscall.SIGKILL))
+	wantContent(t, part+"/file", "new")
+	wantContent(t, part+"/.snapshots/before/file", "old")
+	h.run(t, "verify", "@/part/file")
+	if got := h.run(t, "snapshot", "diff", "before", part); got != "changed  file" {
+		t.Errorf("the differences are %q", got)
+	}
+	all := h.projects(t, "--mount", part)
+	if paths := slices.Sorted(maps.Keys(all)); !slices.Equal(paths, []string{"", "@/part/inner"}) ||
+		all[""].Bytes.Limit != 10<<20 {
+		t.Errorf("the projects are %+v", all)
+	}
+
+	must(t, os.RemoveAll(whole+"/media/moved"))
+	cluster.Wait(t, "the mount to be stale", func() error {
+		if _, err := os.Stat(part); !errors.Is(err, syscall.ESTALE) {
+			return fmt.Errorf("stat gives %v", err)
+		}
+		return nil
+	})
+	h.says(t, h.command("info", part), 1, "was removed; unmount it")
+	h.run(t, "umount", part)
+	h.run(t, "umount", whole)
+}
