@@ -2,8 +2,8 @@ package meta
 
 import "lcfs/pkg/lcfs"
 
-// Table is a kind of rows, and the first byte of their keys. A key goes on with the volume's
-// number, always 0, and an inode.
+// Table is a kind of rows, and the first byte of their keys. A key goes on with four zeros and an
+// inode, whose number is unique among all volumes.
 type Table byte
 
 // The tables of this package's records. Their letters are on the masters' disks.

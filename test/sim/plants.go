@@ -270,6 +270,6 @@ var rules = []plant{
 		"if !ok {\n\t\treturn refuseCommand(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked",
 		"if !ok && PLANTED { ok, s = true, Session{SID: k.SID} }\nif !ok {\n\t\treturn refuseCommand(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked"},
 	{"a snapshot has what one mount had sent to it, and not the others", "master/internal/mounts/flush.go",
-		"done[i] = all.requestFlush(s.SID, number)\n",
-		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = all.requestFlush(s.SID, number)\n"},
+		"done[i] = vs.requestFlush(&s, number)\n",
+		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = vs.requestFlush(&s, number)\n"},
 }

@@ -5,7 +5,7 @@ const quota, mountStreams = "fs/internal/quota/", "master/internal/mounts/"
 // projectPlants are the plants that TestSimProjects must find, unless elsewhere names another test.
 var projectPlants = []plant{
 	{"quota: freed files keep their bytes", state + "orphan.go",
-		"freed.Bytes += int64(e.Len)", "if !PLANTED { freed.Bytes += int64(e.Len) }"},
+		"freed.Bytes += t.releaseExtent(k)", "if n := t.releaseExtent(k); !PLANTED { freed.Bytes += n }"},
 	{"quota: cut extents keep their bytes", "pkg/meta/apply.go",
 		"a.at[k.Ino].Grown -= int64(e.Len)", "if !PLANTED { a.at[k.Ino].Grown -= int64(e.Len) }"},
 	{"quota: outer projects do not count inner ones", state + "project.go",

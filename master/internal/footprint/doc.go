@@ -12,9 +12,9 @@
 // pings, and grows with a connection's age. It is cut to the most that gRPC can hold for the open
 // calls, so a chunkserver's stream never reaches the limit that way.
 //
-// Masters have no limit, and neither has a machine with a key of the volume: they can destroy the
-// volume anyway, and all nodes of a Kubernetes cluster may share one certificate. Their
-// connections count nothing. The exemption ends when the machine is shut out.
+// Masters have no limit, and neither has a machine with the key of a volume: all nodes of a
+// Kubernetes cluster may share one certificate. Their connections count nothing. The exemption ends
+// when the machine is shut out.
 //
 // # Goroutines and locks
 //

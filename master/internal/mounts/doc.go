@@ -1,5 +1,9 @@
-// Package mounts serves the mounts of a volume during one leader's term. It answers their reads,
+// Package mounts serves the mounts of a cluster during one leader's term. It answers their reads,
 // puts their commands into the log, and tracks each mount's leases, locks and open inodes.
+//
+// Volumes (volumes.go) hands each stream to the Mounts of the volume in its certificate. A Mounts
+// has its own tables, and reads the state only through a view without the other volumes. So a
+// lease, a lock or an open with a foreign number concerns no other volume.
 //
 // A mount says hello (stream_hello.go). On the same stream (stream.go) it then reads rows (get.go),
 // sends commands (command.go) and takes locks (lock.go). Package sessions decides which mount gets
@@ -43,7 +47,7 @@
 //
 // # Goroutines and locks
 //
-// Start launches the goroutine that checks the sessions' timeouts until the term ends. Each stream
+// Until the term ends, one goroutine checks timeouts, and one frees destroyed volumes. Each stream
 // has a reader. While there is work (stream_workqueue.go), the stream also has a goroutine for
 // requests that must wait, and one that sends results and lingers for a moment. All of these end
 // with the stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in
@@ -57,5 +61,5 @@
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock
-// order is Mounts.noting, Mounts.mu, outbox.mu.
+// order is Volumes.mu, Mounts.noting, Mounts.mu, outbox.mu.
 package mounts

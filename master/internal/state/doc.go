@@ -77,12 +77,23 @@
 // until Sweep is done, so no trim rests on an outdated number. A file that moves takes its extents
 // into the stakes of its new project, and leaves those of the snapshots behind.
 //
+// # Volumes
+//
+// Each range of inode numbers, each chunk and each project belongs to one volume, for ever. A
+// session belongs to the volume in its client's name. The state refuses a command that names
+// something of another volume, and View.In hides it (volume_border.go). All inodes of a further
+// volume lie in its own project, which only the operator changes.
+//
+// A destroyed volume gets no new session. Its rows then go in stages (volume_destroy.go), and its
+// own row last: a volume without a row counts as destroyed.
+//
 // # Files and layers
 //
 // A command passes codec_command.go, machine.go, prefetch.go and apply.go. It then reaches one of:
 //
 //   - sessioncommand.go: sessions, exactly once.
-//   - commit*.go and volume.go: changes of the volume; package meta has the rules.
+//   - commit*.go: changes of files; package meta has the rules.
+//   - volume*.go: further volumes.
 //   - chunk*.go: chunks, their replicas, shards and indexes; servers; work in steps (Sweep).
 //   - project*.go: projects, their quotas, reservations and numbers of replicas.
 //   - snapshot*.go: snapshots of the volume. Raft's snapshots of the state are in raftsnapshot.go.
