@@ -28,12 +28,15 @@ type Config struct {
 	Programs map[string]string
 	// Address is the servers' IP address, which no other cluster may have; "" = one of loopback.
 	Address string
+	Top     Top // the directory that the mounts show; LCFS_TEST_TOP overrides it
 }
 
 // Cluster is a running cluster. Its methods may be used by several goroutines.
 type Cluster struct {
 	Dir    string   // see scripts/cluster-up -h for its content
 	Mounts []string // mount points of the processes mount-1, mount-2 …
+	// VolumeFlags select the volume of these mounts in a command.
+	VolumeFlags []string
 
 	workers map[int]string // the names of the mounts by their workers' ids, at the last Arm
 	shared  bool           // several tests use the cluster; see Main
@@ -149,6 +152,9 @@ func Start(config Config) (*Cluster, error) {
 			os.WriteFile(filepath.Join(dir, "run", "ip"), []byte(config.Address), 0o644)); err != nil {
 			return c, err
 		}
+	}
+	if err := c.chooseTop(config.Top); err != nil {
+		return c, err
 	}
 	if config.Apart {
 		if err := c.makeMountCgroups(config.Mounts); err != nil {

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"syscall"
 	"testing"
@@ -61,6 +62,18 @@ func TestPosix(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) { posixtest.All[name](t, newCheckDir(t)) })
 	}
+}
+
+// TestPosixInSubdir repeats TestPosix in a part of a further volume. LCFS_TEST_TOP=subdir runs all
+// checks there.
+func TestPosixInSubdir(t *testing.T) {
+	if os.Getenv("LCFS_TEST_DIR")+os.Getenv("LCFS_TEST_TOP") != "" {
+		t.Skip("the environment chooses the directory")
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^TestPosix$")
+	cmd.Env = append(os.Environ(), "LCFS_TEST_TOP="+string(cluster.Subdir))
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	must(t, cmd.Run())
 }
 
 // newCheckDir returns a new directory for one check, which all users may enter.

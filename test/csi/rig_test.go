@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 		fmt.Println("skipped: the tests are slow")
 		return
 	}
-	config := cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2}
+	config := cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Top: cluster.FurtherVolume}
 	os.Exit(cluster.Main(m, config, func(c *cluster.Cluster) { shared = c }))
 }
 

@@ -230,7 +230,7 @@ func TestTwoMounts(t *testing.T) {
 	if rerunInChild(t) {
 		return
 	}
-	r := newCluster(t, 2)
+	r := newClusterAt(t, cluster.FurtherVolume, 2)
 	a, b := r.mount(0), r.mount(1)
 	o := r.newOrdeal([]*mount{a, b},
 		r.startLoad(a.point, "apart", "-only=data,names,mapping", "-frozen", r.takeSnapshot(a.point)),

@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"lcfs/test/cluster"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -109,7 +111,7 @@ func TestUnmountInPause(t *testing.T) {
 	if rerunInChild(t) {
 		return
 	}
-	r := newCluster(t, 1)
+	r := newClusterAt(t, cluster.Subdir, 1)
 	for i, unmount := range [][]string{{"umount", "--no-canonicalize"}, {r.binary, "umount"}} {
 		m, dir := r.mount(0), fmt.Sprint("/", i)
 		must(t, errors.Join(os.Mkdir(m.point+dir, 0o755), os.WriteFile(m.point+dir+"/a", []byte("unsynced"), 0o644),

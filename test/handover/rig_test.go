@@ -101,8 +101,11 @@ func newRig(t *testing.T, c *cluster.Cluster) *rig {
 }
 
 // newCluster starts a master, a chunkserver and mounts, all with fault points.
-func newCluster(t *testing.T, mounts int) *rig {
-	config := cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: mounts, Faults: true}
+func newCluster(t *testing.T, mounts int) *rig { return newClusterAt(t, cluster.FirstVolume, mounts) }
+
+// newClusterAt is newCluster for mounts that show top.
+func newClusterAt(t *testing.T, top cluster.Top, mounts int) *rig {
+	config := cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: mounts, Faults: true, Top: top}
 	return newRig(t, cluster.New(t, config))
 }
 
