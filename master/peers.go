@@ -115,6 +115,6 @@ func (m *Master) registerAt(ctx context.Context, addr string) error {
 		return err
 	}
 	_, err = wire.NewEnrolmentClient(conn).Enrol(ctx, &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster),
-		Host: status.ThisHost(), Id: string(m.self.ID), Addr: m.self.Addr, RaftId: m.self.Node.Peer()})
+		Host: status.ThisHost(), Id: string(m.self.ID), Addr: m.self.Addr, RaftId: m.self.Node.Peer(), Volumes: true})
 	return wire.FromStatus(err)
 }

@@ -43,6 +43,10 @@ type Cluster struct {
 	Leaderless *Leaderless `json:"without_leader,omitempty"`
 	// ServerClients lacks the clients that are shut out. Leaders before 0.4 report none.
 	ServerClients []ServerClient `json:"server_clients,omitempty"`
+	Volumes       []Volume       `json:"volumes,omitempty"` // by name
+	// OnlyVolume names the further volume whose member has asked. Of the rest of the cluster, such a
+	// status has only Health.
+	OnlyVolume string `json:"only_volume,omitempty"`
 
 	LeftMasters []lcfs.ServerID `json:"-"` // a chunkserver that has left stays in Chunkservers
 	ShutOut     []lcfs.ServerID `json:"-"` // clients
@@ -79,6 +83,7 @@ type Reason struct {
 	Health string        `json:"health"` // the level that follows from the finding; Healthy for a mere hint
 	Server lcfs.ServerID `json:"server,omitempty"`
 	Disk   string        `json:"disk,omitempty"`
+	Volume string        `json:"volume,omitempty"` // a further one; the finding is a mere hint then
 	What   string        `json:"what"`
 	Remedy string        `json:"remedy"`
 }

@@ -12,7 +12,7 @@ const maxCauses = 2 // servers that a headline names
 // Headline says why the cluster is not healthy, or returns "". It gives the worst reason. If that
 // reason concerns no server, the first reasons that do follow, as they are its likely cause.
 func (c *Cluster) Headline() string {
-	if Severity(c.Health) <= Severity(Healthy) || len(c.Reasons) == 0 {
+	if Severity(c.Health) <= Severity(Healthy) || len(c.Reasons) == 0 || c.OnlyVolume != "" {
 		return ""
 	}
 	parts := []string{c.findingWithHost(c.Reasons[0])}

@@ -12,7 +12,8 @@ type Mount struct {
 	Client     string `json:"client"` // the machine's name, for 'lcfs server remove'
 	MountPoint string `json:"mount"`
 	Host       string `json:"host"`
-	State      string `json:"state"` // "live", "late" or "lost"
+	State      string `json:"state"`            // "live", "late" or "lost"
+	Volume     string `json:"volume,omitempty"` // "": the first
 
 	VolumeLease bool `json:"volume_lease"`    // no other mount works on the volume
 	Leases      int  `json:"leases"`          // on directories

@@ -29,6 +29,8 @@ type Project struct {
 	// Replicas and Snapshots are the rules that hold, wherever they are set.
 	Replicas  int  `json:"replicas"`
 	Snapshots bool `json:"snapshots"`
+	// Volume is the name of its volume, or "" for the first one.
+	Volume string `json:"volume,omitempty"`
 }
 
 // Quota is a project's use of bytes, files or metadata, with its limit. Both include the inner

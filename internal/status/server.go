@@ -139,7 +139,11 @@ func (c *Cluster) Holders() (all []Holder) {
 	listed := map[string]bool{} // a machine has one certificate for all its mounts
 	for _, m := range c.Mounts {
 		if !listed[m.Client] {
-			all = append(all, Holder{m.Certificate, "", "the mount " + m.MountPoint + " on " + m.Host})
+			name := "the mount " + m.MountPoint + " on " + m.Host
+			if m.Volume != "" {
+				name += " (volume " + m.Volume + ")"
+			}
+			all = append(all, Holder{m.Certificate, "", name})
 		}
 		listed[m.Client] = true
 	}

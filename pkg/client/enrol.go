@@ -148,6 +148,7 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 	*wire.EnrolReply, error) {
 	const op = "join"
 	role := lcfs.Role(req.Role)
+	req.Volumes = true
 	if !pki.Admits(t.Role, role) {
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", t.Role, role)
 	}

@@ -88,6 +88,7 @@ type EnrolRequest struct {
 	Ended         []byte                 `protobuf:"bytes,7,opt,name=ended,proto3" json:"ended,omitempty"`                 // DER: an expired certificate with the same name and key, to get that name again
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                  // a master that registers: the name of its machine
 	Seat          []byte                 `protobuf:"bytes,9,opt,name=seat,proto3" json:"seat,omitempty"`                   // 16 secret bytes: requests with the same seat count as one use of a shared token
+	Volumes       bool                   `protobuf:"varint,10,opt,name=volumes,proto3" json:"volumes,omitempty"`           // the program knows further volumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +184,13 @@ func (x *EnrolRequest) GetSeat() []byte {
 		return x.Seat
 	}
 	return nil
+}
+
+func (x *EnrolRequest) GetVolumes() bool {
+	if x != nil {
+		return x.Volumes
+	}
+	return false
 }
 
 // PrecheckRequest asks what a machine needs to know before it joins.
@@ -9426,8 +9434,10 @@ func (x *LocateChunkReply) GetServers() *Servers {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Alone         bool                   `protobuf:"varint,1,opt,name=alone,proto3" json:"alone,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Alone bool                   `protobuf:"varint,1,opt,name=alone,proto3" json:"alone,omitempty"` // a master without a leader answers, too
+	// The answer is for a member of this volume. The master that a member calls sets the field.
+	Volume        *uint32 `protobuf:"varint,2,opt,name=volume,proto3,oneof" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9467,6 +9477,13 @@ func (x *StatusRequest) GetAlone() bool {
 		return x.Alone
 	}
 	return false
+}
+
+func (x *StatusRequest) GetVolume() uint32 {
+	if x != nil && x.Volume != nil {
+		return *x.Volume
+	}
+	return 0
 }
 
 type StatusReply struct {
@@ -9704,10 +9721,12 @@ func (x *CreateVolumeRequest) GetTtl() int64 {
 	return 0
 }
 
+// The token admits one client. no_backups: the first volume has no keyring yet
 type CreateVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	NoBackups     bool                   `protobuf:"varint,3,opt,name=no_backups,json=noBackups,proto3" json:"no_backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9754,6 +9773,13 @@ func (x *CreateVolumeReply) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *CreateVolumeReply) GetNoBackups() bool {
+	if x != nil {
+		return x.NoBackups
+	}
+	return false
 }
 
 type SetVolumeRequest struct {
@@ -9890,9 +9916,12 @@ func (x *DestroyVolumeRequest) GetNumber() uint32 {
 }
 
 type DestroyVolumeProgress struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FilesLeft     int64                  `protobuf:"varint,1,opt,name=files_left,json=filesLeft,proto3" json:"files_left,omitempty"`
-	Done          bool                   `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FilesLeft int64                  `protobuf:"varint,1,opt,name=files_left,json=filesLeft,proto3" json:"files_left,omitempty"`
+	Done      bool                   `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	// Only the first message has these.
+	Members       []*VolumeMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	EraseAfter    int64           `protobuf:"varint,4,opt,name=erase_after,json=eraseAfter,proto3" json:"erase_after,omitempty"` // the setting, in nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9941,6 +9970,72 @@ func (x *DestroyVolumeProgress) GetDone() bool {
 	return false
 }
 
+func (x *DestroyVolumeProgress) GetMembers() []*VolumeMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *DestroyVolumeProgress) GetEraseAfter() int64 {
+	if x != nil {
+		return x.EraseAfter
+	}
+	return 0
+}
+
+type VolumeMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Label         string                 `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeMember) Reset() {
+	*x = VolumeMember{}
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeMember) ProtoMessage() {}
+
+func (x *VolumeMember) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
+func (*VolumeMember) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+}
+
+func (x *VolumeMember) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *VolumeMember) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
 type RevokeTokensRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -9950,7 +10045,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9962,7 +10057,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9975,7 +10070,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -9994,7 +10089,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10006,7 +10101,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10019,7 +10114,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -10037,7 +10132,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10049,7 +10144,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10062,7 +10157,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 type ListTokensReply struct {
@@ -10074,7 +10169,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10086,7 +10181,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10099,7 +10194,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -10124,7 +10219,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10136,7 +10231,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10149,7 +10244,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListedToken) GetId() string {
@@ -10205,7 +10300,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10217,7 +10312,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10230,7 +10325,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -10265,7 +10360,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10277,7 +10372,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10290,7 +10385,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -10320,7 +10415,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10332,7 +10427,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10345,7 +10440,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -10386,7 +10481,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10398,7 +10493,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10411,7 +10506,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -10439,7 +10534,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10451,7 +10546,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10464,7 +10559,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -10490,7 +10585,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10502,7 +10597,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10515,7 +10610,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -10534,7 +10629,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10546,7 +10641,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10559,7 +10654,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -10579,7 +10674,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10591,7 +10686,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10604,7 +10699,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -10627,7 +10722,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10639,7 +10734,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10652,7 +10747,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -10686,7 +10781,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10698,7 +10793,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10711,7 +10806,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -10737,7 +10832,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10749,7 +10844,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10762,7 +10857,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -10782,7 +10877,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10794,7 +10889,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10807,7 +10902,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -10832,7 +10927,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10844,7 +10939,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10857,7 +10952,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -10871,7 +10966,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10883,7 +10978,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10896,7 +10991,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -10923,7 +11018,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10935,7 +11030,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10948,7 +11043,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -10975,7 +11070,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10987,7 +11082,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11000,7 +11095,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -11030,7 +11125,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11042,7 +11137,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11055,7 +11150,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -11098,7 +11193,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11110,7 +11205,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11123,7 +11218,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -11151,7 +11246,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11163,7 +11258,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11176,7 +11271,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -11202,7 +11297,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11214,7 +11309,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11227,7 +11322,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -11248,7 +11343,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11260,7 +11355,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11273,7 +11368,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -11310,7 +11405,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11322,7 +11417,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11335,7 +11430,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -11376,7 +11471,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11388,7 +11483,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11401,7 +11496,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -11431,7 +11526,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11443,7 +11538,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11456,7 +11551,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -11488,7 +11583,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11500,7 +11595,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11513,7 +11608,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 type ScrubRequest struct {
@@ -11524,7 +11619,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11536,7 +11631,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11549,7 +11644,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -11567,7 +11662,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11579,7 +11674,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11592,7 +11687,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -11651,7 +11746,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11663,7 +11758,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11676,7 +11771,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -11718,7 +11813,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11730,7 +11825,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11743,7 +11838,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -11780,7 +11875,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11792,7 +11887,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11805,7 +11900,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -11839,7 +11934,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11851,7 +11946,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11864,7 +11959,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -11895,7 +11990,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11907,7 +12002,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11920,7 +12015,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -11973,7 +12068,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11985,7 +12080,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11998,7 +12093,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -12016,7 +12111,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12028,7 +12123,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12041,7 +12136,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -12076,7 +12171,7 @@ var File_pkg_wire_control_proto protoreflect.FileDescriptor
 
 const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
-	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\xc7\x01\n" +
+	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\xe1\x01\n" +
 	"\fEnrolRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\rR\x04role\x12\x0e\n" +
@@ -12086,7 +12181,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\araft_id\x18\x06 \x01(\tR\x06raftId\x12\x14\n" +
 	"\x05ended\x18\a \x01(\fR\x05ended\x12\x12\n" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x12\n" +
-	"\x04seat\x18\t \x01(\fR\x04seat\"S\n" +
+	"\x04seat\x18\t \x01(\fR\x04seat\x12\x18\n" +
+	"\avolumes\x18\n" +
+	" \x01(\bR\avolumes\"S\n" +
 	"\x0fPrecheckRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04seat\x18\x02 \x01(\fR\x04seat\x12\x14\n" +
@@ -12797,9 +12894,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04away\x18\x02 \x01(\bR\x04away\x12\x19\n" +
 	"\bredo_off\x18\x03 \x01(\rR\aredoOff\x12\x12\n" +
 	"\x04redo\x18\x04 \x01(\fR\x04redo\x12*\n" +
-	"\aservers\x18\x05 \x01(\v2\x10.lcfs.v1.ServersR\aservers\"%\n" +
+	"\aservers\x18\x05 \x01(\v2\x10.lcfs.v1.ServersR\aservers\"M\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
+	"\x05alone\x18\x01 \x01(\bR\x05alone\x12\x1b\n" +
+	"\x06volume\x18\x02 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
+	"\a_volume\"!\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"f\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
@@ -12814,20 +12913,28 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x13CreateVolumeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12\x10\n" +
-	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"A\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"`\n" +
 	"\x11CreateVolumeReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"U\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\x1d\n" +
+	"\n" +
+	"no_backups\x18\x03 \x01(\bR\tnoBackups\"U\n" +
 	"\x10SetVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12)\n" +
 	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\"\x10\n" +
 	"\x0eSetVolumeReply\".\n" +
 	"\x14DestroyVolumeRequest\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\"J\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"\x9c\x01\n" +
 	"\x15DestroyVolumeProgress\x12\x1d\n" +
 	"\n" +
 	"files_left\x18\x01 \x01(\x03R\tfilesLeft\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"%\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\x12/\n" +
+	"\amembers\x18\x03 \x03(\v2\x15.lcfs.v1.VolumeMemberR\amembers\x12\x1f\n" +
+	"\verase_after\x18\x04 \x01(\x03R\n" +
+	"eraseAfter\"8\n" +
+	"\fVolumeMember\x12\x14\n" +
+	"\x05label\x18\x01 \x01(\tR\x05label\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\"%\n" +
 	"\x13RevokeTokensRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"-\n" +
 	"\x11RevokeTokensReply\x12\x18\n" +
@@ -13034,7 +13141,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 176)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 177)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -13170,49 +13277,50 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*SetVolumeReply)(nil),           // 131: lcfs.v1.SetVolumeReply
 	(*DestroyVolumeRequest)(nil),     // 132: lcfs.v1.DestroyVolumeRequest
 	(*DestroyVolumeProgress)(nil),    // 133: lcfs.v1.DestroyVolumeProgress
-	(*RevokeTokensRequest)(nil),      // 134: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 135: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 136: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 137: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 138: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 139: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 140: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 141: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 142: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 143: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 144: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 145: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 146: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 147: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 148: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 149: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 150: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 151: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 152: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 153: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 154: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 155: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 156: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 157: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 158: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 159: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 160: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 161: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 162: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 163: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 164: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 165: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 166: lcfs.v1.Tally
-	(*Operations)(nil),               // 167: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 168: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 169: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 170: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 171: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 172: lcfs.v1.DashboardReply
-	nil,                              // 173: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 174: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 175: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 176: lcfs.v1.SetReply.ValuesEntry
+	(*VolumeMember)(nil),             // 134: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 135: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 136: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 137: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 138: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 139: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 140: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 141: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 142: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 143: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 144: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 145: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 146: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 147: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 148: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 149: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 150: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 151: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 152: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 153: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 154: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 155: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 156: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 157: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 158: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 159: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 160: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 161: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 162: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 163: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 164: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 165: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 166: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 167: lcfs.v1.Tally
+	(*Operations)(nil),               // 168: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 169: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 170: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 171: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 172: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 173: lcfs.v1.DashboardReply
+	nil,                              // 174: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 175: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 176: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 177: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -13263,7 +13371,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	73,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	67,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	166, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	167, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -13328,9 +13436,9 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	26,  // 110: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 111: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	61,  // 112: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	173, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	174, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	63,  // 114: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	174, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	175, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	106, // 116: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	24,  // 117: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 118: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
@@ -13338,107 +13446,108 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	66,  // 120: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
 	35,  // 121: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
 	35,  // 122: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	138, // 123: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	141, // 124: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	141, // 125: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	175, // 126: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	176, // 127: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	160, // 128: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 129: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 130: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	167, // 131: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	170, // 132: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 133: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 134: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 135: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 136: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 137: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	124, // 138: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	126, // 139: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	134, // 140: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	134, // 141: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	136, // 142: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	128, // 143: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	130, // 144: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	132, // 145: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	139, // 146: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	139, // 147: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	139, // 148: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	142, // 149: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	112, // 150: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	114, // 151: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	116, // 152: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	118, // 153: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	120, // 154: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	122, // 155: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	144, // 156: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	146, // 157: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	148, // 158: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	150, // 159: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	152, // 160: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	154, // 161: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	164, // 162: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	158, // 163: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	161, // 164: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	161, // 165: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	156, // 166: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 167: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 168: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 169: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 170: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	171, // 171: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 172: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	108, // 173: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	110, // 174: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	168, // 175: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 176: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 177: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 178: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 179: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 180: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	125, // 181: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	127, // 182: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	135, // 183: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	135, // 184: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	137, // 185: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	129, // 186: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	131, // 187: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	133, // 188: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	140, // 189: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	140, // 190: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	140, // 191: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	143, // 192: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	113, // 193: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	115, // 194: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	117, // 195: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	119, // 196: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	121, // 197: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	123, // 198: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	145, // 199: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	147, // 200: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	149, // 201: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	151, // 202: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	153, // 203: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	155, // 204: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	165, // 205: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	159, // 206: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	162, // 207: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	163, // 208: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	157, // 209: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 210: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 211: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 212: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 213: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	172, // 214: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	107, // 215: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	109, // 216: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	111, // 217: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	169, // 218: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	176, // [176:219] is the sub-list for method output_type
-	133, // [133:176] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	134, // 123: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	139, // 124: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	142, // 125: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	142, // 126: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	176, // 127: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	177, // 128: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	161, // 129: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 130: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 131: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	168, // 132: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	171, // 133: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 134: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 135: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 136: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 137: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	77,  // 138: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	124, // 139: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	126, // 140: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	135, // 141: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	135, // 142: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	137, // 143: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	128, // 144: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	130, // 145: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	132, // 146: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	140, // 147: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	140, // 148: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	140, // 149: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	143, // 150: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	112, // 151: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	114, // 152: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	116, // 153: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	118, // 154: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	120, // 155: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	122, // 156: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	145, // 157: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	147, // 158: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	149, // 159: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	151, // 160: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	153, // 161: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	155, // 162: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	165, // 163: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	159, // 164: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	162, // 165: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	162, // 166: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	157, // 167: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	97,  // 168: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	99,  // 169: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	101, // 170: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	103, // 171: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	172, // 172: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	105, // 173: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	108, // 174: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	110, // 175: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	169, // 176: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 177: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 178: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 179: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 180: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	87,  // 181: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	125, // 182: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	127, // 183: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	136, // 184: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	136, // 185: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	138, // 186: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	129, // 187: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	131, // 188: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	133, // 189: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	141, // 190: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	141, // 191: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	141, // 192: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	144, // 193: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	113, // 194: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	115, // 195: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	117, // 196: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	119, // 197: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	121, // 198: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	123, // 199: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	146, // 200: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	148, // 201: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	150, // 202: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	152, // 203: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	154, // 204: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	156, // 205: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	166, // 206: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	160, // 207: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	163, // 208: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	164, // 209: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	158, // 210: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	98,  // 211: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	100, // 212: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	102, // 213: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	104, // 214: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	173, // 215: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	107, // 216: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	109, // 217: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	111, // 218: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	170, // 219: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	177, // [177:220] is the sub-list for method output_type
+	134, // [134:177] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -13529,13 +13638,14 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
+	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   176,
+			NumMessages:   177,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

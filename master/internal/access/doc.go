@@ -48,6 +48,12 @@
 //   - A master makes up an answer, or changes one. The proof is wrong.
 //   - Another client floods the leader with answers. Without the token they reach no mailbox.
 //
+// # Further volumes
+//
+// A token names one volume, and the name of each client that it admits has that volume's number.
+// All later checks take the volume from the name in the certificate, never from a request. A token
+// gives no name of another volume, not even from a seat or an expired certificate (volumes.go).
+//
 // # Goroutines and locks
 //
 // Precheck and CreateToken start goroutines, and wait for them; package master runs Gate.Watch and

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -41,8 +42,8 @@ type Issuer struct {
 	invitations mailboxes
 }
 
-// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;
-// Limit if a token of lcfs.RoleMachine admits no further master.
+// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist,
+// VersionMismatch; Limit if a token of lcfs.RoleMachine admits no further master.
 func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	const op = "enrol"
 	role := lcfs.Role(r.Role)
@@ -53,7 +54,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	defer i.enrolling.Unlock()
 	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
 	if err == nil {
-		err = t.checkRole(role)
+		err = cmp.Or(t.checkRole(role), i.RefuseOlderMaster(r))
 	}
 	if err != nil {
 		return nil, err
@@ -61,10 +62,6 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	id, err := i.chooseName(t, r)
 	if err != nil {
 		return nil, err
-	}
-	if lcfs.VolumeOfClient(id) != t.Volume {
-		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for another volume than %s has joined", id).
-			WithRemedy("get a token for that volume")
 	}
 	ca := i.Term.Secrets().CA
 	certificate, err := ca.Issue(r.Csr, role, id, time.Now())
@@ -138,7 +135,7 @@ func (i *Issuer) chooseName(t *admission, r *wire.EnrolRequest) (string, error) 
 			err = lcfs.Errorf(op, lcfs.Unauthenticated, "%s is a %s", id, was)
 		}
 		if err == nil {
-			err = i.Gate.CheckMember(role, id)
+			err = cmp.Or(t.checkVolumeOf(id), i.Gate.CheckMember(role, id))
 		}
 		return id, err
 	case t.seat.Names[role] != "":

@@ -56,7 +56,8 @@ func NewGate(self *local.Master, leads func() bool) *Gate {
 	return &Gate{self: self, leads: leads, all: map[*connection]struct{}{}, shown: map[string]*memberCerts{}}
 }
 
-// CheckMember refuses the holder of a certificate if it has left the cluster. Kind Unauthenticated.
+// CheckMember refuses the holder of a certificate if it has left the cluster, or if its volume is
+// gone. Kind Unauthenticated; Unavailable if only the leader can tell.
 //
 // A name without a row passes, and the service decides what it may do. After a restore, a server
 // may have joined later than the backup; and a new master knows no server yet.
@@ -67,7 +68,7 @@ func (g *Gate) CheckMember(role lcfs.Role, id string) error {
 		if known && s.State == state.ServerLeft {
 			return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine was taken out of the volume (%s)", id)
 		}
-		return nil
+		return g.checkVolume(id)
 	}
 	if known && (s.State == state.ServerLeft || s.Role != role) { // older releases reused names across roles
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "%s has left the cluster for good", id).

@@ -72,6 +72,9 @@ func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.
 	}
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
+	if !hasVolume(i.Self, volume) { // no option may follow DestroyVolume
+		return nil, lcfs.Errorf(op, lcfs.NotFound, "the volume is destroyed")
+	}
 	if shared {
 		err := i.forgetUsesOfExpiredTokens()
 		if err == nil {
@@ -144,6 +147,10 @@ func (i *Issuer) RevokeSharedTokens(volume lcfs.VolumeNumber) error {
 func (i *Issuer) expireTokens(matches func(*state.View, state.Token) bool) (int, error) {
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
+	return i.expireTokensLocked(matches)
+}
+
+func (i *Issuer) expireTokensLocked(matches func(*state.View, state.Token) bool) (int, error) {
 	var tokens map[string]state.Token
 	i.Term.View(func(v *state.View) {
 		tokens = liveTokens(v)
@@ -187,12 +194,6 @@ func (i *Issuer) forgetUsesOfExpiredTokens() error {
 		}
 	}
 	return nil
-}
-
-// nameVolume returns the name of a volume. The first one has none.
-func nameVolume(v *state.View, n lcfs.VolumeNumber) string {
-	row, _ := v.Volume(n)
-	return row.Name
 }
 
 func hexHash(hash [32]byte) string { return hex.EncodeToString(hash[:]) }
@@ -281,7 +282,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		}
 		maps.DeleteFunc(a.seat.Names, func(_ lcfs.Role, name string) bool {
 			row, _ := v.Server(lcfs.ServerID(name))
-			return row.State == state.ServerLeft || lcfs.VolumeOfClient(name) != a.Volume // the machine needs a new name
+			return row.State == state.ServerLeft // the machine needs a new name
 		})
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleMaster && s.State != state.ServerLeft {
@@ -296,6 +297,11 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token has expired")
 	case a.isShared() && others >= a.uses:
 		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is used up (--uses %d)", a.uses)
+	}
+	for _, name := range a.seat.Names {
+		if err := a.checkVolumeOf(name); err != nil {
+			return nil, err
+		}
 	}
 	return a, nil
 }

@@ -35,6 +35,23 @@ var openToMembers = map[string]bool{
 	wire.Admin_AnswerInvitation_FullMethodName: true,
 }
 
+// openToFurtherVolumes lists the calls that the clients of further volumes may make. Each takes the
+// volume from the caller's name before any forwarding, since the leader trusts other masters.
+var openToFurtherVolumes = map[string]bool{
+	wire.Admin_Status_FullMethodName:           true,
+	wire.Admin_OpenInvitation_FullMethodName:   true,
+	wire.Admin_AwaitGuest_FullMethodName:       true,
+	wire.Admin_CloseInvitation_FullMethodName:  true,
+	wire.Admin_AnswerInvitation_FullMethodName: true,
+}
+
+// findCallersVolume returns the only volume that the caller may see. confined is false for the
+// operator and for other masters.
+func (s *Service) findCallersVolume(ctx context.Context) (n lcfs.VolumeNumber, confined bool) {
+	role, id, _ := wire.Peer(ctx) // checkRight refuses callers without a certificate
+	return lcfs.VolumeOfClient(id), !s.Local && role != lcfs.RoleMaster
+}
+
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin
 // service. It passes the calls of other services. Every server but the control socket's needs it.
 func (s *Service) InterceptCall(ctx context.Context, q any, info *grpc.UnaryServerInfo,
@@ -62,6 +79,10 @@ func (s *Service) checkRight(ctx context.Context, method string) error {
 	switch {
 	case err != nil:
 	case role == lcfs.RoleMaster:
+	case lcfs.VolumeOfClient(id) != lcfs.FirstVolume && !openToFurtherVolumes[method]:
+		err = lcfs.Errorf("administrate", lcfs.AccessDenied,
+			"this concerns the whole cluster, and this machine is a member of one volume").
+			WithRemedy("ask the cluster's operator")
 	case !openToMembers[method]:
 		err = lcfs.Errorf("administrate", lcfs.AccessDenied,
 			"%s %s may not do that: use the control socket of a master", role, id)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/chunkservers"
+	"lcfs/master/internal/events"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/mounts"
 	"lcfs/master/internal/replicas"
@@ -56,9 +58,15 @@ type Leader struct {
 }
 
 // Status answers with the JSON of a status.Cluster. Without a leader, this master reports its own
-// view to the control socket, and to callers that ask for that.
+// view to the control socket, and to callers that ask for that. A member sees only its own volume.
 func (s *Service) Status(ctx context.Context, r *wire.StatusRequest) (*wire.StatusReply, error) {
+	if n, confined := s.findCallersVolume(ctx); confined {
+		r.Volume = (*uint32)(&n)
+	}
 	encode := func(c *status.Cluster) (*wire.StatusReply, error) {
+		if r.Volume != nil {
+			c = report.Confine(s.Self, c, lcfs.VolumeNumber(*r.Volume))
+		}
 		b, err := json.Marshal(c)
 		return &wire.StatusReply{Json: b}, err
 	}
@@ -73,15 +81,18 @@ func (s *Service) Status(ctx context.Context, r *wire.StatusRequest) (*wire.Stat
 }
 
 // Events returns a page of events. Every master has them in its state, so the call needs no leader.
-func (s *Service) Events(_ context.Context, r *wire.EventsRequest) (*wire.EventsReply, error) {
+// Only the operator gets the events of further volumes.
+func (s *Service) Events(ctx context.Context, r *wire.EventsRequest) (*wire.EventsReply, error) {
 	reply := &wire.EventsReply{}
+	_, confined := s.findCallersVolume(ctx)
+	hides := func(e state.Event) bool { return confined && events.IsAboutFurtherVolume(&e) }
 	s.Self.State.View(func(v *state.View) {
 		newest := v.LastEvent()
 		if r.Last > 0 {
-			r.After = max(r.After, newest-min(newest, uint64(r.Last)))
+			r.After = max(r.After, findLastEvents(v, uint64(r.Last), hides))
 		}
 		for _, e := range v.Events(r.After, term.PageSize) {
-			if reply.Next = e.Number; e.At >= r.Since {
+			if reply.Next = e.Number; e.At >= r.Since && !hides(e) {
 				reply.Events = append(reply.Events, &wire.Event{Number: e.Number, At: e.At, Kind: e.Kind,
 					Server: string(e.Server), Object: e.Object, Text: e.Text})
 			}
@@ -91,6 +102,20 @@ func (s *Service) Events(_ context.Context, r *wire.EventsRequest) (*wire.Events
 		}
 	})
 	return reply, nil
+}
+
+// findLastEvents returns the number behind which the last n events lie that are not hidden.
+func findLastEvents(v *state.View, n uint64, hides func(state.Event) bool) (after uint64) {
+	for after = v.LastEvent(); n > 0 && after > 0; {
+		step := min(n, after, term.PageSize)
+		after -= step
+		page := v.Events(after, int(step))
+		if len(page) == 0 || page[0].Number > after+1 { // the older ones are gone
+			break
+		}
+		n -= uint64(len(slices.DeleteFunc(page, hides)))
+	}
+	return after
 }
 
 // Understands tells another master this master's version and condition.

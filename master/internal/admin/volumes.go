@@ -5,8 +5,11 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"lcfs/master/internal/projects"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -28,8 +31,9 @@ func (s *Service) CreateVolume(ctx context.Context, r *wire.CreateVolumeRequest)
 		if err != nil {
 			return nil, err
 		}
-		token, err := l.Issuer.CreateToken(n, lcfs.RoleClient, ttl, 1)
-		return &wire.CreateVolumeReply{Number: uint32(n), Token: token}, err
+		reply := &wire.CreateVolumeReply{Number: uint32(n), NoBackups: !l.Reporter.CanBackUp()}
+		reply.Token, err = l.Issuer.CreateToken(n, lcfs.RoleClient, ttl, 1)
+		return reply, err
 	})
 }
 
@@ -58,6 +62,94 @@ func (l *Leader) createVolume(r *wire.CreateVolumeRequest) (lcfs.VolumeNumber, e
 			return 0, err
 		}
 	}
+}
+
+// SetVolume changes the quota or the rules of a further volume.
+func (s *Service) SetVolume(ctx context.Context, r *wire.SetVolumeRequest) (*wire.SetVolumeReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.SetVolume, r, func(l *Leader) (*wire.SetVolumeReply, error) {
+		return &wire.SetVolumeReply{}, l.setVolume(ctx, lcfs.VolumeNumber(r.Number), r.Rules)
+	})
+}
+
+func (l *Leader) setVolume(ctx context.Context, n lcfs.VolumeNumber, rules *wire.SetProject) error {
+	change, err := projects.DecodeChange(rules)
+	if err != nil {
+		return err
+	}
+	own, exists := l.readOwnProject(n)
+	if !exists { // the cluster may not even know the command
+		return lcfs.Errorf("change the volume", lcfs.NotFound, "the volume is destroyed")
+	}
+	_, err = l.Term.Propose(&state.SetVolume{Number: n, Parts: change.Parts, Quota: change.Quota, Rules: change.Rules})
+	if err != nil {
+		return err
+	}
+	l.Term.Wake()
+	if all := l.Mounts.Of(n); all != nil {
+		all.EnforceQuota(ctx, own.ID)
+	}
+	return nil
+}
+
+// readOwnProject returns the project with the use of a further volume, and reports whether the
+// state has any row of that volume.
+func (l *Leader) readOwnProject(n lcfs.VolumeNumber) (p state.Project, exists bool) {
+	l.Term.View(func(v *state.View) {
+		var row state.Volume
+		row, exists = v.Volume(n)
+		p, _ = v.Project(row.Project)
+	})
+	return p, exists
+}
+
+// DestroyVolume destroys a further volume, and reports the progress until its rows are gone. From
+// the first message on, the masters need no caller to finish. A volume that is gone is no error.
+func (s *Service) DestroyVolume(r *wire.DestroyVolumeRequest,
+	stream grpc.ServerStreamingServer[wire.DestroyVolumeProgress]) error {
+	_, err := relayAcrossTerms(s, wire.AdminClient.DestroyVolume, r, stream,
+		func(l *Leader, send func(*wire.DestroyVolumeProgress) error) error {
+			return l.destroyVolume(lcfs.VolumeNumber(r.Number), send)
+		})
+	return err
+}
+
+func (l *Leader) destroyVolume(n lcfs.VolumeNumber, send func(*wire.DestroyVolumeProgress) error) error {
+	const op = "destroy the volume"
+	if n == lcfs.FirstVolume {
+		return lcfs.Errorf(op, lcfs.Invalid, "the first volume stays as long as its cluster")
+	}
+	first := &wire.DestroyVolumeProgress{EraseAfter: l.Term.Cluster().Settings.EraseAfter}
+	if own, exists := l.readOwnProject(n); exists {
+		l.Term.View(func(v *state.View) { first.Members = listMembers(v.In(n)) })
+		if err := l.Issuer.DestroyVolume(n); err != nil {
+			return err
+		}
+		l.Term.Log.Warn("volume destroyed", "name", own.Label)
+		l.Term.Wake()
+	}
+	for p := first; ; p = new(wire.DestroyVolumeProgress) {
+		own, exists := l.readOwnProject(n)
+		p.FilesLeft, p.Done = own.Used.Files, !exists
+		if err := send(p); err != nil || p.Done {
+			return err
+		}
+		if !l.Term.Sleep(volumePollEvery) {
+			return lcfs.Errorf(op, lcfs.Unavailable, "%s leads no longer", l.Term.ID)
+		}
+	}
+}
+
+func listMembers(v *state.View) (all []*wire.VolumeMember) {
+	row, _ := v.Keyring()
+	ring, err := keys.ParseKeyring(row.Data)
+	if err != nil {
+		return nil // the volume was never mounted
+	}
+	for _, s := range ring.Slots() {
+		last, _ := v.LastMount(s.Member())
+		all = append(all, &wire.VolumeMember{Label: state.CleanText(s.Label), Host: last.Host})
+	}
+	return all
 }
 
 // findVolume returns the number of the volume with a name, or that of the first for "". Kind

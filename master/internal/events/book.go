@@ -44,9 +44,10 @@ func levelOf(value string) string {
 }
 
 // shared has the topics that all machines with mounts, or all projects, share. The topic of one
-// machine has the machine's name appended, and that of one project its id.
+// machine has the machine's name appended, and that of one project its id. Further volumes are
+// like projects.
 var shared = map[string]bool{"mount ": true, "takeover ": true, "undone ": true, "stores ": true,
-	"project ": true, "quota ": true}
+	"project ": true, "quota ": true, "volume ": true, "inside ": true}
 
 // topicOf returns the name under which the rate limit counts an event.
 func topicOf(e *state.Event) string {

@@ -25,7 +25,8 @@
 // and one server, or one machine with mounts, have a limit (book.go): ten at once, then one every
 // twenty minutes. The recorder merges the excess into the last event: "… is back (the last of 12
 // such events within 20 minutes)". The mounts of all machines share a second limit: a hundred at
-// once, then one every ten minutes. Projects have the same two limits.
+// once, then one every ten minutes. Projects have the same two limits, and so have further
+// volumes (volumes.go).
 //
 // # Low priority
 //

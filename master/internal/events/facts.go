@@ -28,6 +28,8 @@ type ClusterView struct {
 	MountsListed time.Time     // when Mounts was filled
 	sameMounts   bool          // the previous round has handled this list of mounts
 
+	MountEventsOf map[lcfs.VolumeNumber]status.MountEvents // of further volumes
+
 	Named       []Snapshot // the snapshots that stay until an operator deletes them
 	Yielded     time.Time  // when this leader last deleted a snapshot early; zero: never
 	Settings    map[string]string
@@ -56,7 +58,8 @@ type facts struct {
 // collectFacts returns the present value of every subject, each with the event for a change to that
 // value.
 func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fact {
-	f := &facts{ClusterView: s, known: known, now: now, disks: map[string][]string{}}
+	viewOf := s.splitByVolume()
+	f := &facts{ClusterView: viewOf(&status.Volume{}), known: known, now: now, disks: map[string][]string{}}
 	for _, subject := range f.recordedSubjects("disk") {
 		server, _, _ := strings.Cut(strings.TrimPrefix(subject, "disk "), " ")
 		f.disks[server] = append(f.disks[server], subject)
@@ -72,7 +75,22 @@ func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fac
 	for _, id := range s.LeftMasters {
 		f.addServerState(id, status.Left, "", 0)
 	}
-	for _, id := range s.ShutOut {
+	f.addClients()
+	f.addSnapshots()
+	f.addProjects()
+	f.addVolumes(viewOf)
+	f.addSettings()
+	f.addMissingReplicas()
+	f.addRebalancing()
+	f.addCoding()
+	f.addOffsite()
+	f.addHealth()
+	return f.list
+}
+
+// addClients adds the facts about a volume's machines and mounts.
+func (f *facts) addClients() {
+	for _, id := range f.ShutOut {
 		f.list = append(f.list, fact{subject: "server " + string(id), value: status.Left, membership: true,
 			event: newEvent("server-removed", id, "", "%s has been shut out", id)})
 	}
@@ -82,15 +100,6 @@ func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fac
 	}
 	f.addUndoneChanges()
 	f.addLostPages()
-	f.addSnapshots()
-	f.addProjects()
-	f.addSettings()
-	f.addMissingReplicas()
-	f.addRebalancing()
-	f.addCoding()
-	f.addOffsite()
-	f.addHealth()
-	return f.list
 }
 
 // recordedSubjects returns the recorded subjects of one kind, sorted.

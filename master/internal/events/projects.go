@@ -37,16 +37,12 @@ func (f *facts) addProjects() {
 		p := &f.Projects[i]
 		id := p.ID.String()
 		there[id] = true
-		f.addProject(p, id)
-		f.addProjectSnapshots(p, id)
-		f.addQuota(p, bytesSubject+id, p.Bytes, describeBytes)
-		f.addQuota(p, filesSubject+id, p.Files, describeFiles)
-		f.addQuota(p, metadataSubject+id, p.Metadata, describeBytes)
+		f.addRulesAndUse(p, id)
 	}
 	var gone []string
 	for subject := range f.known {
 		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject, metadataSubject, offSubject} {
-			if id, is := strings.CutPrefix(subject, kind); is && !there[id] {
+			if id, is := strings.CutPrefix(subject, kind); is && !there[id] && id != wholeVolume {
 				gone = append(gone, subject)
 			}
 		}
@@ -64,6 +60,23 @@ func (f *facts) addProjects() {
 	}
 }
 
+// addRulesAndUse adds all facts about one project.
+func (f *facts) addRulesAndUse(p *status.Project, id string) {
+	f.addProject(p, id)
+	f.addProjectSnapshots(p, id)
+	f.addQuota(p, bytesSubject+id, p.Bytes, describeBytes)
+	f.addQuota(p, filesSubject+id, p.Files, describeFiles)
+	f.addQuota(p, metadataSubject+id, p.Metadata, describeBytes)
+}
+
+// nameProject names a project in a sentence. A project without an id stands for a whole volume.
+func nameProject(p *status.Project) string {
+	if p.ID == 0 {
+		return "volume " + p.Label
+	}
+	return "project " + p.Name()
+}
+
 // addProject adds that a project exists, and its limits.
 func (f *facts) addProject(p *status.Project, id string) {
 	fact := fact{subject: projectSubject + id,
@@ -74,11 +87,11 @@ func (f *facts) addProject(p *status.Project, id string) {
 		return
 	case "":
 		fact.membership = true
-		fact.event = newEvent("project-created", "", id, "project %s was created, with %s", p.Name(), describeQuota(now))
+		fact.event = newEvent("project-created", "", id, "%s was created, with %s", nameProject(p), describeQuota(now))
 	default:
 		var before lcfs.Amount
 		_, _ = fmt.Sscan(levelOf(known), &before.Bytes, &before.Files) // on an error both stay 0
-		fact.event = newEvent("project-quota", "", id, "project %s has %s now, and had %s", p.Name(), describeQuota(now),
+		fact.event = newEvent("project-quota", "", id, "%s has %s now, and had %s", nameProject(p), describeQuota(now),
 			describeQuota(before))
 	}
 	f.list = append(f.list, fact)
@@ -87,12 +100,12 @@ func (f *facts) addProject(p *status.Project, id string) {
 // addProjectSnapshots adds whether snapshots leave a project out. An intruder would want that
 // unseen.
 func (f *facts) addProjectSnapshots(p *status.Project, id string) {
-	fact, text := fact{subject: offSubject + id}, "new snapshots include project %s again"
+	fact, text := fact{subject: offSubject + id}, "new snapshots include %s again"
 	if !p.Snapshots {
-		fact.value, text = "off", "new snapshots leave project %s out"
+		fact.value, text = "off", "new snapshots leave %s out"
 	}
 	if fact.value != f.known[fact.subject] {
-		fact.event = newEvent("project-snapshots", "", id, text, p.Name())
+		fact.event = newEvent("project-snapshots", "", id, text, nameProject(p))
 		f.list = append(f.list, fact)
 	}
 }
@@ -127,11 +140,11 @@ func (f *facts) addQuota(p *status.Project, subject string, q status.Quota, desc
 	switch {
 	case reached < before:
 		fact.after = stays
-		fact.event = newEvent("quota-eased", "", id, "project %s has more room again: it uses %s", p.Name(), use)
+		fact.event = newEvent("quota-eased", "", id, "%s has more room again: it uses %s", nameProject(p), use)
 	case reached == status.Full:
-		fact.event = newEvent(kind, "", id, "project %s is full: it uses %s", p.Name(), use)
+		fact.event = newEvent(kind, "", id, "%s is full: it uses %s", nameProject(p), use)
 	default:
-		fact.event = newEvent(kind, "", id, "project %s is %d %% full: it uses %s", p.Name(), int(percent), use)
+		fact.event = newEvent(kind, "", id, "%s is %d %% full: it uses %s", nameProject(p), int(percent), use)
 	}
 	f.list = append(f.list, fact)
 }

@@ -118,25 +118,10 @@ func (t *mountStream) checkProjectShare(seq uint64, creator [32]byte) (err error
 }
 
 func (t *mountStream) buildSetProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {
-	const op = "change the project"
-	switch err := t.checkMayManageProject(seq, &s.Project); {
-	case err != nil:
+	if err := t.checkMayManageProject(seq, &s.Project); err != nil {
 		return nil, err
-	case s.GetReplicas() > lcfs.MaxReplicas:
-		return nil, lcfs.Errorf(op, lcfs.Invalid, "%d replicas, of at most %d", s.GetReplicas(), lcfs.MaxReplicas)
-	case len(s.GetLabel()) > lcfs.MaxProjectLabel:
-		return nil, lcfs.Errorf(op, lcfs.Invalid, "the label has more than %d bytes", lcfs.MaxProjectLabel)
 	}
-	k := &state.SetProject{ID: lcfs.ProjectID(s.Project), Quota: lcfs.Amount{Bytes: s.GetBytes(), Files: s.GetFiles()},
-		Rules: state.Rules{Replicas: uint8(s.GetReplicas()), NoSnapshots: s.GetNoSnapshots()}, Label: s.GetLabel()}
-	for part, present := range map[state.ProjectParts]bool{state.PartBytes: s.Bytes != nil,
-		state.PartFiles: s.Files != nil, state.PartReplicas: s.Replicas != nil,
-		state.PartSnapshots: s.NoSnapshots != nil, state.PartLabel: s.Label != nil} {
-		if present {
-			k.Parts |= part
-		}
-	}
-	return k, nil
+	return projects.DecodeChange(s)
 }
 
 // claimsWriteLeaseInProject reports whether a hello claims a write lease inside a project. A mount

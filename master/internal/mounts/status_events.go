@@ -7,6 +7,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -15,14 +16,15 @@ const (
 	removedKey = "its key does not open the volume any more"
 )
 
-// MountEvents returns a copy of the events.
-func (vs *Volumes) MountEvents() status.MountEvents {
-	out := newMountEvents()
+// MountEvents returns a copy of the events of each volume that has some.
+func (vs *Volumes) MountEvents() map[lcfs.VolumeNumber]status.MountEvents {
+	out := map[lcfs.VolumeNumber]status.MountEvents{}
 	for _, all := range vs.list() {
 		all.mu.Lock()
-		maps.Copy(out.Ended, all.events.Ended)
-		maps.Copy(out.Undone, all.events.Undone)
-		maps.Copy(out.LostPages, all.events.LostPages)
+		if e := &all.events; len(e.Ended)+len(e.Undone)+len(e.LostPages) > 0 {
+			out[all.number] = status.MountEvents{Ended: maps.Clone(e.Ended), Undone: maps.Clone(e.Undone),
+				LostPages: maps.Clone(e.LostPages)}
+		}
 		all.mu.Unlock()
 	}
 	return out

@@ -29,8 +29,7 @@ func (t *mountStream) handleKeepAlive(id uint64, k *wire.KeepAlive) {
 		t.addTally(k.Tally.Sum())
 		k.Tally = nil // the rest of the message is stored below
 	}
-	t.all.cfg.Ports.ReportUnreached(t.sid, t.place, k.Unreached)
-	k.Unreached = nil
+	k.Unreached = t.reportUnreached(k.Unreached)
 	t.recordTakeover(k.Takeover, k.Now)
 	k.Takeover = nil
 	t.recordLosses(k)

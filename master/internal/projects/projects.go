@@ -20,14 +20,20 @@ func List(v *state.View, after lcfs.ProjectID) (page []status.Project, next lcfs
 		if p.Deleted || p.Top == 0 {
 			continue
 		}
-		rules := v.Rules(p.ID)
-		page = append(page, status.Project{ID: p.ID, Label: p.Label, Outer: v.RulingProject(p.Outer), Inode: p.Top,
-			Bytes:    status.Quota{Used: p.Used.Bytes, Limit: p.Quota.Bytes},
-			Files:    status.Quota{Used: p.Used.Files, Limit: p.Quota.Files},
-			Metadata: status.Quota{Used: p.Metadata, Limit: v.Allowance(&p)},
-			Replicas: int(rules.Replicas), Snapshots: !rules.NoSnapshots})
+		page = append(page, Describe(v, &p))
 	}
 	return page, next
+}
+
+// Describe returns the use, the quota and the rules of a project.
+func Describe(v *state.View, p *state.Project) status.Project {
+	rules := v.Rules(p.ID)
+	volume, _ := v.Volume(p.Volume)
+	return status.Project{ID: p.ID, Label: p.Label, Outer: v.RulingProject(p.Outer), Inode: p.Top,
+		Bytes:    status.Quota{Used: p.Used.Bytes, Limit: p.Quota.Bytes},
+		Files:    status.Quota{Used: p.Used.Files, Limit: p.Quota.Files},
+		Metadata: status.Quota{Used: p.Metadata, Limit: v.Allowance(p)},
+		Replicas: int(rules.Replicas), Snapshots: !rules.NoSnapshots, Volume: volume.Name}
 }
 
 // StatFS returns the figures for df in a project, given those of the volume. The free space is the

@@ -36,6 +36,7 @@ type clusterMetrics struct {
 
 	coding   codingMetrics
 	projects projectMetrics
+	volumes  volumeMetrics
 	backups  backupMetrics
 	offsite  offsiteMetrics
 	tally    *tally.Metrics
@@ -56,6 +57,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.describeReachability()
 	c.describeCoding()
 	c.describeProjects()
+	c.describeVolumes()
 	c.describeBackups()
 	c.describeOffsite()
 	c.closed = c.newGauge("lcfs_cluster_master_unreachable",
@@ -134,6 +136,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	c.collectChunks(ch, s)
 	c.coding.collect(ch, &s.Coding)
 	c.projects.collect(ch, s.Projects)
+	c.volumes.collect(ch, s)
 	c.backups.collect(ch, &s.Backups)
 	c.offsite.collect(ch, s.Offsite)
 	c.collectMounts(ch, s.Mounts)

@@ -14,6 +14,9 @@
 // (leaderless.go). So does a new leader for the chunkservers that have yet to report
 // (unreported.go). Every master serves its own metrics (metrics.go) and the dashboard (web.go).
 //
+// Findings about a further volume are notes, and never change the health (volumes_notes.go).
+// Confine cuts a status down to what the members of one volume may see (volumes.go).
+//
 // The package changes nothing in the cluster.
 //
 // # Goroutines and locks

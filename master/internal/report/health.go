@@ -133,14 +133,19 @@ func (d *diagnosis) countUnderReplicated() (last, few uint64) {
 // checkProjectReplicas reports chunks whose projects want more replicas than there are
 // chunkservers.
 func (d *diagnosis) checkProjectReplicas() []status.Reason {
-	groups, alive := d.Chunks.Groups, d.countLiveChunkservers()
-	if len(groups) == 0 || groups[len(groups)-1].Wanted <= max(alive, d.Chunks.Wanted) || alive == 0 {
-		return nil
+	alive := d.countLiveChunkservers()
+	for _, g := range slices.Backward(d.Chunks.Groups) {
+		if g.Wanted <= max(alive, d.Chunks.Wanted) || alive == 0 {
+			break
+		}
+		if who, command := d.findWisher(g.Wanted); who != "" {
+			return []status.Reason{newReason("", status.Degraded,
+				fmt.Sprintf("%s wants %d copies of its chunks, with %s to have them", who, g.Wanted,
+					units.Count(uint64(alive), "chunkserver")),
+				fmt.Sprintf("bring back or add chunkservers, or lower the number with '%s --replicas %d'", command, alive))}
+		}
 	}
-	return []status.Reason{newReason("", status.Degraded,
-		fmt.Sprintf("a project wants %d copies of its chunks, with %s to have them", groups[len(groups)-1].Wanted,
-			units.Count(uint64(alive), "chunkserver")),
-		fmt.Sprintf("bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas %d'", alive))}
+	return nil
 }
 
 // countLiveChunkservers counts the chunkservers that serve, or did when the last leader heard from

@@ -9,6 +9,7 @@ import (
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
 
@@ -56,8 +57,9 @@ func (o *Observer) View() *events.ClusterView {
 	s := r.statusWith(o.overdue, o.projects)
 	s.Mounts = o.mounts
 	authority := r.Term.Secrets().CA.Fingerprint()
-	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed,
-		MountEvents: r.Mounts.MountEvents(), Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
+	incidents := r.Mounts.MountEvents()
+	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed, MountEventsOf: incidents,
+		MountEvents: incidents[lcfs.FirstVolume], Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
 		Authority: hex.EncodeToString(authority[:]), Room: sumDiskSpace(s, r.Self.Private),
 		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
 	r.Term.View(func(v *state.View) {
@@ -90,7 +92,7 @@ func (o *Observer) listMounts() {
 	o.changes, o.listed = changes, time.Now()
 	o.mounts, o.overdue = o.r.listMounts(), nil
 	for _, m := range o.mounts {
-		if isRenewalOverdue(m.Certificate) {
+		if m.Volume == "" && isRenewalOverdue(m.Certificate) {
 			o.overdue = append(o.overdue, m)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 const (
 	shownMounts    = 100
 	shownProjects  = 50
+	shownVolumes   = 50
 	shownEvents    = 50
 	shownSnapshots = 20
 	shownKeys      = 100
@@ -37,6 +38,7 @@ type Page struct {
 	Machines  []pageMachine     `json:"machines"`
 	Mounts    int               `json:"mounts"`
 	Projects  int               `json:"projects"`
+	Volumes   int               `json:"volumes,omitempty"`
 	Events    []pageEvent       `json:"events"`    // the newest first
 	Snapshots []pageSnapshot    `json:"snapshots"` // the newest first
 	Schedule  [3]uint32         `json:"schedule"`  // the hourly, daily and weekly snapshots to keep
@@ -113,7 +115,7 @@ func (p *Page) markOldLeader(own string) {
 	s.PlanUpgrade(status.Installation{})
 }
 
-// cutLists keeps the mounts that are in trouble or busiest, and the fullest projects.
+// cutLists keeps the mounts that are in trouble or busiest, and the fullest projects and volumes.
 func (p *Page) cutLists() {
 	wait := func(m *status.Mount) int {
 		if m.State != "live" {
@@ -134,6 +136,10 @@ func (p *Page) cutLists() {
 	p.Mounts, p.Status.Mounts = len(mounts), mounts[:min(len(mounts), shownMounts)]
 	status.SortFullest(projects)
 	p.Projects, p.Status.Projects = len(projects), projects[:min(len(projects), shownProjects)]
+	volumes := p.Status.Volumes
+	status.SortFullestVolumes(volumes)
+	p.Volumes, p.Status.Volumes = len(volumes), volumes[:min(len(volumes), shownVolumes)]
+	p.Status.CutVolumeNotes()
 }
 
 func (p *Page) shortenVersions() {

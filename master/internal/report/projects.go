@@ -1,6 +1,8 @@
 package report
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
@@ -17,9 +19,25 @@ func (r *Reporter) listProjects() []status.Project {
 		var page []status.Project
 		r.Term.View(func(v *state.View) { page, next = projects.List(v, next) })
 		if all = append(all, page...); next == 0 {
-			return all
+			return dropVolumeProjects(all)
 		}
 	}
+}
+
+// dropVolumeProjects takes out the projects that are whole volumes.
+func dropVolumeProjects(all []status.Project) []status.Project {
+	isVolume := map[lcfs.ProjectID]bool{}
+	for _, p := range all {
+		if p.Volume != "" && p.Outer == 0 {
+			isVolume[p.ID] = true
+		}
+	}
+	for i := range all {
+		if isVolume[all[i].Outer] {
+			all[i].Outer = 0
+		}
+	}
+	return slices.DeleteFunc(all, func(p status.Project) bool { return isVolume[p.ID] })
 }
 
 // projectMetrics show the use and the quotas of projects.

@@ -87,16 +87,20 @@ func (r *Reporter) askMasters() {
 // Status returns the present condition of the cluster. It waits up to half a second for masters
 // that do not answer.
 func (r *Reporter) Status() *status.Cluster {
-	s := r.statusWith(r.listMounts(), r.listProjects())
+	all := r.listMounts()
+	mountsOf := status.GroupMounts(all)
+	s := r.statusWith(mountsOf[""], r.listProjects())
+	s.Mounts = all
+	r.completeVolumes(s, mountsOf)
 	s.PlanUpgrade(status.Installation{})
 	return s
 }
 
 // statusWith is Status with given lists of mounts and projects. Listing thousands of them is the
-// expensive part.
+// expensive part. The mounts count for the health, so they must be the first volume's.
 func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) *status.Cluster {
 	s := status.New()
-	s.Mounts, s.Projects = mounts, projects
+	s.Mounts, s.Projects, s.Volumes = mounts, projects, r.listVolumes()
 	var n state.Counters
 	var tally state.Tally
 	var rows []state.Server
@@ -120,6 +124,9 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	r.addRepair(s, backlog)
 	r.Self.NameServers(s, r.Term.Hosts())
 	s.Space = r.Replicas.Space()
+	for _, v := range s.Volumes {
+		n.Inodes -= min(n.Inodes, uint64(v.Files.Used))
+	}
 	s.KeyRenewal = r.Mounts.Of(lcfs.FirstVolume).KeyRenewal(n.Inodes)
 	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
 		s.Snapshots.Yielded = y.Count
@@ -141,7 +148,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 }
 
 func (r *Reporter) listMounts() []status.Mount {
-	all := r.Mounts.ListSessions()
+	all := r.nameVolumesOf(r.Mounts.ListSessions())
 	for i := range all {
 		all[i].Certificate = r.Certificate(lcfs.RoleClient, all[i].Client)
 	}

@@ -101,6 +101,9 @@ func (v *View) VolumeNamed(name string) (Volume, bool) {
 // HasVolume reports whether a volume exists and is not destroyed. The first one always does.
 func (v *View) HasVolume(n lcfs.VolumeNumber) bool { return v.r.hasVolume(n) }
 
+// HasHadVolumes reports whether a further volume exists or has existed.
+func (v *View) HasHadVolumes() bool { return v.r.m.totals.format >= volumeFormat }
+
 func (r *reader) volumes() []Volume { return readAllRows(r, tableKey(tVolume), parseRecord[Volume]) }
 
 func (r *reader) furtherVolume(n lcfs.VolumeNumber) (Volume, bool) {

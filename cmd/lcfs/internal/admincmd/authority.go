@@ -32,8 +32,8 @@ takes about three minutes, and files stay in use. Afterwards the cluster accepts
 authority, or with any other secret on a master's disk. First shut out the stolen machine with 'lcfs server remove'.
 
 The command begins only if all servers and mounts answer; --force goes on without the missing ones. A machine that has
-nothing mounted at the time has to join again with a new token. If the command is interrupted, run it again to resume.
-Run this on a master.`,
+nothing mounted at the time has to join again with a new token, for each of its volumes. If the command is
+interrupted, run it again to resume. Run this on a master.`,
 		Example: "  lcfs authority replace\n  lcfs authority replace --force --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what, again = "replace the authority",

@@ -37,7 +37,9 @@ directory; else this machine's master, or the cluster that this machine has join
 mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.
 
 Each server and mount is shown with its version. During an upgrade, the command lists the restarts that remain; they
-change neither the health nor the exit status.`,
+change neither the health nor the exit status.
+
+Only a master shows all volumes. A member of a further volume sees that volume, and the cluster's health as one word.`,
 		Example: "  lcfs status\n  lcfs status /mnt/data\n  lcfs status --master host-a:9400 --json",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && a.Mount != "" {
@@ -88,6 +90,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.SortServers() // an older master sorts them by their letters
 	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
 		func(c status.Chunkserver) bool { return c.State == status.Left })
+	s.CutVolumeNotes()
 	s.printHeadline(w)
 	s.printCopies(w)
 	s.printCoding(w)
@@ -95,20 +98,27 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printSnapshots(w)
 	s.printBackups(w, time.Now())
 	s.printOffsite(w, time.Now())
+	s.printVolumes(w)
 	s.printProjects(w)
-	if r := s.KeyRenewal; r != nil {
-		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories",
-			r.Looked, r.Inodes)
-		switch {
-		case r.Waits:
-			fmt.Fprint(w, "; this continues when the machine that made the volume mounts it")
-		case r.Looked >= r.Inodes && r.Behind > 0:
-			fmt.Fprintf(w, "; mounts that may still use the old key: %d", r.Behind)
-		}
-		fmt.Fprintln(w)
-	}
+	printKeyRenewal(w, s.KeyRenewal)
 	s.printUpgrade(w)
 	return s.printServersAndMounts(w)
+}
+
+// printKeyRenewal prints the progress of a renewal. r may be nil.
+func printKeyRenewal(w io.Writer, r *status.KeyRenewal) {
+	if r == nil {
+		return
+	}
+	fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories",
+		r.Looked, r.Inodes)
+	switch {
+	case r.Waits:
+		fmt.Fprint(w, "; this continues when the machine that made the volume mounts it")
+	case r.Looked >= r.Inodes && r.Behind > 0:
+		fmt.Fprintf(w, "; mounts that may still use the old key: %d", r.Behind)
+	}
+	fmt.Fprintln(w)
 }
 
 // printSpace prints how much programs can still write.
@@ -158,10 +168,13 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	return t.Flush()
 }
 
-// describeMount names a mount's leases, its pending changes, its last takeover, and whether
-// it needs an update.
+// describeMount names a mount's volume, its leases, its pending changes, its last takeover, and
+// whether it needs an update.
 func describeMount(s *status.Mount) string {
 	var parts []string
+	if s.Volume != "" {
+		parts = append(parts, "volume "+s.Volume)
+	}
 	if s.VolumeLease {
 		parts = append(parts, "works alone")
 	} else if s.Leases > 0 {

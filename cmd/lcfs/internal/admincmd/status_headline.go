@@ -31,6 +31,9 @@ func (s *statusReport) printHeadline(w io.Writer) {
 
 // describeUnknownChunks says why the replicas cannot be counted.
 func (s *statusReport) describeUnknownChunks() string {
+	if s.OnlyVolume != "" {
+		return "the cluster of volume " + cli.Escape(s.OnlyVolume) + "; its operator sees the details"
+	}
 	l := s.Leaderless
 	if l == nil {
 		return "the copies of chunks are not known until all chunkservers have reported"

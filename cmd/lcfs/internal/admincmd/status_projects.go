@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
 )
 
@@ -25,6 +26,9 @@ func (s *statusReport) printProjects(w io.Writer) {
 				of = "metadata"
 			} else if p.Files.Percent() > p.Bytes.Percent() {
 				of = "files"
+			}
+			if p.Volume != "" {
+				of += ", in volume " + cli.Escape(p.Volume)
 			}
 			named = append(named, fmt.Sprintf("%s (%.0f %% of its %s)", p.Name(), math.Floor(p.Percent()), of))
 		}

@@ -58,6 +58,13 @@ func listJoinedVolumes(cmd *cobra.Command, _ []string) []string {
 	return settings.ListVolumes(cmp.Or(dir, os.Getenv("LCFS_STATE_DIR"), settings.DefaultStateDir()))
 }
 
+func listClusterVolumes(cmd *cobra.Command, _ []string) (names []string) {
+	for _, v := range fetchCluster(cmd).Volumes {
+		names = append(names, v.Name)
+	}
+	return names
+}
+
 func listLabels(cmd *cobra.Command, _ []string) (labels []string) {
 	point, _ := cmd.Flags().GetString("mount")
 	p, q, err := (&target.Volume{Point: point, Name: settings.VolumeOf(cmd)}).FindProcess(cmd.Context())

@@ -24,7 +24,7 @@ import (
 )
 
 // onlyLook lists the commands that ask a master and change nothing.
-var onlyLook = []string{"lcfs status", "lcfs events", "lcfs dashboard", "lcfs snapshot list"}
+var onlyLook = []string{"lcfs status", "lcfs events", "lcfs dashboard", "lcfs snapshot list", "lcfs volume list"}
 
 // fitForCopies lists the commands that may ask the temporary cluster of a mounted offsite copy.
 var fitForCopies = []string{"lcfs events", "lcfs snapshot list", "lcfs snapshot diff", "lcfs restore-files"}

@@ -45,10 +45,12 @@ const takeover = t => el(t.recent_crashes > 0 ? "div.warn" : "div.soft", "proces
 const traffic = (perSecond, unit, total) =>
   el("td", el(perSecond > 0 ? "div" : "div.quiet", unit(perSecond)), total > 0 && el("div.soft", `${bytes(total)} `, el("span.word", "in all")));
 
+const volumeOf = part => part.volume && `volume ${part.volume}`;
+
 function mount(m) {
   const state = { live: "", late: "silent", lost: "not connected" }[m.state] ?? m.state, t = m.traffic;
   return el("tr",
-    el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, version(m))),
+    el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, volumeOf(m), version(m))),
       m.oldest_unsettled_s >= 1 && el("div.warn", `changes have waited for the masters for ${Math.floor(m.oldest_unsettled_s)} s`),
       m.takeover && takeover(m.takeover)),
     ...(t ? [traffic(t.read_bytes_per_second, byteRate, t.read_bytes), traffic(t.written_bytes_per_second, byteRate, t.written_bytes),
@@ -67,13 +69,24 @@ function quota({ used, limit }, unit) {
     el(`span.${tone || "soft"}`, used >= limit ? "full" : `${percent} %`)), bar(used, limit, tone || "info"));
 }
 
-// project makes a row. Metadata appears only when half of its limit is used.
+// use makes the cells of a project or a volume. Metadata appears only when half of its limit is used.
+const use = p => [
+  el("td", quota(p.bytes, bytes), 2 * p.metadata?.used >= p.metadata?.limit && el("div", el("div.soft", "metadata"), quota(p.metadata, bytes))),
+  el("td", quota(p.files, number))];
+
 function project(p, _, all) {
   const outer = p.outer && `in ${all.find(o => o.id === p.outer)?.label ?? p.outer}`, name = el("b", p.label ?? "Unnamed project");
   name.title = p.id;
-  return el("tr", el("td", name, el("div.soft", dotted(!p.label && p.id, outer, copies(p.replicas), !p.snapshots && "no snapshots"))),
-    el("td", quota(p.bytes, bytes), 2 * p.metadata?.used >= p.metadata?.limit && el("div", el("div.soft", "metadata"), quota(p.metadata, bytes))),
-    el("td", quota(p.files, number)));
+  return el("tr", el("td", name,
+    el("div.soft", dotted(!p.label && p.id, outer, volumeOf(p), copies(p.replicas), !p.snapshots && "no snapshots"))), ...use(p));
+}
+
+function volume(v, now) {
+  const some = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`, r = v.key_renewal;
+  const mounts = v.mounts > 0 ? some(v.mounts, "mount") : v.last_mount ? `last mounted ${age(v.last_mount, now)}` : "never mounted";
+  return el("tr", el("td", el("b", v.name), v.destroyed ? el("div.warn", "being destroyed") :
+    el("div.soft", dotted(some(v.members, "member"), mounts, copies(v.replicas), !v.snapshots && "no snapshots")),
+    r && el("div.soft", `new key: ${number(r.looked)} of ${some(r.inodes, "file")}`)), ...use(v));
 }
 
 const note = text => el("tr", Object.assign(el("td.soft", ...prose(text)), { colSpan: 3 }));
@@ -97,6 +110,10 @@ function showLists(now, led) {
   $("used-by").hidden = !led;
   show("mount-count", ...count(mounts, now.mounts, "lcfs status"));
   show("mounts", ...mounts.map(mount), mounts.length === 0 && note("The volume is not mounted."));
+  const volumes = now.status.volumes ?? [];
+  $("further").hidden = volumes.length === 0;
+  show("volume-count", ...count(volumes, now.volumes ?? 0, "lcfs volume list"));
+  show("volumes", ...volumes.map(v => volume(v, now.time)));
   $("quotas").hidden = projects.length === 0;
   show("project-count", ...count(projects, now.projects, "lcfs project list"));
   show("projects", ...projects.map(project), projects.some(p => !p.label) &&

@@ -1,0 +1,97 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
+)
+
+// Volume is a further volume. The first volume has no name, and is never listed.
+type Volume struct {
+	Name      string            `json:"name"`
+	Number    lcfs.VolumeNumber `json:"number"` // unlike the name, it is never used again
+	Created   time.Time         `json:"created"`
+	Destroyed bool              `json:"destroyed"` // the masters are deleting its rows
+
+	// These are as in Project.
+	Bytes     Quota `json:"bytes"`
+	Files     Quota `json:"files"`
+	Metadata  Quota `json:"metadata"`
+	Replicas  int   `json:"replicas"`
+	Snapshots bool  `json:"snapshots"`
+
+	Members    int         `json:"members"` // keys that open it; 0 until the first mount
+	Mounts     int         `json:"mounts"`
+	LastMount  time.Time   `json:"last_mount,omitzero"` // when the newest mount of any member began
+	KeyRenewal *KeyRenewal `json:"key_renewal,omitempty"`
+}
+
+// Percent returns the Percent of the fullest quota.
+func (v *Volume) Percent() float64 {
+	return max(v.Bytes.Percent(), v.Files.Percent(), v.Metadata.Percent())
+}
+
+// DescribeUse returns a text such as "1.0 GiB of 5.0 GiB, 12 files".
+func (v *Volume) DescribeUse() string {
+	bytes, files := Size(uint64(v.Bytes.Used)), units.Count(uint64(v.Files.Used), "file")
+	if v.Bytes.Limit > 0 {
+		bytes += " of " + Size(uint64(v.Bytes.Limit))
+	}
+	if v.Files.Limit > 0 {
+		files = fmt.Sprintf("%d of %s", v.Files.Used, units.Count(uint64(v.Files.Limit), "file"))
+	}
+	return bytes + ", " + files
+}
+
+// SortFullestVolumes is SortFullest for volumes.
+func SortFullestVolumes(all []Volume) {
+	slices.SortFunc(all, func(a, b Volume) int {
+		return cmp.Or(cmp.Compare(b.Percent(), a.Percent()), cmp.Compare(b.Bytes.Used, a.Bytes.Used),
+			cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// NoBackups is the finding for a cluster that has further volumes, but not yet its first one.
+var NoBackups = Reason{Health: Healthy,
+	What:   "no backup and no offsite copy can be made, as they are encrypted for the first volume, which has no key yet",
+	Remedy: "mount the cluster once without --volume, or run 'lcfs format'"}
+
+const maxVolumeNotes = 10
+
+// CutVolumeNotes keeps the first reasons about further volumes, and counts the rest in a last one.
+func (c *Cluster) CutVolumeNotes() {
+	notes := 0
+	c.Reasons = slices.DeleteFunc(c.Reasons, func(r Reason) bool {
+		if r.Volume == "" {
+			return false
+		}
+		notes++
+		return notes > maxVolumeNotes
+	})
+	if more := notes - maxVolumeNotes; more > 0 {
+		c.Reasons = append(c.Reasons, Reason{Health: Healthy, What: units.Count(more, "more note") + " about volumes",
+			Remedy: "'lcfs status --json' has all"})
+	}
+}
+
+// GroupMounts returns the mounts by the name of their volume.
+func GroupMounts(all []Mount) map[string][]Mount {
+	groups := map[string][]Mount{}
+	for _, m := range all {
+		groups[m.Volume] = append(groups[m.Volume], m)
+	}
+	return groups
+}
+
+// GroupProjects returns the projects by the name of their volume.
+func GroupProjects(all []Project) map[string][]Project {
+	groups := map[string][]Project{}
+	for _, p := range all {
+		groups[p.Volume] = append(groups[p.Volume], p)
+	}
+	return groups
+}

@@ -1,0 +1,70 @@
+package access
+
+import (
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// nameVolume returns the name of a volume. The first one has none.
+func nameVolume(v *state.View, n lcfs.VolumeNumber) string {
+	row, _ := v.Volume(n)
+	return row.Name
+}
+
+func hasVolume(self *local.Master, n lcfs.VolumeNumber) (yes bool) {
+	self.State.View(func(v *state.View) { yes = v.HasVolume(n) })
+	return yes
+}
+
+// checkVolumeOf refuses a name that a machine has from another volume than the token's.
+func (a *admission) checkVolumeOf(name string) error {
+	if lcfs.VolumeOfClient(name) == a.Volume {
+		return nil
+	}
+	return lcfs.Errorf("enrol", lcfs.Unauthenticated, "this machine has joined another volume than the token's, as %s",
+		name).WithRemedy("check --volume, or get a token for that volume")
+}
+
+// checkVolume refuses a client whose volume is gone. Only the leader's word is final, because
+// another master may have yet to hear of a new volume.
+func (g *Gate) checkVolume(client string) error {
+	const op = "identify peer"
+	switch n := lcfs.VolumeOfClient(client); {
+	case n == lcfs.FirstVolume || hasVolume(g.self, n):
+		return nil
+	case !g.leads():
+		return lcfs.Errorf(op, lcfs.Unavailable, "the volume is destroyed, or %s has yet to hear of it", g.self.ID)
+	}
+	return lcfs.Errorf(op, lcfs.Unauthenticated, "the volume is destroyed, or the masters have gone back to before it").
+		WithRemedy("ask the cluster's operator")
+}
+
+// RefuseOlderMaster refuses a master that could not read the state, as it knows only one volume.
+// Kind VersionMismatch.
+func (i *Issuer) RefuseOlderMaster(r *wire.EnrolRequest) (err error) {
+	i.Term.View(func(v *state.View) {
+		if lcfs.Role(r.Role) == lcfs.RoleMaster && !r.Volumes && v.HasHadVolumes() {
+			err = lcfs.Errorf("enrol", lcfs.VersionMismatch,
+				"the cluster uses several volumes, and the new master's lcfs is too old for that").
+				WithRemedy("upgrade lcfs there, then try again")
+		}
+	})
+	return err
+}
+
+// DestroyVolume marks a further volume as destroyed. The options of its tokens and seats go first,
+// so that a leader that dies in between leaves none behind.
+func (i *Issuer) DestroyVolume(n lcfs.VolumeNumber) error {
+	i.enrolling.Lock()
+	defer i.enrolling.Unlock()
+	_, err := i.expireTokensLocked(func(_ *state.View, t state.Token) bool { return t.Volume == n })
+	if err == nil {
+		err = i.forgetUsesOfExpiredTokens()
+	}
+	if err == nil {
+		_, err = i.Term.Propose(&state.DestroyVolume{Number: n})
+	}
+	return err
+}
