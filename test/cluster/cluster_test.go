@@ -46,6 +46,17 @@ func TestCluster(t *testing.T) {
 	expectManifest(t, want, filepath.Join(c.Mounts[0], "src", part))
 }
 
+// TestEleventhMaster: a cluster that replaces its masters reaches high numbers.
+func TestEleventhMaster(t *testing.T) {
+	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1})
+	for n := 2; n <= 10; n++ {
+		if err := os.WriteFile(fmt.Sprintf("%s/run/master-%d.left", c.Dir, n), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Up(t, "--masters", "11")
+}
+
 func expectManifest(t *testing.T, want map[string]string, dir string) {
 	t.Helper()
 	got, err := Manifest(dir)
