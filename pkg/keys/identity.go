@@ -156,10 +156,6 @@ func LoadIdentity(path string) (*Identity, error) {
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.IO, err)
 	}
-	if st.Mode().Perm()&0o077 != 0 {
-		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
-			WithRemedy("run 'chmod 600 %s'", path)
-	}
 	b, err := io.ReadAll(io.LimitReader(f, 64<<10))
 	if err != nil {
 		return nil, lcfs.E(op, ioKind(err), err)
@@ -167,6 +163,10 @@ func LoadIdentity(path string) (*Identity, error) {
 	id, err := parseIdentity(string(b))
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.Invalid, fmt.Errorf("%s: %w", path, err))
+	}
+	if st.Mode().Perm()&0o077 != 0 {
+		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
+			WithRemedy("run 'chmod 600 %s'", path)
 	}
 	return id, nil
 }

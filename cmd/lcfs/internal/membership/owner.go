@@ -3,13 +3,18 @@ package membership
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
+
+const remedyGiveKey = "give --key with the recovery copy, or the volume.key of the machine that made the volume"
 
 // loadOwnerKey reads a volume.key, or opens a recovery copy.
 func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
@@ -21,7 +26,16 @@ func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
 			return OpenRecovery(ctx, text)
 		}
 	}
-	return keys.LoadIdentity(path)
+	id, err := keys.LoadIdentity(path)
+	switch kind := lcfs.KindOf(err); {
+	case errors.Is(err, syscall.EISDIR):
+		err = lcfs.WithRemedy(fmt.Errorf("%s is a directory", path), remedyGiveKey)
+	case kind == lcfs.NotFound:
+		err = lcfs.WithRemedy(fmt.Errorf("there is no file %s", path), remedyGiveKey)
+	case kind == lcfs.Invalid:
+		err = lcfs.WithRemedy(fmt.Errorf("%s is no key: %s", path, cli.Reason(err)), remedyGiveKey)
+	}
+	return id, err
 }
 
 // LoadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
@@ -47,7 +61,7 @@ func LoadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Ident
 	if len(all) == 0 {
 		return nil, nil, &cli.Failure{What: "find the volume's key", Why: "there is no key in " + stateDir,
 			Status: cli.ExitFailure, Cause: lcfs.NotFound,
-			Remedy: "give --key with the recovery copy, or the volume.key of the machine that made the volume"}
+			Remedy: remedyGiveKey}
 	}
 	return all, seen, nil
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +33,28 @@ Delete that line once the chunkserver is alive. Then mount again, with --master 
 type restoreOptions struct {
 	master              master.Config
 	stateDir, key, from string
-	mastersOnly         bool
+	mastersOnly, asJSON bool
+}
+
+type restoreJSON struct {
+	MasterDir string    `json:"master_dir"`
+	Copy      uint64    `json:"copy,omitempty"`
+	Time      time.Time `json:"time,omitzero"`
+
+	// Only a new cluster has these.
+	Cluster     string `json:"cluster,omitempty"`
+	KeyDir      string `json:"key_dir,omitempty"`
+	MinReplicas int    `json:"min_replicas,omitempty"` // of the old cluster
+}
+
+// printResult prints the text. With --json the text goes to stderr, as it has the next steps.
+func (o *restoreOptions) printResult(cmd *cobra.Command, result restoreJSON, text string) error {
+	if o.asJSON {
+		cmd.PrintErr(text)
+		return cli.PrintJSON(cmd.OutOrStdout(), result)
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), text)
+	return err
 }
 
 func restoreCommand() *cobra.Command {
@@ -79,6 +101,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 		"the recovery copy or volume.key to use; empty: the keys in --state-dir")
 	f.StringVar(&o.from, "from", "", destination.FromUsage)
 	f.BoolVar(&o.mastersOnly, "masters-only", false, "use an offsite copy like a FILE, for chunkservers that have survived")
+	f.BoolVar(&o.asJSON, "json", false, "print JSON")
 	f.StringVar(&id, "id", "master-1", "name of the master")
 	f.StringVar(&c.Dir, "data-dir", settings.DefaultDataDir()+"/master", "empty directory for the master; the master's data-dir in the configuration file replaces the default")
 	return cmd
@@ -131,8 +154,7 @@ func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
 		cmd.PrintErrln(
 			"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, cli.QuoteForShell(c.Dir))
-	return err
+	return o.printResult(cmd, restoreJSON{MasterDir: c.Dir}, fmt.Sprintf(afterRestore, cli.QuoteForShell(c.Dir)))
 }
 
 // findSeenKeyring returns the last keyring that this machine saw in a cluster, or nil. The keyring

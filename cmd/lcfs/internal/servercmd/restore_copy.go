@@ -49,17 +49,16 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 	if o.master.Keyring, err = choice.FindNewestKeyring(seen); err != nil {
 		return err
 	}
-	var keyDir string
-	var minReplicas int
+	r := restoreJSON{MasterDir: o.master.Dir, Copy: choice.Copy.Number, Time: choice.Copy.Time}
 	err = choice.Restore(o.master, master.OffsiteCopy{SameCluster: o.mastersOnly,
 		Prepared: func(cid lcfs.ClusterID, least int) error {
-			keyDir, minReplicas = filepath.Join(o.stateDir, cid.String()), least
-			return cli.Fail("keep the key in "+o.stateDir, choice.Owner.Save(filepath.Join(keyDir, membership.KeyFile)),
+			r.Cluster, r.KeyDir, r.MinReplicas = cid.String(), filepath.Join(o.stateDir, cid.String()), least
+			return cli.Fail("keep the key in "+o.stateDir, choice.Owner.Save(filepath.Join(r.KeyDir, membership.KeyFile)),
 				"choose another --state-dir")
 		}})
 	if err != nil {
-		if keyDir != "" && !master.Exists(o.master.Dir) {
-			_ = os.RemoveAll(keyDir) // a leftover blocks nothing
+		if r.KeyDir != "" && !master.Exists(o.master.Dir) {
+			_ = os.RemoveAll(r.KeyDir) // a leftover blocks nothing
 		}
 		return cli.Fail(what, err, map[lcfs.Kind]string{lcfs.Exist: "choose an empty --data-dir",
 			lcfs.NoSpace: "make room, or choose another --data-dir"}[lcfs.KindOf(err)])
@@ -68,13 +67,13 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 		"If chunks are missing then, run: lcfs offsite fetch " + cli.QuoteForShell(arg) + "\n"
 	switch data := filepath.Dir(o.master.Dir); {
 	case !o.mastersOnly:
-		next = "The key is in " + keyDir + ". The files have no content yet.\n" + o.describeNextSteps(cmd, arg, minReplicas)
+		next = "The key is in " + r.KeyDir + ". The files have no content yet.\n" +
+			o.describeNextSteps(cmd, arg, r.MinReplicas)
 	case embedded.Exists(data):
 		next = fmt.Sprintf(afterLocalRestore, cli.QuoteForShell(data), cli.QuoteForShell(arg))
 	}
 	cmd.PrintErrln("A key that was removed after the newest copy may be back: check 'lcfs key list' once the volume is mounted.")
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Restored the metadata from %s.\n%s", choice, next)
-	return err
+	return o.printResult(cmd, r, fmt.Sprintf("Restored the metadata from %s.\n%s", choice, next))
 }
 
 // chooseDirs puts the master of a new cluster where 'lcfs mount' looks for it. It refuses a place
