@@ -33,7 +33,7 @@ type directory struct {
 
 // NewDirectory returns the Destination in a directory, which it never creates. limit may be nil.
 func NewDirectory(path string, limit *Limiter) Destination {
-	return &directory{path: path, limit: limit}
+	return watched{&directory{path: path, limit: limit}, path}
 }
 
 // openRoot opens the directory for one call, so that the next call notices its absence.
@@ -117,7 +117,7 @@ func (d *directory) Put(ctx context.Context, name string, body *io.SectionReader
 	if _, err = io.CopyBuffer(struct{ io.Writer }{f}, from, make([]byte, min(body.Size()+1, 512<<10))); err == nil {
 		err = f.Sync()
 	}
-	if err = cmp.Or(err, f.Close()); err == nil {
+	if err = cmp.Or(err, f.Close(), ctx.Err()); err == nil {
 		err = root.Rename(partial, name)
 	}
 	if err != nil {
@@ -232,7 +232,7 @@ func (d *directory) Delete(ctx context.Context, name string) error {
 		return err
 	}
 	defer root.Close()
-	if err = checkFolder(root, path.Dir(name)); err == nil {
+	if err = cmp.Or(checkFolder(root, path.Dir(name)), ctx.Err()); err == nil {
 		err = root.Remove(name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {

@@ -40,5 +40,6 @@
 //
 // If the destination is full, the run does step 6 first, and tries once more.
 //
-// Each function ends its goroutines before it returns. The package has no global state.
+// Each function ends its goroutines before it returns, except for those that hang in a system call
+// (watch.go). The package has no global state.
 package offsite

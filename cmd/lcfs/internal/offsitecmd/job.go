@@ -103,7 +103,8 @@ func (j *job) open(ctx context.Context, create bool) (offsite.Destination, error
 		return nil, err
 	}
 	if j.IsDirectory() {
-		if err := j.prepareDirectory(ctx, create); err != nil {
+		prepare := func(ctx context.Context) error { return j.prepareDirectory(ctx, create) }
+		if err := offsite.WatchDirectory(ctx, j.Address, prepare); err != nil {
 			return nil, err
 		}
 	}
