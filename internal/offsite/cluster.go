@@ -36,9 +36,9 @@ func FetchOwner(ctx context.Context, admin wire.AdminClient) (o Owner, err error
 	return o, wire.FromStatus(err)
 }
 
-// LockAndRun is Run for the cluster behind a control socket; it sets c.Cluster and c.Claim.Owner.
-// The lock lasts as long as a stream to that master, so it ends when this process dies. Kind Busy
-// if another run has the lock.
+// LockAndRun is Run for the cluster behind a control socket; it sets c.Cluster, c.Incarnation and
+// c.Claim.Owner. The lock lasts as long as a stream to that master, so it ends when this process
+// dies. Kind Busy if another run has the lock.
 func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Result, err error) {
 	if c.Claim.Owner, err = FetchOwner(ctx, admin); err != nil {
 		return Result{}, err
@@ -61,7 +61,7 @@ func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Res
 	}()
 	data := client.NewData(client.Config{CID: c.Claim.Cluster})
 	defer data.Close()
-	c.Cluster = &lockedCluster{admin, lock.Run, data}
+	c.Cluster, c.Incarnation = &lockedCluster{admin, lock.Run, data}, lock.Incarnation
 	result, err := Run(ctx, c)
 	cancel(nil)
 	<-ended

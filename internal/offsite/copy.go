@@ -33,7 +33,7 @@ const (
 	maxCopies   = 200_000       // with the deleted ones
 )
 
-var copyName = regexp.MustCompile(`^copies/(\d{6,18})-(\d{8}T\d{6}Z)-[0-9a-f]{32}$`)
+var copyName = regexp.MustCompile(`^copies/(\d{6,18})-(\d{8}T\d{6}Z)-[0-9a-f]{32}(?:-([0-9a-f]{16}))?$`)
 
 // Copy describes one copy.
 type Copy struct {
@@ -41,6 +41,7 @@ type Copy struct {
 	Number uint64 // rises with each copy of a destination; 0 for a foreign file
 	Time   time.Time
 	Owner
+	Incarnation   uint64    // changes whenever the masters go back to an earlier state; 0 before
 	LockedUntil   time.Time // for the file and all objects; zero without object lock
 	Objects       uint64
 	Bytes         uint64 // of the objects
@@ -93,14 +94,19 @@ func versionError(name string, version int) error {
 
 // nameFor returns the name of the copy's file, given the SHA-256 of that file.
 func (c *Copy) nameFor(sum []byte) string {
-	return fmt.Sprintf("%s%06d-%s-%x", copiesFolder, c.Number, c.Time.UTC().Format(timeInName), sum[:16])
+	name := fmt.Sprintf("%s%06d-%s-%x", copiesFolder, c.Number, c.Time.UTC().Format(timeInName), sum[:16])
+	if c.Incarnation != 0 {
+		name += fmt.Sprintf("-%016x", c.Incarnation)
+	}
+	return name
 }
 
 func copyOfFile(f File) *Copy {
 	c := &Copy{Name: f.Name, modified: f.Modified}
 	if m := copyName.FindStringSubmatch(f.Name); m != nil {
 		if at, err := time.Parse(timeInName, m[2]); err == nil {
-			c.Number, _ = strconv.ParseUint(m[1], 10, 64) // the pattern bounds it
+			c.Number, _ = strconv.ParseUint(m[1], 10, 64)      // the pattern bounds it
+			c.Incarnation, _ = strconv.ParseUint(m[3], 16, 64) // 0 if it is absent
 			c.Time = at.Local()
 			return c
 		}

@@ -49,6 +49,7 @@ type StatePart struct {
 type RunConfig struct {
 	Destination Destination
 	Cluster     Cluster
+	Incarnation uint64 // of the cluster; see Copy
 	Claim       Claim
 	Lock        time.Duration // for which object lock protects the copy, at least; 0 = no lock
 	CheckAll    bool          // read back all objects, and not only a sample
@@ -131,6 +132,14 @@ func (r *run) claimDestination(ctx context.Context) error {
 
 // confirmClaim returns an error if another run may be writing to the destination.
 func (r *run) confirmClaim(ctx context.Context) error {
+	if err := r.Cluster.ConfirmLock(ctx); err != nil {
+		return err
+	}
+	return r.confirmMarker(ctx)
+}
+
+// confirmMarker is the part of confirmClaim that notices other clusters.
+func (r *run) confirmMarker(ctx context.Context) error {
 	now, _, err := Claim{Owner: r.Claim.Owner}.check(ctx, r.Destination)
 	if err != nil {
 		return err
@@ -139,7 +148,7 @@ func (r *run) confirmClaim(ctx context.Context) error {
 		return lcfs.Errorf(opClaim, lcfs.Conflict, "another command has claimed the destination during this run").
 			WithRemedy("see that no cloned or restored master writes there, and run this again")
 	}
-	return r.Cluster.ConfirmLock(ctx)
+	return nil
 }
 
 func (r *run) loadPrevious(ctx context.Context) (err error) {
@@ -224,7 +233,7 @@ func (r *run) makeCopy(ctx context.Context) error {
 			break
 		}
 	}
-	c := Copy{Number: r.lastNumber() + 1, Time: s.time, Owner: r.Claim.Owner,
+	c := Copy{Number: r.lastNumber() + 1, Time: s.time, Owner: r.Claim.Owner, Incarnation: r.Incarnation,
 		MissingChunks: s.objects.countWhere(func(e entry) bool { return !r.isStored(e.Ref) })}
 	objects, err := s.objects.filter(func(e entry) bool { return r.isStored(e.Ref) })
 	defer objects.reset()

@@ -18,15 +18,17 @@ const (
 	deleteWithin = time.Minute
 )
 
-// findExpired returns the names of the copies that a rule no longer keeps. Only complete copies
-// can make a complete one expire. The copies of an earlier cluster stay: if this one was restored
-// from an old copy, only they have the later files.
-func findExpired(rule retention.Rule, own Owner, copies []Copy) map[string]bool {
-	copies = slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Err != nil || c.Owner != own })
+// findExpired returns the names of the copies that the rule no longer keeps. Only complete copies
+// can make a complete one expire. The copies of an earlier cluster or incarnation stay: after the
+// restore of an old state, only they have the later files.
+func (r *run) findExpired(copies []Copy) map[string]bool {
+	copies = slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool {
+		return c.Err != nil || c.Owner != r.Claim.Owner || c.Incarnation != r.Incarnation
+	})
 	timeOf := func(c Copy) time.Time { return c.Time.UTC() } // the same on each master
 	complete := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.MissingChunks > 0 })
-	expired := namesOf(retention.ListExpired(rule, complete, timeOf))
-	for _, c := range retention.ListExpired(rule, copies, timeOf) {
+	expired := namesOf(retention.ListExpired(r.keep, complete, timeOf))
+	for _, c := range retention.ListExpired(r.keep, copies, timeOf) {
 		if c.MissingChunks > 0 {
 			expired[c.Name] = true
 		}
@@ -83,7 +85,7 @@ func (r *run) deleteUnneeded(ctx context.Context, expected []Copy, needed *table
 		return lcfs.Errorf("expire copies", lcfs.Conflict, "the destination's list of copies has changed during the run").
 			WithRemedy("see 'lcfs offsite list'; this run has deleted nothing")
 	}
-	expired := findExpired(r.keep, r.Claim.Owner, copies)
+	expired := r.findExpired(copies)
 	for _, c := range copies {
 		if !expired[c.Name] {
 			if err := r.addRemainingCopy(ctx, c, needed); err != nil {
@@ -155,13 +157,23 @@ func (r *run) deleteBatch(ctx context.Context, names []string) error {
 	end := time.Now().Add(deleteWithin)
 	ctx, cancel := context.WithDeadlineCause(ctx, end, late)
 	defer cancel()
-	if err := r.confirmClaim(ctx); err != nil {
+	if err := r.Cluster.ConfirmLock(ctx); err != nil {
 		return err
 	}
-	return forEach(ctx, slices.Values(names), func(ctx context.Context, name string) error {
+	deleteFile := func(ctx context.Context, name string) error {
 		if time.Now().Unix() > end.Unix() { // timers stand still while the machine sleeps
 			return late
 		}
 		return r.Destination.Delete(ctx, name)
-	})
+	}
+	// A take-over waits for no lock, so only the requests under way may follow it.
+	for some := range slices.Chunk(names, requestsAtOnce) {
+		if err := r.confirmMarker(ctx); err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		if err := forEach(ctx, slices.Values(some), deleteFile); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -378,3 +378,33 @@ func TestTakeOverKeepsCopies(t *testing.T) {
 	}
 	w.wantCopies(1, 2, 4, 5)
 }
+
+func TestRestoredMastersKeepCopies(t *testing.T) {
+	w := newWorld(t)
+	for _, w.config.Incarnation = range []uint64{0, 0, 7, 7, 7, 8, 8, 8} {
+		w.replaceLastChunk()
+		w.run()
+	}
+	w.wantCopies(1, 2, 4, 5, 7, 8)
+}
+
+func TestTakeOverStopsDeletions(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	for i := range byte(3 * requestsAtOnce) {
+		garbage := Ref{lcfs.Hash{i}, 1}
+		w.bucket.store(garbage.name(), make([]byte, garbage.size()), time.Time{})
+	}
+	taken := strings.Replace(string(w.bucket.files[markerName].data), "cluster 01", "cluster 02", 1)
+	deleted := 0
+	w.bucket.before = func(op, _ string) error {
+		if op == "delete" {
+			deleted++
+			w.bucket.store(markerName, []byte(taken), time.Time{})
+		}
+		return nil
+	}
+	if w.wantRunError(lcfs.Conflict); deleted > requestsAtOnce {
+		t.Errorf("the old cluster has deleted %d objects", deleted)
+	}
+}

@@ -8947,9 +8947,11 @@ func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
+// OffsiteLock has the incarnation as in offsite.Copy. A new incarnation ends the lock.
 type OffsiteLock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
+	Incarnation   uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8987,6 +8989,13 @@ func (*OffsiteLock) Descriptor() ([]byte, []int) {
 func (x *OffsiteLock) GetRun() uint64 {
 	if x != nil {
 		return x.Run
+	}
+	return 0
+}
+
+func (x *OffsiteLock) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
 	}
 	return 0
 }
@@ -11392,15 +11401,16 @@ func (x *LostChunksReply) GetMending() bool {
 	return false
 }
 
-// LostChunk is a chunk that a file or a snapshot needs, and that live servers do not give.
+// LostChunk is a chunk that a file, a snapshot or a backup needs, and that live servers do not give.
 type LostChunk struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Length        uint32                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`
-	Root          []byte                 `protobuf:"bytes,3,opt,name=root,proto3" json:"root,omitempty"`
-	HasFiles      bool                   `protobuf:"varint,4,opt,name=has_files,json=hasFiles,proto3" json:"has_files,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Length         uint32                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`
+	Root           []byte                 `protobuf:"bytes,3,opt,name=root,proto3" json:"root,omitempty"`
+	HasFiles       bool                   `protobuf:"varint,4,opt,name=has_files,json=hasFiles,proto3" json:"has_files,omitempty"`
+	OnlyForBackups bool                   `protobuf:"varint,5,opt,name=only_for_backups,json=onlyForBackups,proto3" json:"only_for_backups,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LostChunk) Reset() {
@@ -11457,6 +11467,13 @@ func (x *LostChunk) GetRoot() []byte {
 func (x *LostChunk) GetHasFiles() bool {
 	if x != nil {
 		return x.HasFiles
+	}
+	return false
+}
+
+func (x *LostChunk) GetOnlyForBackups() bool {
+	if x != nil {
+		return x.OnlyForBackups
 	}
 	return false
 }
@@ -12864,9 +12881,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x14IdentifyClusterReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\"\x14\n" +
-	"\x12LockOffsiteRequest\"\x1f\n" +
+	"\x12LockOffsiteRequest\"A\n" +
 	"\vOffsiteLock\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\x04R\x03run\"$\n" +
+	"\x03run\x18\x01 \x01(\x04R\x03run\x12 \n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"$\n" +
 	"\x10ScanStateRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x04R\x03run\"\x85\x01\n" +
 	"\tStatePart\x12\x1f\n" +
@@ -13022,12 +13040,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0fLostChunksReply\x12*\n" +
 	"\x06chunks\x18\x01 \x03(\v2\x12.lcfs.v1.LostChunkR\x06chunks\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x18\n" +
-	"\amending\x18\x03 \x01(\bR\amending\"d\n" +
+	"\amending\x18\x03 \x01(\bR\amending\"\x8e\x01\n" +
 	"\tLostChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x12\n" +
 	"\x04root\x18\x03 \x01(\fR\x04root\x12\x1b\n" +
-	"\thas_files\x18\x04 \x01(\bR\bhasFiles\"D\n" +
+	"\thas_files\x18\x04 \x01(\bR\bhasFiles\x12(\n" +
+	"\x10only_for_backups\x18\x05 \x01(\bR\x0eonlyForBackups\"D\n" +
 	"\rRefillRequest\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x1d\n" +
 	"\n" +

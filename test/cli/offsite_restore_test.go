@@ -126,7 +126,12 @@ lcfs umount new
 : its chunkserver has survived
 rm -r .local/share/lcfs/master; lcfs restore ./usb --masters-only
 rm -r .local/share/lcfs/master; says 'lcfs mount --data-dir' lcfs restore ./usb --masters-only --data-dir .local/share/lcfs
-lcfs mount real; whole real; lcfs umount real`)
+lcfs mount real; whole real; lcfs offsite run ./usb; lcfs umount real
+
+: later copies outlast the restore of an earlier one
+rm -r .local/share/lcfs/master; lcfs restore ./usb --masters-only --from 3 --json | grep '"copy": 3,'
+lcfs mount real; lcfs offsite run ./usb --keep last=1; lcfs offsite run ./usb; lcfs umount real
+lcfs offsite list ./usb >list; grep '^3 .*went back' list; grep '^4 .*went back' list; none grep '^5 ' list`)
 }
 
 // TestRestoreCopyAgain makes restores fail. None may block the next one.
@@ -139,6 +144,9 @@ fails 'make room' restore
 mount -o remount,size=512m small
 (umask 077; grep -v ^root key >member)
 fails 'only the key that made' restore --key member
+install -m 600 numbers private; install -m 644 key public
+for wrong in usb numbers private absent; do fails 'give --key with' restore --key $wrong; done
+fails 'chmod 600' restore --key public
 fails 'no copy fits' restore --from 3
 fails 'no copy fits' restore --from 7d
 mv usb/objects aside; fails --from restore; mv aside usb/objects
@@ -162,7 +170,7 @@ lcfs mount --data-dir trial new; lcfs umount new; rm -r trial
 mv $(dirname "$LCFS_STATE_DIR"/*/volume.key | grep -v $real) "$LCFS_STATE_DIR"/$(printf %032d 0)     # comes first
 lcfs key remove bob; lcfs umount real
 
-rm -r .local/share/lcfs/master; lcfs restore file
+rm -r .local/share/lcfs/master; lcfs restore file --json >json; grep '"master_dir":' json; none grep Start json
 lcfs mount real; lcfs key list >members; lcfs umount real
 none grep -w bob members
 

@@ -60,12 +60,31 @@ func (s *Service) LockOffsite(_ *wire.LockOffsiteRequest, stream grpc.ServerStre
 		return wire.ToStatus(err)
 	}
 	defer s.hasOffsiteRun.Store(false)
-	err = stream.Send(&wire.OffsiteLock{Run: run})
+	incarnation, err := s.identifyIncarnation(ctx, run)
+	if err == nil {
+		err = stream.Send(&wire.OffsiteLock{Run: run, Incarnation: incarnation})
+	}
 	for err == nil && wait.Sleep(ctx, renewEvery) == nil {
 		_, err = s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run}, renewWithin)
 	}
 	_ = s.endHold(ctx, run, false) // otherwise the lock ends with its lease
 	return wire.ToStatus(err)
+}
+
+// identifyIncarnation returns the offsite.Copy.Incarnation of a run. Two restores of one backup
+// give incarnations with the same number, but with different first terms.
+func (s *Service) identifyIncarnation(ctx context.Context, run uint64) (id uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, renewWithin)
+	defer cancel()
+	if err := s.awaitApplied(ctx, run); err != nil {
+		return 0, err
+	}
+	s.Self.State.View(func(v *state.View) {
+		if cluster, _ := v.Cluster(); v.IncarnationTerm() != 0 {
+			id = uint64(cluster.Incarnation)<<48 | v.IncarnationTerm()
+		}
+	})
+	return id, nil
 }
 
 // beginOffsiteRun sets hasOffsiteRun if it succeeds.

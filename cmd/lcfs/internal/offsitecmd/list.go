@@ -25,6 +25,7 @@ type copyJSON struct {
 	Time          time.Time `json:"time,omitzero"`
 	Volume        string    `json:"volume,omitempty"`
 	Cluster       string    `json:"cluster,omitempty"`
+	Incarnation   string    `json:"incarnation,omitempty"`
 	Objects       uint64    `json:"objects"`
 	Bytes         uint64    `json:"bytes"`
 	MissingChunks uint64    `json:"missing_chunks"`
@@ -41,6 +42,9 @@ func describeCopy(c offsite.Copy) copyJSON {
 		j.Error = cli.Reason(c.Err)
 	} else {
 		j.Volume, j.Cluster = c.Volume.String(), c.Cluster.String()
+	}
+	if c.Incarnation != 0 {
+		j.Incarnation = fmt.Sprintf("%016x", c.Incarnation)
 	}
 	return j
 }
@@ -117,8 +121,12 @@ func printCopies(w io.Writer, s destination.Saved, copies []copyJSON) error {
 			when, size = "-", "-"
 		}
 		state := c.describeState()
-		if newest := copies[len(copies)-1]; c.Error+newest.Error == "" && !c.Deleted && c.Cluster != newest.Cluster {
+		switch newest := copies[len(copies)-1]; {
+		case c.Error+newest.Error != "" || c.Deleted:
+		case c.Cluster != newest.Cluster:
 			state += ", of an earlier cluster: stays until you delete " + c.File
+		case c.Incarnation != newest.Incarnation:
+			state += ", from before the masters went back: stays until you delete " + c.File
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, state)
 	}
