@@ -37,6 +37,7 @@ type checkedCluster struct {
 	ahead   atomic.Int64              // of the master's clock, nanoseconds
 	stands  atomic.Pointer[time.Time] // where the master's clock does, if it does
 	redo    bool                      // the masters get the bytes of new chunks, and nobody else
+	garbage int                       // bytes behind the file in each new chunk
 	between func()                    // runs after a chunk's commit; the chunk then grows by a second one
 	chunks  []uint64
 	made    map[uint64]*meta.Commit // what made the file of each chunk
@@ -133,7 +134,7 @@ func (w *checkedCluster) write(size int, closed bool) uint64 {
 			})
 		})
 	})
-	block := make([]byte, size+lcfs.BlockOverhead)
+	block := make([]byte, size+lcfs.BlockOverhead+w.garbage)
 	_, _ = rand.NewChaCha8([32]byte{byte(row.Id)}).Read(block)
 	length := lcfs.ChunkHeaderSize + len(block)
 	sum := chunkRootOf(row.Header, block)

@@ -11,8 +11,9 @@ type Backups struct {
 	Automatic *Backup `json:"automatic,omitempty"` // the newest of any master
 	Manual    *Backup `json:"manual,omitempty"`    // of `lcfs backup`
 	// The held chunks stay only because backups name them: mounts have moved their bytes since.
-	HeldChunks int64 `json:"held_chunks"`
-	HeldBytes  int64 `json:"held_bytes"`
+	HeldChunks int64  `json:"held_chunks"`
+	HeldBytes  int64  `json:"held_bytes"`
+	LostChunks uint64 `json:"lost_chunks,omitempty"` // held chunks that cannot be read
 }
 
 // Backup is one backup of the masters.

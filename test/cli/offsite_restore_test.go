@@ -129,6 +129,7 @@ rm -r .local/share/lcfs/master; says 'lcfs mount --data-dir' lcfs restore ./usb 
 lcfs mount real; whole real; lcfs offsite run ./usb; lcfs umount real
 
 : later copies outlast the restore of an earlier one
+second=$EPOCHSECONDS; later() { test $EPOCHSECONDS -gt $second; }; eventually later     # a restore's term is its second
 rm -r .local/share/lcfs/master; lcfs restore ./usb --masters-only --from 3 --json | grep '"copy": 3,'
 lcfs mount real; lcfs offsite run ./usb --keep last=1; lcfs offsite run ./usb; lcfs umount real
 lcfs offsite list ./usb >list; grep '^3 .*went back' list; grep '^4 .*went back' list; none grep '^5 ' list`)

@@ -203,6 +203,31 @@ func TestFetchAfterBackup(t *testing.T) {
 	w.ReadAll()
 }
 
+// TestFetchHeldChunks loses two chunks that only a backup needs. The destination has one of them.
+func TestFetchHeldChunks(t *testing.T) {
+	w := newFetchRig(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1})
+	w.writeChunks(1, 3<<20)
+	w.MustRun(t, "offsite", "run", w.dest)
+	w.writeChunks(1, 3<<20)
+	w.MustRun(t, "backup", filepath.Join(w.Dir, "backup"))
+	for name := range w.Sums {
+		w.Must(os.Truncate(filepath.Join(w.Mounts[0], name), 100_000))
+	}
+	w.AwaitStatus("compaction", func(s *status.Cluster) bool { return s.Backups.HeldChunks == 2 })
+	w.MustRun(t, "offsite", "run", w.dest)
+	w.Kill(t, heal.Server(0))
+	for _, path := range w.findOnDisks("chunks/*") {
+		w.Must(os.RemoveAll(path))
+	}
+	w.Up(t)
+	w.fetch(0)
+	w.Sound()
+	w.AwaitStatus("only a hint", func(s *status.Cluster) bool {
+		return s.Health == status.Healthy && s.Backups.LostChunks == 1 && s.Repair.Queued == 0 &&
+			strings.Contains(fmt.Sprint(s.Reasons), "they lack 1 chunk")
+	})
+}
+
 // TestFetchIntoSmallDisks fetches a volume that fits only as shards, and then loses too many of
 // these.
 func TestFetchIntoSmallDisks(t *testing.T) {

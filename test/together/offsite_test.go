@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/status"
 	"lcfs/test/harness"
 )
 
@@ -100,7 +99,7 @@ func (r *rig) loseDisks() {
 	r.settle(func() {
 		r.End("mount-1") // or compaction could move bytes into a chunk that the copy lacks
 		r.End("mount-2")
-		r.endBackupHolds()
+		r.backup = nil // no copy may have the chunks that only the backup needs
 		r.lcfs(r.offsiteRun()...)
 		victims := r.listServers("chunkserver")
 		r.Rand.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
@@ -119,18 +118,6 @@ func (r *rig) loseDisks() {
 		r.checkVolume(r.anyMount())
 	})
 	r.awaitSpare()
-}
-
-// endBackupHolds releases the chunks that only backups of the masters need. No fetch brings such a
-// chunk back, and the status would count it as lacking its copies.
-func (r *rig) endBackupHolds() {
-	r.backup = nil
-	r.lcfs("set", "backup-hold=0s")
-	holds := func(b *status.Backup) bool { return b != nil && b.Held }
-	r.awaitStatus("no held chunk", func(s *status.Cluster) bool {
-		return !holds(s.Backups.Manual) && !holds(s.Backups.Automatic) && s.Backups.HeldChunks == 0
-	})
-	r.lcfs("set", "backup-hold=7d")
 }
 
 // fetchAsAdvised allows the exit status 4: the chunks may be of a time without a copy.

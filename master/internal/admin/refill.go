@@ -21,7 +21,8 @@ func (s *Service) ListLostChunks(ctx context.Context, r *wire.LostChunksRequest)
 		for i := range lost {
 			c := &lost[i]
 			reply.Chunks = append(reply.Chunks,
-				&wire.LostChunk{Id: uint64(c.ID), Length: c.Length, Root: c.Root[:], HasFiles: c.Live > 0})
+				&wire.LostChunk{Id: uint64(c.ID), Length: c.Length, Root: c.Root[:], HasFiles: c.Live > 0,
+					OnlyForBackups: c.IsHeld()})
 		}
 		return reply, err
 	})

@@ -49,9 +49,9 @@ func newRefiller(m *Manager) *Refiller {
 	return &Refiller{m: m, written: map[lcfs.ChunkID]chan struct{}{}, reserved: map[lcfs.ServerID]int64{}}
 }
 
-// isLost reports whether a file or a snapshot needs a chunk that live servers do not give.
+// isLost reports whether live servers do not give a chunk that a file, snapshot or backup needs.
 func (s *survey) isLost(c *state.Chunk) bool {
-	return c.State == state.ChunkClosed && c.Length > 0 && !c.IsHeld() && !s.canRead(c)
+	return c.State == state.ChunkClosed && c.Length > 0 && !s.canRead(c)
 }
 
 // ListLost returns some lost chunks with ids above after. next is the value of after for the next
@@ -143,12 +143,15 @@ func (f *Refiller) isClaimed(id lcfs.ChunkID) bool {
 	return f.written[id] != nil
 }
 
-// Refilling reports whether a fetch is under way.
+// Refilling reports whether a fetch is under way, or has yet to bring chunks of files or snapshots.
 func (m *Manager) Refilling() bool {
+	var n state.Tally
+	m.term.View(func(v *state.View) { n = v.CountChunks() })
+	m.Backlog().Fileless.SubtractHeld(&n)
 	f := m.Refiller
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.written) > 0 || time.Since(f.ended) < refillGap
+	return n.Chunks[0] > 0 || len(f.written) > 0 || time.Since(f.ended) < refillGap
 }
 
 func (f *Refiller) addReserved(servers []lcfs.ServerID, bytes int64) {

@@ -41,12 +41,15 @@ type Backlog struct {
 	Fileless Fileless
 
 	unreadable uint64 // chunks that cannot be read, and do not wait for Compare
+	unneeded   uint64 // of those: the held ones, which Chunks and Waits leave out
 }
 
 func newBacklog() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
 
 // Stuck counts the chunks that repair cannot fix at present.
-func (b *Backlog) Stuck() uint64 { return uint64(b.Waits[Room] + b.Waits[Retry] + b.Waits[Source]) }
+func (b *Backlog) Stuck() uint64 {
+	return b.unneeded + uint64(b.Waits[Room]+b.Waits[Retry]+b.Waits[Source])
+}
 
 // Backlog returns the repairs still to do.
 func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
@@ -60,7 +63,11 @@ func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 	if why != Compare && !r.canRead(c) {
 		b.unreadable++
 		_, damaged := r.damaged[c.ID]
-		b.Fileless.addIfFileless(c, damaged)
+		b.Fileless.addIfFileless(c, c.Wanted(state.Settings{Replicas: uint8(r.Replicas)}), damaged)
+		if c.IsHeld() {
+			b.unneeded++
+			return
+		}
 	}
 	var dead []state.Replica
 	for _, p := range c.Replicas {

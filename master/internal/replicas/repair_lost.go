@@ -15,19 +15,31 @@ import (
 // of the masters leaves such chunks: it brings back snapshots that have expired since the backup.
 type Fileless struct {
 	Kept    int64 // snapshots have bytes in them
-	Held    int64 // they exist only for backups
 	Damaged int64 // of Kept: no server has an intact replica, not even a dead one
 
-	kept map[lcfs.ChunkID]bool // at most maxShort of Kept
+	kept map[lcfs.ChunkID]bool        // at most maxShort of Kept
+	held [lcfs.MaxReplicas + 1]uint64 // they exist only for backups; by Chunk.Wanted
+}
+
+// SubtractHeld takes the chunks that exist only for backups out of a tally, and returns their
+// number. The volume is whole without them.
+func (f *Fileless) SubtractHeld(t *state.Tally) (sum uint64) {
+	for wanted, n := range f.held {
+		n = min(n, t.ByWanted[wanted][0])
+		t.ByWanted[wanted][0] -= n
+		sum += n
+	}
+	t.Chunks[0] -= sum
+	return sum
 }
 
 // addIfFileless adds a closed chunk that cannot be read, unless a file has bytes in it.
-func (f *Fileless) addIfFileless(c *state.Chunk, damaged bool) {
+func (f *Fileless) addIfFileless(c *state.Chunk, wanted int, damaged bool) {
 	switch {
 	case c.Live > 0:
 		return
 	case c.IsHeld():
-		f.Held++
+		f.held[wanted]++
 	default:
 		if f.Kept++; f.kept == nil {
 			f.kept = map[lcfs.ChunkID]bool{}

@@ -43,8 +43,8 @@ func (r *Reporter) describeBackups(s *status.Backups) (f backupFacts) {
 	return f
 }
 
-// checkBackups reports overdue backups, and a backup whose hold has ended early. Both findings are
-// only hints: the files are as safe as wanted.
+// checkBackups reports overdue backups, and those that may lack chunks. These findings are only
+// hints: the files are as safe as wanted.
 func (d *diagnosis) checkBackups() (out []status.Reason) {
 	f, since := d.backups, d.backups.led
 	if b := d.Backups.Automatic; b != nil {
@@ -58,6 +58,11 @@ func (d *diagnosis) checkBackups() (out []status.Reason) {
 		out = append(out, newReason("", status.Healthy,
 			fmt.Sprintf("the backup of %s may no longer restore all files, as its hold has ended early",
 				b.Time.Format(time.DateTime)), "make a new one with 'lcfs backup FILE'"))
+	}
+	if n := d.Backups.LostChunks; n > 0 {
+		out = append(out, newReason("", status.Healthy,
+			"the masters' backups may no longer restore all files, as they lack "+units.Count(n, "chunk"),
+			"make a new one with 'lcfs backup FILE'"))
 	}
 	return out
 }

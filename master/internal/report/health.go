@@ -84,7 +84,6 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", units.Count(comparing, "chunk"))
 	}
 	fileless, lost := &d.backlog.Fileless, d.Chunks.ByReplicas[0]-comparing
-	lost -= min(lost, uint64(fileless.Held))
 	out = append(out, d.checkLostSnapshotChunks(min(lost, uint64(fileless.Kept)))...)
 	if lost -= min(lost, uint64(fileless.Kept)); lost > 0 {
 		add(status.Unavailable, remedyForLostChunks+"; 'lcfs verify MOUNTPOINT' names the files",

@@ -28,7 +28,8 @@ type Room interface {
 	LowOnSpace() bool
 	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
-	// Refilling reports whether lost chunks are coming back. They take more room at first.
+	// Refilling reports whether lost chunks are coming back, or wait for that. They take more room
+	// at first, and dropping a snapshot does not free its lost bytes.
 	Refilling() bool
 	// Pinned returns the bytes of garbage in chunks that scheduled snapshots keep from compaction.
 	Pinned() int64

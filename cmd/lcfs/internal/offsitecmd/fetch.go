@@ -28,6 +28,7 @@ func fetchCommand() *cobra.Command {
 		Use: "fetch DEST", Short: "Bring lost content back from the offsite copies",
 		Long: `Brings back each chunk that a file or a snapshot needs, and that the running chunkservers cannot give:
 all content after 'lcfs restore DEST', or what was lost with too many disks. Present files come before snapshots.
+Chunks that only the masters' backups need come last, and their absence is no error.
 If you suspect damage that the status does not show yet, run 'lcfs scrub' first.
 
 Run this on a master, or beside the mount of a local volume. It needs no key, and only reads DEST. Programs may work
@@ -125,7 +126,7 @@ func (r *fetchResult) addLost(c *wire.LostChunk, kind lcfs.Kind) {
 
 func (r *fetchResult) print(w io.Writer) {
 	if r.FetchedChunks == 0 && r.LostBytes == 0 {
-		fmt.Fprintln(w, "No chunk is lost, so there is nothing to fetch.")
+		fmt.Fprintln(w, "No file or snapshot lacks a chunk, so there is nothing to fetch.")
 		return
 	}
 	fmt.Fprintf(w, "Fetched %s, %s.\n", units.Count(r.FetchedChunks, "chunk"), cli.Size(r.FetchedBytes))

@@ -3,6 +3,7 @@ package offsitecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -67,10 +68,10 @@ func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
 	for passes, passed := 0, time.Now(); ; {
 		result, left := &fetchResult{Examples: []fetchExample{}}, uint64(0)
 		mending, err := f.listLost(ctx, func(c *wire.LostChunk) {
-			if kind := f.whyUnfetchable(c); kind != 0 {
-				result.addLost(c, kind)
-			} else {
+			if kind := f.whyUnfetchable(c); kind == 0 {
 				left += uint64(c.Length)
+			} else if !c.OnlyForBackups { // copies leave such chunks out, so only an older one may have them
+				result.addLost(c, kind)
 			}
 		})
 		f.mu.Lock()
@@ -123,7 +124,25 @@ func (f *fetcher) whyUnfetchable(c *wire.LostChunk) lcfs.Kind {
 	return f.unfetchable[c.Id]
 }
 
-// runPass fetches the lost chunks of present files, and then those of snapshots.
+// A pass fetches the chunks in the order of these ranks.
+const (
+	rankOfFiles = iota
+	rankOfSnapshots
+	rankOfBackups
+	ranks
+)
+
+func rankOf(c *wire.LostChunk) int {
+	switch {
+	case c.HasFiles:
+		return rankOfFiles
+	case c.OnlyForBackups:
+		return rankOfBackups
+	}
+	return rankOfSnapshots
+}
+
+// runPass fetches each lost chunk once.
 func (f *fetcher) runPass(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	queue := make(chan *wire.LostChunk)
@@ -138,9 +157,9 @@ func (f *fetcher) runPass(ctx context.Context) error {
 			return nil
 		})
 	}
-	enqueue := func(hasFiles bool) error {
+	enqueue := func(rank int) error {
 		_, err := f.listLost(ctx, func(c *wire.LostChunk) {
-			if c.HasFiles == hasFiles && f.whyUnfetchable(c) == 0 {
+			if rankOf(c) == rank && f.whyUnfetchable(c) == 0 {
 				select {
 				case queue <- c:
 				case <-ctx.Done():
@@ -151,10 +170,12 @@ func (f *fetcher) runPass(ctx context.Context) error {
 	}
 	group.Go(func() error {
 		defer close(queue)
-		if err := enqueue(true); err != nil {
-			return err
+		for rank := range ranks {
+			if err := enqueue(rank); err != nil {
+				return err
+			}
 		}
-		return enqueue(false)
+		return nil
 	})
 	return group.Wait()
 }
@@ -172,6 +193,8 @@ func (f *fetcher) fetchChunk(ctx context.Context, c *wire.LostChunk, buffer []by
 	switch {
 	case isBadObject:
 		f.unfetchable[c.Id] = kind
+	case c.OnlyForBackups && errors.Is(err, lcfs.NoSpace):
+		f.unfetchable[c.Id] = lcfs.NoSpace
 	case err != nil:
 		return err
 	default:
