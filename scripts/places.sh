@@ -114,10 +114,7 @@ lcfs_start() {
   "$root/scripts/cluster-up" --dir "$1" --masters 1 --chunkservers "${2:-3}" --replicas "${3:-2}" --mount "$1/mnt"
 }
 
-# cluster-up starts no mount while the process of the last one is still ending.
-lcfs_mount() {
-  until mountpoint -q "$1/mnt"; do "$root/scripts/cluster-up" --dir "$1" || return; done
-}
+lcfs_mount() { "$root/scripts/cluster-up" --dir "$1"; }
 
 local_start() { :; }
 

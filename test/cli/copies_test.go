@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"lcfs/test/harness"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -17,9 +19,7 @@ import (
 func TestUmountBesideContainer(t *testing.T) {
 	h := newHome(t)
 	point := h.mount(t, "mnt")
-	// The namespace drops the mounts of other tests, which would have to wait for it.
-	container := exec.Command("unshare", "--mount", "sh", "-c",
-		`findmnt -rn -t fuse.lcfs -o TARGET | grep -vxF "$0" | xargs -r umount -cil; echo; read -r _`, point)
+	container := exec.Command("unshare", "--mount", "sh", "-c", harness.DropOtherMounts+"echo; read -r _", point)
 	end, err := container.StdinPipe()
 	must(t, err)
 	defer end.Close()

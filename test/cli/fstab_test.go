@@ -14,11 +14,12 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // ownTable shows mount(8) another /etc/fstab, and this program as its helper in /sbin, in a mount
 // namespace that lives as long as this script. There all users may use /dev/fuse.
-const ownTable = letGo + `
+const ownTable = harness.DropOtherMounts + `set -e
 mkdir "$1/dev"; mount -t tmpfs none "$1/dev"; mknod -m 666 "$1/dev/fuse" c 10 229; mount --bind "$1/dev/fuse" /dev/fuse
 mount -t overlay none -o lowerdir="$1/sbin:/usr/sbin" /usr/sbin; mount --bind "$1/fstab" /etc/fstab
 echo ready; cat; umount -l "$1"/* 2>/dev/null || true`

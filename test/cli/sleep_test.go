@@ -7,11 +7,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lcfs/test/harness"
 )
 
 // aroundSleep runs in a pid namespace, so that the command pauses no program of another test. The
 // kernel can freeze a thread in the state t, which has left its system call.
-const aroundSleep = letGo + `
+const aroundSleep = harness.DropOtherMounts + `
 mount -t proc none /proc; ip link set lo up; mkdir mnt
 state() { cut -d' ' -f3 /proc/$1/stat; }
 asks() { grep -qs 'request_wait\|fuse' /proc/$1/wchan; }

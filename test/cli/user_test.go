@@ -12,22 +12,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"lcfs/test/harness"
 )
 
 // nobody is the user who works in the homes of newUser.
 const nobody = 65534
 
-// letGo takes the mounts of others out of a new mount namespace: they would go on there for as long
-// as it lives. A mount also goes by itself, when its test removes the mount point.
-const letGo = `set -e
-for point in $(awk '$3 == "fuse.lcfs" { print $2 }' /proc/mounts); do
-  umount -lci "$(printf %b "$point")" || true # another test has covered the mount, or removed it
-done
-`
-
 // ownDevice gives all users /dev/fuse, as most machines do, in a mount namespace that lives as long
 // as this script. The guard does not see what a test that has failed leaves mounted there.
-const ownDevice = letGo + `
+const ownDevice = harness.DropOtherMounts + `set -e
 mkdir "$1/dev"; mount -t tmpfs none "$1/dev"; mknod -m 666 "$1/dev/fuse" c 10 229; mount --bind "$1/dev/fuse" /dev/fuse
 echo ready; cat; umount -l "$1"/* 2>/dev/null || true`
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 const noPrograms = "-without=git,compile,sqlite"
@@ -140,13 +141,6 @@ func (r *rig) takeSnapshot(point string) string {
 	return point + "/past/.snapshots/before/a"
 }
 
-// detachOthers begins a script in a new mount namespace. It removes the copies of all mounts of
-// lcfs, which would live as long as the namespace, but for the mount at $0.
-const detachOthers = `for point in $(awk '$3 == "fuse.lcfs" { print $2 }' /proc/mounts); do
-  [ "$point" = "$0" ] || umount -l "$point" || ! grep -qF " $point fuse.lcfs " /proc/mounts
-done
-`
-
 // startContainer starts a load in a mount namespace that has the mount only as a bind mount.
 func (r *rig) startContainer(point string) *load {
 	r.t.Helper()
@@ -154,7 +148,7 @@ func (r *rig) startContainer(point string) *load {
 	must(r.t, os.Mkdir(bind, 0o755))
 	inside := *r
 	inside.as = []string{"unshare", "--mount", "sh", "-ec",
-		detachOthers + `mount --bind "$0" "$1"; umount -l "$0"; shift; exec "$@"`, point, bind}
+		harness.DropOtherMounts + `mount --bind "$0" "$1"; umount -l "$0"; shift; exec "$@"`, point, bind}
 	l := inside.startLoad(bind, "container", "-only=names,mapping")
 	l.rig = r
 	return l
@@ -253,7 +247,8 @@ func (r *rig) becomeUser() {
 	home := r.Dir + "/home"
 	r.run("cp", r.binary, home+"/lcfs")
 	must(r.t, os.Chown(home, nobody, nobody))
-	namespace := r.command("unshare", "--mount", "sh", "-ec", detachOthers+`mkdir "$0/dev"; mount -t tmpfs none "$0/dev"
+	namespace := r.command("unshare", "--mount", "sh", "-ec",
+		harness.DropOtherMounts+`mkdir "$0/dev"; mount -t tmpfs none "$0/dev"
 mknod -m 666 "$0/dev/fuse" c 10 229; mount --bind "$0/dev/fuse" /dev/fuse; echo; cat; umount -l "$0"/home/mnt*`, r.Dir)
 	in, err := namespace.StdinPipe()
 	must(r.t, err)

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+
+	"lcfs/test/harness"
 )
 
 // imageScript prints the directory of a Debian with the packages $0, and makes it if it is missing:
@@ -15,6 +17,7 @@ import (
 //     directory; if somebody removes that, those who wait lock the new one.
 //   - An image gets its name once it is whole and on the disk.
 //   - mmdebstrap mounts /dev and others in the image: in a namespace, so that they go with it.
+//     That namespace lives for minutes, so the script $1 first drops the mounts of other tests.
 const imageScript = `set -eu
 . /etc/os-release
 cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools
@@ -30,7 +33,8 @@ fi
 if [ ! -d "$image" ]; then
   trap 'rm -rf --one-file-system "$new"' EXIT
   rm -rf --one-file-system "$cache"/debian.new-*
-  unshare --mount mmdebstrap --quiet --variant=minbase --include="$0" "$VERSION_CODENAME" "$new" >&2
+  unshare --mount sh -c "$1"'exec "$@"' sh \
+    mmdebstrap --quiet --variant=minbase --include="$0" "$VERSION_CODENAME" "$new" >&2
   sync -f "$new"
   mv -T "$new" "$image"
 fi
@@ -42,7 +46,7 @@ func findOrMakeImage(packages []string) (dir string, err error) {
 	slices.Sort(packages)
 	include := strings.Join(slices.Compact(packages), ",")
 	var said bytes.Buffer
-	cmd := exec.Command("bash", "-c", imageScript, include)
+	cmd := exec.Command("bash", "-c", imageScript, include, harness.DropOtherMounts)
 	cmd.Stderr = &said
 	out, err := cmd.Output()
 	if err != nil {
