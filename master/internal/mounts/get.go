@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/allowance"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -235,19 +236,23 @@ func (a *rowCollector) addRequested(g *wire.Get) {
 			a.rows.Windows = append(a.rows.Windows, windows[i].Append(nil))
 		}
 	}
-	// An honest mount asks for the attributes of one inode. If a mount asks for more, it notices
-	// the missing ones when it verifies them.
-	room := 4 * lcfs.MaxXattrs
-	for _, ino := range g.Xattrs {
+	a.addXattrs(g.Xattrs)
+	for _, id := range g.Chunks {
+		a.addChunk(lcfs.ChunkID(id))
+	}
+}
+
+// addXattrs has room for the attributes of one inode. If a mount asks for more, it notices the
+// missing ones when it verifies them.
+func (a *rowCollector) addXattrs(inos []uint64) {
+	room := int64(state.MaxXattrBytes)
+	for _, ino := range inos {
 		for _, x := range a.v.Xattrs(lcfs.Ino(ino)) {
-			if room -= len(x.Value); room < 0 {
-				break
+			if room -= allowance.Xattr(len(x.Name), len(x.Value)); room < 0 {
+				return
 			}
 			a.rows.Xattrs = append(a.rows.Xattrs, x.Append(nil))
 		}
-	}
-	for _, id := range g.Chunks {
-		a.addChunk(lcfs.ChunkID(id))
 	}
 }
 

@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"lcfs/internal/status"
@@ -71,9 +73,9 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 // which gives the bytes, Count and Quantile.
 func (vs *Volumes) Tally() *tally.Sum {
 	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	sum := vs.former
-	for _, all := range vs.byNumber {
+	sum, volumes := vs.former, slices.Collect(maps.Values(vs.byNumber))
+	vs.mu.Unlock()
+	for _, all := range volumes {
 		all.addTallyTo(&sum)
 	}
 	return &sum

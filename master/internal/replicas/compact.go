@@ -22,12 +22,13 @@ const (
 	compactAgain = time.Minute // a chunk is not requested again for this long
 	// While chunkservers are nearly full, the next chunk follows as soon as the last one is empty,
 	// or after compactLate without progress. The leader checks every goneEvery.
-	compactLate = 10 * time.Second
-	askAgain    = time.Second // a request without progress is repeated after this time
-	goneEvery   = 50 * time.Millisecond
-	littleFree  = 10   // a server with less than 1/littleFree free needs every byte
-	maxCompact  = 8    // most chunks in one request
-	maxWindows  = 1000 // most file windows in one request
+	compactLate  = 10 * time.Second
+	compactLimit = 5 * time.Minute // with progress; the other volumes wait meanwhile
+	askAgain     = time.Second     // a request without progress is repeated after this time
+	goneEvery    = 50 * time.Millisecond
+	littleFree   = 10   // a server with less than 1/littleFree free needs every byte
+	maxCompact   = 8    // most chunks in one request
+	maxWindows   = 1000 // most file windows in one request
 )
 
 // compactor compacts chunks that are mostly garbage. Only mounts have keys, so it asks a mount to
@@ -88,7 +89,7 @@ func (c *compactor) run() {
 // awaitEmptied waits until the mounts have moved the requested windows, and then has the replicas
 // of empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
 // directory's lease and have data to flush there. It returns false after compactLate without
-// progress.
+// progress, and after compactLimit.
 func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool) (done bool) {
 	if len(asks.Windows) == 0 {
 		return false
@@ -96,8 +97,9 @@ func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask 
 	w := asks.Windows[len(asks.Windows)-1]
 	last := state.Window{Ino: lcfs.Ino(w.Ino), Index: w.Index}
 	before, term := int64(math.MaxInt64), c.m.term
-	moved := time.Now()
-	for asked := moved; !done && time.Since(moved) < compactLate && !term.Over(); term.Sleep(goneEvery) {
+	began, moved := time.Now(), time.Now()
+	isLate := func() bool { return time.Since(moved) >= compactLate || time.Since(began) >= compactLimit }
+	for asked := moved; !done && !isLate() && !term.Over(); term.Sleep(goneEvery) {
 		live := int64(0)
 		term.View(func(v *state.View) {
 			done = v.IsIndexed()

@@ -39,12 +39,16 @@ type Backlog struct {
 	Gone map[lcfs.ServerID]bool
 
 	Fileless Fileless
+	// Harmed has the volumes in which files cannot be read.
+	Harmed map[lcfs.VolumeNumber]bool
 
 	unreadable uint64 // chunks that cannot be read, and do not wait for Compare
 	unneeded   uint64 // of those: the held ones, which Chunks and Waits leave out
 }
 
-func newBacklog() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
+func newBacklog() *Backlog {
+	return &Backlog{Gone: map[lcfs.ServerID]bool{}, Harmed: map[lcfs.VolumeNumber]bool{}}
+}
 
 // Stuck counts the chunks that repair cannot fix at present.
 func (b *Backlog) Stuck() uint64 {
@@ -61,7 +65,9 @@ func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 		return
 	}
 	if why != Compare && !r.canRead(c) {
-		b.unreadable++
+		if b.unreadable++; c.Live > 0 {
+			b.Harmed[c.Volume] = true
+		}
 		_, damaged := r.damaged[c.ID]
 		b.Fileless.addIfFileless(c, c.Wanted(state.Settings{Replicas: uint8(r.Replicas)}), damaged)
 		if c.IsHeld() {

@@ -49,7 +49,14 @@ func (v volume) MayCreate(ino lcfs.Ino) bool {
 		return v.get(volumeKey(tKeyring, v.volume)) != nil
 	}
 	owner, ok := v.ownerOfRange(ino)
-	return ok && owner.Session == v.sid
+	return ok && owner.Session == v.sid && !v.isKeptBySnapshots(ino)
+}
+
+// isKeptBySnapshots reports whether snapshots have rows of an earlier inode with this number, which
+// would be counted for the new one. Masters that know no volumes do not check that.
+func (v volume) isKeptBySnapshots(ino lcfs.Ino) bool {
+	return v.m.totals.format >= volumeFormat && v.m.totals.Snapshots != 0 &&
+		(v.get(notesKey(meta.Inodes.Key(ino))) != nil || v.get(idKey(tKeptFile, uint64(ino))) != nil)
 }
 
 // Use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent.

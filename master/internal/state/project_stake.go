@@ -211,6 +211,10 @@ func (s stakes) continueRuleChange(limit int) {
 		at = ruleChange{id, chunk + 1}
 		if asked := askedReplicas(chain); asked != st.Replicas {
 			c := s.loadChunk(chunk)
+			if c == nil { // see isKeptBySnapshots
+				s.del(k)
+				continue
+			}
 			c.Ruled.add(st.Replicas, -st.Bytes)
 			c.Ruled.add(asked, st.Bytes)
 			s.putRecord(k, &stake{st.Bytes, asked})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/allowance"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -157,10 +158,20 @@ func (v *View) Windows(ino lcfs.Ino, version uint64, from uint32) []meta.Window 
 	return windows
 }
 
-// Xattrs returns all extended attributes of an inode, the target of a symbolic link among them.
-func (v *View) Xattrs(ino lcfs.Ino) []meta.Xattr {
-	x, _ := readRows(v.r, meta.Xattrs.Key(ino), nil, MaxList, meta.ParseXattr)
-	return x
+// MaxXattrBytes is far more than the attributes that a mount gives one inode, as package allowance
+// counts them.
+const MaxXattrBytes = 6 * lcfs.MaxXattrs
+
+// Xattrs returns all extended attributes of an inode, the target of a symbolic link among them. It
+// stops after MaxList rows or MaxXattrBytes.
+func (v *View) Xattrs(ino lcfs.Ino) (list []meta.Xattr) {
+	room := int64(MaxXattrBytes)
+	v.r.scan(meta.Xattrs.Key(ino), nil, func(key, val []byte) bool {
+		x := mustParse(key, val, meta.ParseXattr)
+		list, room = append(list, x), room-allowance.Xattr(len(x.Name), len(x.Value))
+		return room >= 0 && len(list) < MaxList
+	})
+	return list
 }
 
 // Chunk returns a chunk's row.

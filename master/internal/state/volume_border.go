@@ -100,6 +100,9 @@ func (t *tx) confineCommit(c *meta.Commit) *Result {
 	if t.m.totals.format < volumeFormat {
 		return nil
 	}
+	if hasLongAuthenticator(c) {
+		return refuseCommand(lcfs.Invalid, "an authenticator is too long")
+	}
 	own, _ := t.furtherVolume(t.volume)
 	isOwn := map[lcfs.ProjectID]bool{own.Project: true}
 	for i := range c.Inodes {
@@ -122,6 +125,14 @@ func (t *tx) confineCommit(c *meta.Commit) *Result {
 		}
 	}
 	return nil
+}
+
+// hasLongAuthenticator reports whether a row is much larger than its cost in package allowance.
+func hasLongAuthenticator(c *meta.Commit) bool {
+	const most = 128
+	return slices.ContainsFunc(c.Inodes, func(n meta.Inode) bool { return len(n.Auth) > most }) ||
+		slices.ContainsFunc(c.Windows, func(w meta.Window) bool { return len(w.Auth) > most }) ||
+		slices.ContainsFunc(c.Dentries, func(d meta.Dentry) bool { return len(d.Tag) > most })
 }
 
 // confineProjectCommand refuses a session's command about a project of another volume, and one that
@@ -167,7 +178,7 @@ func (t *tx) metadataOverCeiling() int64 {
 // A further volume starts with rangesAtFirst, and earns a range every rangeEvery. Inode numbers
 // never come back, and a changed program could otherwise use up the cluster's within an hour.
 const (
-	rangesAtFirst = 1 << 18
+	rangesAtFirst = 1 << 16
 	rangeEvery    = time.Second / 4
 )
 

@@ -389,6 +389,38 @@ func TestVolumeBoundsMetadata(t *testing.T) {
 	}
 }
 
+// TestCommitsOfChangedPrograms has commits that would get past the counts of a volume.
+func TestCommitsOfChangedPrograms(t *testing.T) {
+	w := newNeighbours(t, 1)
+	g := w.all[1]
+	create := func(change func(*meta.Commit)) lcfs.Kind {
+		c := &meta.Commit{}
+		g.next = g.first
+		w.addName(c, g.Number.Root(), w.addInode(c, &g.tenant, g.Number.Root(), meta.TypeFile, 0))
+		change(c)
+		return w.commit(g, c).Kind
+	}
+	long := make([]byte, 1000)
+	for row, change := range map[string]func(*meta.Commit){
+		"inode":  func(c *meta.Commit) { c.Inodes[0].Auth = long },
+		"name":   func(c *meta.Commit) { c.Dentries[0].Tag = long },
+		"window": func(c *meta.Commit) { c.Windows = []meta.Window{{Ino: g.first, Index: 1, Auth: long}} },
+	} {
+		if kind := create(change); kind != lcfs.Invalid {
+			t.Fatalf("a long authenticator in a new %s gets %v", row, kind)
+		}
+	}
+	create(func(*meta.Commit) {})
+	w.mustApply(&TakeSnapshot{Name: "with the file"})
+	c := &meta.Commit{}
+	w.removeName(c, w.now.names[0])
+	w.commit(g, c)
+	w.mustApply(&FreeOrphan{g.first})
+	if kind := create(func(*meta.Commit) {}); kind != lcfs.Invalid {
+		t.Errorf("a new file with the number of one in a snapshot gets %v", kind)
+	}
+}
+
 func TestVolumeEarnsInodeNumbers(t *testing.T) {
 	w := newNeighbours(t, 1)
 	g := w.all[1]
