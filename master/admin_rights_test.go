@@ -34,18 +34,21 @@ func TestAdminRights(t *testing.T) {
 		}
 		defer conn.Close()
 		for _, method := range methods {
-			s, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true},
-				"/"+wire.Admin_ServiceDesc.ServiceName+"/"+method)
-			if err != nil {
-				t.Fatal(err)
-			}
-			empty := &wire.UnderstandsRequest{} // the same bytes as any other empty request
-			_ = s.SendMsg(empty)                // RecvMsg has the reason if this fails
-			_ = s.CloseSend()
-			err = wire.FromStatus(s.RecvMsg(empty))
+			err := callWithEmptyRequest(t, conn, wire.Admin_ServiceDesc.ServiceName, method)
 			if refused := lcfs.KindOf(err) == lcfs.AccessDenied; refused == slices.Contains(open, method) {
 				t.Errorf("a %s calls %s: %v", role, method, err)
 			}
 		}
 	}
+}
+
+func callWithEmptyRequest(t *testing.T, conn *grpc.ClientConn, service, method string) error {
+	s, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true}, "/"+service+"/"+method)
+	if err != nil {
+		t.Fatal(err)
+	}
+	empty := &wire.UnderstandsRequest{} // the same bytes as any other empty request
+	_ = s.SendMsg(empty)                // RecvMsg has the reason if this fails
+	_ = s.CloseSend()
+	return wire.FromStatus(s.RecvMsg(empty))
 }

@@ -153,6 +153,32 @@ groups:
             At 100% programs there get "Disk quota exceeded". Delete files there, or raise the quota with 'lcfs project set'. 'lcfs project
             list' shows the directory.
 
+      - record: lcfs:volume_fill:ratio
+        expr: max by (volume) (lcfs_cluster_volume_used_bytes / lcfs_cluster_volume_limit_bytes)
+        labels: { quota: bytes }
+      - record: lcfs:volume_fill:ratio
+        expr: max by (volume) (lcfs_cluster_volume_used_files / lcfs_cluster_volume_limit_files)
+        labels: { quota: files }
+      - record: lcfs:volume_fill:ratio
+        expr: max by (volume) (lcfs_cluster_volume_metadata_used_bytes / lcfs_cluster_volume_metadata_limit_bytes)
+        labels: { quota: metadata }
+
+      - alert: LcfsVolumeFilling
+        expr: lcfs:volume_fill:ratio >= 0.8 < 0.95
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Volume {{ $labels.volume }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.quota }}
+          description: Have its members delete files, or raise the quota with 'lcfs volume set {{ $labels.volume }}'.
+
+      - alert: LcfsVolumeNearlyFull
+        expr: lcfs:volume_fill:ratio >= 0.95
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Volume {{ $labels.volume }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.quota }}
+          description: Have its members delete files, or raise the quota with 'lcfs volume set {{ $labels.volume }}'.
+
       - alert: LcfsMasterDiskFull
         expr: max by (server) (lcfs_cluster_master_disk_free_bytes) < 1e9
         for: 10m

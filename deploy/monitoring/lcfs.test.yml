@@ -155,6 +155,27 @@ tests:
               summary: Project 0000000000d4 uses 96% of its quota of metadata
               description: *nearlyFull
 
+  - name: a further volume fills
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_volume_used_bytes{instance="a",volume="hr"}', values: "80x89 96x19" }
+      - { series: 'lcfs_cluster_volume_limit_bytes{instance="a",volume="hr"}', values: "100x109" }
+    alert_rule_test:
+      - alertname: LcfsVolumeFilling
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, volume: hr, quota: bytes }
+            exp_annotations:
+              summary: Volume hr uses 80% of its quota of bytes
+              description: Have its members delete files, or raise the quota with 'lcfs volume set hr'.
+      - alertname: LcfsVolumeNearlyFull
+        eval_time: 100m
+        exp_alerts:
+          - exp_labels: { severity: warning, volume: hr, quota: bytes }
+            exp_annotations:
+              summary: Volume hr uses 96% of its quota of bytes
+              description: Have its members delete files, or raise the quota with 'lcfs volume set hr'.
+
   - name: offsite runs fail across a change of the leader, until the copy is overdue
     interval: 5m
     input_series:

@@ -35,7 +35,7 @@ func (v *Volume) Percent() float64 {
 	return max(v.Bytes.Percent(), v.Files.Percent(), v.Metadata.Percent())
 }
 
-// DescribeUse returns a text such as "1.0 GiB of 5.0 GiB, 12 files".
+// DescribeUse returns a text such as "1 GiB of 5 GiB, 12 files".
 func (v *Volume) DescribeUse() string {
 	bytes, files := Size(uint64(v.Bytes.Used)), units.Count(uint64(v.Files.Used), "file")
 	if v.Bytes.Limit > 0 {

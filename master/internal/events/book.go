@@ -36,6 +36,8 @@ type fact struct {
 	// The fact says only that a server, a mount or a project has come or left. That may have
 	// happened long before the first round, so the first round records the value without the event.
 	membership bool
+	// The subjects with this prefix end at once, even if their last events wait for the rate limit.
+	ends string
 }
 
 func levelOf(value string) string {
@@ -126,6 +128,9 @@ func (b *book) findChanges(facts []fact, now time.Time) (out []item) {
 		f.event.At = now.UnixNano()
 		b.last++
 		news := item{f.event, map[string]string{f.subject: f.value}, 1, now, b.last}
+		if f.ends != "" {
+			out = append(out, b.endWaitingSubjects(f.ends))
+		}
 		switch known := b.known[f.subject]; {
 		case known == f.value:
 			continue
@@ -155,6 +160,23 @@ func (b *book) findChanges(facts []fact, now time.Time) (out []item) {
 		b.setKnownValue(begun, "yes")
 	}
 	return append(out, b.takeDueItems(now)...)
+}
+
+// endWaitingSubjects takes the subjects with a prefix out of the waiting items, and returns an item
+// that deletes them.
+func (b *book) endWaitingSubjects(prefix string) item {
+	end := item{told: map[string]string{}}
+	for _, list := range b.news {
+		for _, waiting := range list {
+			for subject := range waiting.told {
+				if strings.HasPrefix(subject, prefix) {
+					end.told[subject] = ""
+					delete(waiting.told, subject)
+				}
+			}
+		}
+	}
+	return end
 }
 
 // dropOvertaken takes the subjects of items that are recorded at once out of the waiting items,

@@ -74,7 +74,7 @@ func (f *facts) addVolumes(viewOf func(*status.Volume) *ClusterView) {
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(knownOf)) {
-		f.list = append(f.list, prefixSubjects(endVolume(knownOf[number]), number)...)
+		f.list = append(f.list, prefixSubjects(endVolume(knownOf[number], number), number)...)
 	}
 	f.list = append(f.list, living...)
 }
@@ -111,10 +111,11 @@ func (f *facts) addVolume(v *status.Volume) {
 }
 
 // endVolume returns the facts that delete the recorded subjects of a volume.
-func endVolume(known map[string]string) (list []fact) {
+func endVolume(known map[string]string, number string) (list []fact) {
 	for subject, value := range known {
 		gone := fact{subject: subject}
 		if _, name, _ := strings.Cut(value, "\n"); subject == projectSubject+wholeVolume {
+			gone.ends = volumeSubject + number + " "
 			gone.event = newEvent(aboutVolume+"destroyed", "", name, "volume %s was destroyed", name)
 		}
 		list = append(list, gone)

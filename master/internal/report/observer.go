@@ -3,6 +3,7 @@ package report
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"time"
 
 	"lcfs/internal/status"
@@ -18,6 +19,7 @@ const (
 	// The observer keeps its list of projects for so long per project: thousands cost the leader no
 	// more than hundreds, and their events come some seconds later.
 	perProject = 2 * time.Millisecond
+	perVolume  = 10 * time.Millisecond
 )
 
 // Observer shows the cluster to package events. It is for one goroutine.
@@ -31,7 +33,8 @@ type Observer struct {
 	listed  time.Time
 
 	projects []status.Project
-	relist   time.Time // when projects is outdated
+	volumes  []status.Volume
+	relist   time.Time // when projects and volumes are outdated
 }
 
 // NewObserver returns an Observer of r's cluster.
@@ -49,12 +52,9 @@ func (o *Observer) Work() events.Work {
 // View returns the present condition of the cluster.
 func (o *Observer) View() *events.ClusterView {
 	r := o.r
+	o.listProjectsAndVolumes()
 	o.listMounts()
-	if now := time.Now(); !now.Before(o.relist) {
-		o.projects = r.listProjects()
-		o.relist = now.Add(time.Duration(len(o.projects)) * perProject)
-	}
-	s := r.statusWith(o.overdue, o.projects)
+	s := r.statusWith(o.overdue, o.projects, o.volumes)
 	s.Mounts = o.mounts
 	authority := r.Term.Secrets().CA.Fingerprint()
 	incidents := r.Mounts.MountEvents()
@@ -81,6 +81,19 @@ func (o *Observer) View() *events.ClusterView {
 		out.Settings["snapshot schedule "+key] = value
 	}
 	return out
+}
+
+// listProjectsAndVolumes lists both again if they are outdated.
+func (o *Observer) listProjectsAndVolumes() {
+	now, before := time.Now(), o.volumes
+	if now.Before(o.relist) {
+		return
+	}
+	o.projects, o.volumes = o.r.listProjects(), o.r.listVolumes()
+	o.relist = now.Add(time.Duration(len(o.projects))*perProject + time.Duration(len(o.volumes))*perVolume)
+	if !slices.EqualFunc(before, o.volumes, func(a, b status.Volume) bool { return a.Number == b.Number }) {
+		o.listed = time.Time{} // the events have skipped the mounts of a new volume so far
+	}
 }
 
 // listMounts lists the mounts again if they may have changed.

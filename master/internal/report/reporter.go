@@ -89,18 +89,19 @@ func (r *Reporter) askMasters() {
 func (r *Reporter) Status() *status.Cluster {
 	all := r.listMounts()
 	mountsOf := status.GroupMounts(all)
-	s := r.statusWith(mountsOf[""], r.listProjects())
+	s := r.statusWith(mountsOf[""], r.listProjects(), r.listVolumes())
 	s.Mounts = all
 	r.completeVolumes(s, mountsOf)
 	s.PlanUpgrade(status.Installation{})
 	return s
 }
 
-// statusWith is Status with given lists of mounts and projects. Listing thousands of them is the
-// expensive part. The mounts count for the health, so they must be the first volume's.
-func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) *status.Cluster {
+// statusWith is Status with given lists, since listing thousands of rows is the expensive part.
+// The mounts count for the health, so they must be the first volume's.
+func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
+	volumes []status.Volume) *status.Cluster {
 	s := status.New()
-	s.Mounts, s.Projects, s.Volumes = mounts, projects, r.listVolumes()
+	s.Mounts, s.Projects, s.Volumes = mounts, projects, volumes
 	var n state.Counters
 	var tally state.Tally
 	var rows []state.Server

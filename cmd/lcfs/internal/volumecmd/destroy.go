@@ -107,6 +107,8 @@ type remains struct {
 	Manual    *status.Backup `json:"manual_backup,omitempty"`
 	Offsite   []string       `json:"offsite"`
 	Members   []member       `json:"members"`
+
+	unused bool // the volume was never mounted
 }
 
 type member struct {
@@ -123,7 +125,8 @@ func findRemains(v *status.Volume, s *status.Cluster, first *wire.DestroyVolumeP
 	}
 	r := &remains{Name: v.Name, Created: v.Created, EraseAfter: time.Duration(first.EraseAfter).Seconds(),
 		Automatic: ifLater(s.Backups.Automatic), Manual: ifLater(s.Backups.Manual),
-		Away: []lcfs.ServerID{}, Offsite: []string{}, Members: []member{}}
+		Away: []lcfs.ServerID{}, Offsite: []string{}, Members: []member{},
+		unused: !v.Destroyed && v.Members+len(first.Members) == 0}
 	for _, c := range s.Chunkservers {
 		if c.State == status.Dead || c.State == status.Suspect {
 			r.Away = append(r.Away, c.ID)
@@ -143,7 +146,7 @@ func findRemains(v *status.Volume, s *status.Cluster, first *wire.DestroyVolumeP
 func (r *remains) print(w io.Writer) {
 	say := func(format string, args ...any) { fmt.Fprintln(w, cli.Escape(fmt.Sprintf(format, args...))) }
 	date := func(t time.Time) string { return t.Local().Format(time.DateTime) }
-	if len(r.Members) == 0 {
+	if r.unused {
 		say("The volume %s is destroyed. It never had a key or a file.", r.Name)
 		return
 	}

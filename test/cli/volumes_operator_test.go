@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"lcfs/internal/status"
+)
+
+// TestOperatorManagesVolume follows a further volume from its creation to its end.
+func TestOperatorManagesVolume(t *testing.T) {
+	t.Parallel()
+	h := newHome(t)
+	h.mount(t, "first")
+	shows := func(line string, parts ...string) {
+		t.Helper()
+		out := h.run(t, strings.Fields(line)...)
+		for _, part := range parts {
+			if !strings.Contains(out, part) {
+				t.Errorf("lcfs %s lacks %q:\n%s", line, part, out)
+			}
+		}
+	}
+	h.createVolume(t, " HR", "--quota", "1G") // the token is lost
+	h.says(t, h.command("volume", "create", "hr"), 1, "'lcfs token create --volume hr'")
+	h.says(t, h.command("token", "create", "--volume", ""), 1, "no name for a volume")
+	shows("token list", "client of hr")
+	point := h.mountGuest(t, "hr", "--volume", "hr", "--join", h.run(t, "token", "create", "--volume", "hr"))
+	must(t, os.WriteFile(filepath.Join(point, "a"), make([]byte, 2<<20), 0o644))
+	h.run(t, "sync", point)
+	h.says(t, h.command("volume", "set", "hr", "--quota", "1M"), 0, "cannot grow")
+	if err := os.WriteFile(filepath.Join(point, "b"), []byte("x"), 0o644); !errors.Is(err, syscall.EDQUOT) {
+		t.Errorf("a write beyond the lowered quota: %v", err)
+	}
+	shows("status", "HEALTHY", "volume hr: 2 MiB of 1 MiB", "1 member, 1 mount", "'lcfs volume set hr --quota SIZE'")
+
+	h.run(t, "backup", h.path("@/backup"))
+	h.run(t, "offsite", "run", h.path("@/usb"))
+	h.says(t, h.command("volume", "destroy", "hr"), 1, "--yes")
+	if said, ok := h.runAndType(t, "volume destroy hr", "y\n"); ok {
+		t.Errorf("the volume is destroyed without its name: %s", said)
+	}
+	var list []status.Volume
+	must(t, json.Unmarshal([]byte(h.run(t, "volume", "list", "--json")), &list))
+	if len(list) != 1 || list[0].Destroyed || list[0].LastMount.IsZero() {
+		t.Errorf("the volumes are %+v", list)
+	}
+	h.run(t, "umount", point)
+	shows("volume destroy hr --yes", "erase its chunks", "'lcfs backup'", h.path("@/usb"), ", on "+status.ThisHost())
+	h.says(t, h.command("volume", "destroy", "hr", "--yes"), 1, "destroyed already")
+	h.createVolume(t, "hr")
+	if said, ok := h.runAndType(t, "volume destroy hr", " HR\n"); !ok {
+		t.Errorf("the name does not confirm: %s", said)
+	}
+	shows("volume list --json", "[]")
+}
