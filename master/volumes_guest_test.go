@@ -348,3 +348,22 @@ func TestDestroyedVolumeStaysClosed(t *testing.T) {
 		t.Errorf("a former member may format the volume again: %v", d)
 	}
 }
+
+// TestStatusNamesHarmedVolume loses a chunk of one of two volumes.
+func TestStatusNamesHarmedVolume(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	newServer(t, m, "a", 1)
+	newServer(t, m, "b", 1)
+	newHousehold(t, m, "hr")
+	leader := m.leading.Load()
+	for _, id := range []string{"a", "b"} {
+		mustGet(m.newAdminService(true).Remove(t.Context(), &wire.RemoveRequest{Name: id, Force: true}))
+		newServer(t, m, "new-"+id, 1)
+	}
+	newHousehold(t, m, "sales")
+	eventually(t, "the status does not name just the harmed volume", func() bool {
+		text := fmt.Sprint(leader.reporter.Status().Reasons)
+		return strings.Contains(text, "in volume hr, some files cannot") && !strings.Contains(text, "in volume sales")
+	})
+}

@@ -75,6 +75,7 @@ func (r *Reporter) completeVolumes(s *status.Cluster, mountsOf map[string][]stat
 		v.Members, v.Mounts, v.LastMount = all.CountMembers(), len(mountsOf[v.Name]), r.findLastMount(v.Number)
 		v.KeyRenewal = all.KeyRenewal(uint64(v.Files.Used))
 		d := volumeDiagnosis{Volume: v, mounts: mountsOf[v.Name], projects: projectsOf[v.Name],
+			harmed:  r.Replicas.Backlog().Harmed[v.Number],
 			cluster: &diagnosis{Cluster: s}, refusingKeyring: all.RefusingKeyring(), unreached: all.ListUnreached()}
 		s.Reasons = append(s.Reasons, d.listNotes()...)
 	}

@@ -17,6 +17,7 @@ type volumeDiagnosis struct {
 	mounts   []status.Mount
 	projects []status.Project
 
+	harmed          bool                     // see replicas.Backlog.Harmed
 	refusingKeyring []string                 // see mounts.Mounts.RefusingKeyring
 	unreached       map[lcfs.ServerID]string // see mounts.Mounts.ListUnreached
 }
@@ -24,14 +25,23 @@ type volumeDiagnosis struct {
 // listNotes returns at most one reason of each kind.
 func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 	own := diagnosis{Cluster: &status.Cluster{Mounts: d.mounts}}
-	for _, found := range [][]status.Reason{d.checkKeyring(), d.checkQuota(), d.checkPorts(), d.checkProjectReplicas(),
-		own.checkCertificates(), own.checkCrashes()} {
+	for _, found := range [][]status.Reason{d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
+		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes()} {
 		if len(found) > 0 {
 			notes = append(notes, status.Reason{Health: status.Healthy, Volume: d.Name,
 				What: "in volume " + d.Name + ", " + found[0].What, Remedy: found[0].Remedy})
 		}
 	}
 	return notes
+}
+
+// checkFiles tells the operator whom to ask: only a member can name the files of lost chunks.
+func (d *volumeDiagnosis) checkFiles() []status.Reason {
+	if !d.harmed {
+		return nil
+	}
+	return []status.Reason{{What: "some files cannot be read",
+		Remedy: "'lcfs verify MOUNTPOINT' names them on a machine that mounts the volume"}}
 }
 
 func (d *volumeDiagnosis) checkKeyring() []status.Reason {
