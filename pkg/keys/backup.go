@@ -81,7 +81,7 @@ func (k *Keyring) RestoredAfter(seen *Keyring, root *Identity) (*Keyring, error)
 		next = *own
 	}
 	next.generation = max(next.generation+1, uint64(time.Now().Unix()))
-	next.serial++
+	next.serial = max(next.serial, k.serial) + 1
 	next.previous = sha256.Sum256(next.raw)
 	next.sign(root.root)
 	return &next, nil

@@ -233,7 +233,8 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 			return nil, err
 		}
 	}
-	catchesUp := formatted && (next.Overtakes(present) || bytes.Equal(b, row.Data) && row.Serial < next.Serial())
+	catchesUp := formatted && (next.Overtakes(present) || t.mayPublish(next, present) ||
+		bytes.Equal(b, row.Data) && row.Serial < next.Serial())
 	if err := next.Succeeds(present); err != nil && !repeated && !catchesUp {
 		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
@@ -245,4 +246,15 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 			"a master runs lcfs 0.1, or has not answered since this leader was elected: that master could lead, and would serve removed members")
 	}
 	return &state.PutKeyring{Keyring: state.Keyring{Serial: row.Serial + 1, Data: b}}, nil
+}
+
+// mayPublish reports whether next begins a new generation of the present keyring, and comes from
+// the volume's creator. The signature alone is not enough: any member could bring the keyring of a
+// trial restore, and so undo a removal.
+func (t *mountStream) mayPublish(next, present *keys.Keyring) bool {
+	if t.memberKey == nil || next.Generation() <= present.Generation() || next.Serial() <= present.Serial() {
+		return false
+	}
+	own, isMember := present.Member(*t.memberKey)
+	return isMember && own.ID == present.Slots()[0].ID && next.Verify(present.VID(), 0, 0) == nil
 }

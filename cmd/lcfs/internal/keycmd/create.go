@@ -55,7 +55,7 @@ func createKeyDir(ctx context.Context, dir string, t pki.Token) (*membership.Mem
 		return nil, err
 	}
 	if t.VID == (lcfs.VolumeID{}) {
-		return nil, cli.Fail(what, errors.New("the token is older than the cluster's volume"),
+		return nil, cli.Fail(what, errors.New("the token is older than the volume's first mount"),
 			"mount the volume once, then make a new token")
 	}
 	if old, err := keys.LoadIdentity(filepath.Join(dir, membership.KeyFile)); err == nil && old.Volume != t.VID {

@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -25,7 +26,7 @@ func keyCommand() *cobra.Command {
 	var stateDir string
 	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
 		keyInviteCommand(), keyAddCommand(), keyListCommand(), keyRenameCommand(), keyRemoveCommand(),
-		keyRotateCommand(), keyCreateCommand())
+		keyRotateCommand(), keyPublishCommand(), keyCreateCommand())
 	for _, c := range cmd.Commands() {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount
@@ -48,6 +49,7 @@ public half. The holder of the volume's root key needs the public half to let th
 			if err != nil {
 				return err
 			}
+			defer mentionOtherVolumes(cmd, *stateDir)
 			if asJSON {
 				var list []map[string]any
 				for _, m := range all {
@@ -79,6 +81,13 @@ public half. The holder of the volume's root key needs the public half to let th
 	return cmd
 }
 
+// mentionOtherVolumes tells a person that the command has left out the keys of further volumes.
+func mentionOtherVolumes(cmd *cobra.Command, stateDir string) {
+	if len(settings.ListVolumes(stateDir)) > 0 {
+		cmd.PrintErrln("Each further volume has a key of its own: " + settings.SuggestVolume(stateDir))
+	}
+}
+
 // listMemberships lists this machine's memberships whose volume id begins with prefix. It returns
 // an error rather than an empty list.
 func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) {
@@ -97,6 +106,9 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 			all = append(all, m)
 		}
 	}
+	if len(all) == 0 && slices.Contains(settings.ListVolumes(stateDir), prefix) {
+		return nil, cli.Fail("find the key", fmt.Errorf("%s is the name of a volume, not its id", prefix), "write --volume "+prefix)
+	}
 	if len(all) == 0 && len(dirs) > 0 {
 		remedy := "to write the copy to a file, type " + cli.QuoteCommand("lcfs key recovery >", prefix)
 		if info, err := os.Stat(prefix); err == nil && info.IsDir() {
@@ -108,7 +120,8 @@ func listMemberships(stateDir, prefix string) ([]*membership.Membership, error) 
 	}
 	if len(all) == 0 {
 		return nil, &cli.Failure{What: "find the key", Why: "there is no key in " + stateDir, Status: cli.ExitFailure,
-			Cause: cli.ErrNothingOfUser, Remedy: "mount first, which makes one, or choose the directory with --state-dir"}
+			Cause: cli.ErrNothingOfUser, Remedy: cmp.Or(settings.SuggestVolume(stateDir),
+				"mount first, which makes one, or choose the directory with --state-dir")}
 	}
 	return all, nil
 }
@@ -169,6 +182,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			}
 			if _, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSpace(text)); err == nil {
 				cli.PrintSuccess(cmd, "The recovery copy is made; keep it away from this machine and this volume")
+				mentionOtherVolumes(cmd, *stateDir)
 			}
 			return err
 		},
@@ -235,7 +249,8 @@ func findKeyFiles(stateDir string, id *keys.Identity) ([]string, error) {
 	if len(same) == 0 {
 		return nil, cli.Fail("find the cluster of volume "+id.Volume.String()[:12],
 			errors.New("this machine has not joined it for mounts"),
-			"join with a token first ('lcfs mount --join - MOUNTPOINT'), or mount the data directory")
+			cmp.Or(settings.SuggestVolume(stateDir),
+				"join with a token first ('lcfs mount --join - MOUNTPOINT'), or mount the data directory"))
 	}
 	return same, nil
 }

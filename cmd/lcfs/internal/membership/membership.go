@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -65,7 +66,8 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 	if len(found) == 0 {
 		return nil, &cli.Failure{What: "find this machine's identity", Why: "there is no identity in " + dir,
 			Status: cli.ExitFailure, Cause: cli.ErrNothingOfUser,
-			Remedy: "join with an invitation of 'lcfs key invite', or with the token that 'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT"}
+			Remedy: cmp.Or(settings.SuggestVolume(dir), "join with an invitation of 'lcfs key invite', or with the token that "+
+				"'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT")}
 	}
 	if len(masters) == 0 {
 		if len(found) > 1 {

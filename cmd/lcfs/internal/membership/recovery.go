@@ -28,12 +28,15 @@ func (m *Membership) RecoveryNote(now time.Time) string {
 	}
 	rights := "opens the volume, but lets no other machine in"
 	afterFire := ""
-	if m.Keys.HasRoot() {
+	if m.Keys.HasRoot() && m.IsFurther() {
+		afterFire = "If the operator has restored the cluster, also run:\n\n  lcfs key publish\n\n"
+		rights = "opens the volume, and lets other machines in"
+	} else if m.Keys.HasRoot() {
 		afterFire = "If only the offsite copies in the bucket or directory DEST are left:\n\n" +
 			"  lcfs restore DEST --key copy.txt\n\n"
 		rights = "opens the volume and its backups, and lets other machines in"
 	}
-	return fmt.Sprintf(`This is a recovery copy of a key of lcfs, an encrypted filesystem.
+	note := fmt.Sprintf(`This is a recovery copy of a key of lcfs, an encrypted filesystem.
 Without a key, nobody can read the files of the volume. Keep this text.
 The key is locked with the passphrase that was chosen for this copy.
 
@@ -55,6 +58,7 @@ To use the key on a new machine, save this text as copy.txt, and run:
 
 `, m.Keys.Volume, m.Identity.CID, now.Format(time.DateOnly), cmp.Or(status.ThisHost(), "without a name"),
 		cli.Version(), data, rights, first, then, afterFire)
+	return cli.NameVolume(note, m.VolumeName())
 }
 
 // DescribeStorage tells a person where the volume's data is.

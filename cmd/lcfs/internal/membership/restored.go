@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,24 +35,38 @@ func listWithVolume(stateDir string, volume lcfs.VolumeID) (all []*Membership) {
 }
 
 // ListSeenKeyrings returns the last keyring that this machine saw in each cluster of a volume.
-func ListSeenKeyrings(stateDir string, volume lcfs.VolumeID) (all []*keys.Keyring) {
-	for _, m := range listWithVolume(stateDir, volume) {
-		if k, _ := keys.LastSeen(filepath.Join(m.Dir, KeyringFile), volume); k != nil {
+func ListSeenKeyrings(stateDir string, volume lcfs.VolumeID) []*keys.Keyring {
+	return readKeyrings(listWithVolume(stateDir, volume))
+}
+
+func readKeyrings(memberships []*Membership) (all []*keys.Keyring) {
+	for _, m := range memberships {
+		if k, _ := keys.LastSeen(filepath.Join(m.Dir, KeyringFile), m.Keys.Volume); k != nil {
 			all = append(all, k)
 		}
 	}
 	return all
 }
 
+// compareKeyrings ranks the keyrings of a volume's clusters by the removals that they may know. A
+// trial has a later generation than the real cluster, but misses its later changes.
+func compareKeyrings(a, b *keys.Keyring) int {
+	x, _ := a.Epochs()
+	y, _ := b.Epochs()
+	return cmp.Or(cmp.Compare(x, y), cmp.Compare(b.Generation(), a.Generation()), cmp.Compare(a.Serial(), b.Serial()))
+}
+
 // inheritKey gives m the key that this machine has for the volume in another cluster, or else a new
 // one. The last keyring comes along, so that the new masters cannot show an older one.
 func (m *Membership) inheritKey(volume lcfs.VolumeID) error {
 	stateDir := filepath.Dir(m.Dir)
-	for _, old := range append(listWithVolume(stateDir, volume), listEarlier(stateDir, volume)...) {
+	all := append(listWithVolume(stateDir, volume), listEarlier(stateDir, volume)...)
+	for _, old := range all {
 		if _, err := os.Readlink(filepath.Join(old.Dir, KeyFile)); err == nil {
 			continue // the key of AdoptKeyDir must not get onto this disk
 		}
-		if k, _ := keys.LastSeen(filepath.Join(old.Dir, KeyringFile), volume); k != nil {
+		if seen := readKeyrings(all); len(seen) > 0 {
+			k := slices.MaxFunc(seen, compareKeyrings)
 			if err := errors.Join(disk.MkdirAll(m.Dir), k.Keep(filepath.Join(m.Dir, KeyringFile))); err != nil {
 				return err
 			}

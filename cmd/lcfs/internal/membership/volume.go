@@ -54,11 +54,11 @@ func ListVolumesAt(stateDir, point string) []string {
 
 // NotJoinedError returns the error for a further volume whose state directory has no membership.
 func NotJoinedError(volumeDir string) error {
-	stateDir, name := settings.SplitVolumeDir(volumeDir)
+	_, name := settings.SplitVolumeDir(volumeDir)
 	remedy := "join with an invitation of its owner, or a token of the operator: lcfs mount --volume " + name +
 		" --join - MOUNTPOINT"
-	if meant := cli.NearestWord(name, settings.ListVolumes(stateDir)); meant != "" {
-		remedy = "did you mean --volume " + meant + "? If not, " + remedy
+	if meant := settings.SuggestVolume(volumeDir); meant != "" {
+		remedy = meant + " If not, " + remedy
 	}
 	return &cli.Failure{What: "find the volume " + name, Why: "this machine has no key in " + volumeDir,
 		Remedy: remedy, Status: cli.ExitFailure, Cause: cli.ErrNothingOfUser}

@@ -65,6 +65,16 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 	const what = "open the volume"
 	strange := lcfs.KindOf(f.Err) == lcfs.Unauthenticated
 	switch {
+	case s.isCopy() && m.IsFurther() && (strange || errors.Is(f.Err, fs.ErrNoSlot)):
+		return cli.Fail(what, errors.New("the key does not open this copy of it"),
+			"give --volume-key with the recovery copy of its owner, or choose another copy with --from")
+	case errors.Is(f.Err, fs.ErrMade) && m.IsFurther():
+		return cli.Fail(what, errors.New("the masters say that it was never mounted, but this machine has its key"),
+			"have the operator restore a later backup; to begin with an empty volume, move "+m.Dir+
+				" to a safe place, and join with a new token")
+	case errors.Is(f.Err, fs.ErrOldKeyring) && m.IsFurther():
+		return cli.Fail(what, fs.ErrOldKeyring, "if the operator has restored the masters, run 'lcfs key publish' on the "+
+			"machine that made the volume, then "+cli.QuoteCommand("lcfs mount", f.At)+" here")
 	case errors.Is(f.Err, fs.ErrMade):
 		return cli.Fail(what, errors.New("the masters say that there is no volume, but this machine has the key of one"),
 			"check that the masters have all their data, or restore it with 'lcfs restore'; to begin a new volume, move "+

@@ -33,6 +33,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
 	f.StringVar(&o.offsite.arg, "offsite", "", "mount an offsite copy from this bucket or directory, read-only")
 	f.StringVar(&o.offsite.key, "key", "", "with --offsite: the recovery copy or volume.key; empty: the keys in --state-dir")
+	f.StringVar(&o.offsite.volumeKey, "volume-key", "", "with --offsite and --volume: like --key, for that volume")
 	f.StringVar(&o.offsite.from, "from", "", destination.FromUsage)
 	f.StringVar(&o.Zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")

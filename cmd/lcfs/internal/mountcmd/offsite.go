@@ -1,10 +1,13 @@
 package mountcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,15 +17,18 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/embedded"
 	"lcfs/internal/offsite"
 	"lcfs/master"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 )
 
 // offsiteOptions holds --offsite and the flags that go with it.
 type offsiteOptions struct {
-	arg, key, from string
+	arg, key, from, volumeKey string
 	// mountsCopy says that no flag names a cluster. Otherwise the destination is only a fallback.
 	mountsCopy bool
 }
@@ -42,6 +48,8 @@ func (o *mountOptions) parseOffsite(cmd *cobra.Command) error {
 	given := func(name string) bool { return settings.OnCommandLine(cmd, name) }
 	clusters := []string{"master", "data-dir", "join", "keys-from"}
 	switch named, ofCopy := slices.IndexFunc(clusters, given), given("key") || given("from"); {
+	case given("volume-key") && (!given("offsite") || o.Volume == "" || named >= 0):
+		return cli.UsageError(cmd, "--volume-key needs --offsite and --volume, and no cluster")
 	case !given("offsite") && ofCopy:
 		return cli.UsageError(cmd, "--key and --from need --offsite; 'lcfs key restore FILE' installs a recovery copy")
 	case !given("offsite"):
@@ -91,6 +99,13 @@ func (o *mountOptions) mountCopy(cmd *cobra.Command, mount func() error) error {
 	if refuseNestedDirs(o.point, string(dir)) != nil {
 		return cli.Fail("mount at "+o.point, errors.New("the mount would hide its own metadata"), "choose another directory")
 	}
+	var key *keys.Identity
+	if o.Volume != "" {
+		if key, err = o.loadVolumeKey(cmd); err != nil {
+			return err
+		}
+		o.stateDir, _ = settings.SplitVolumeDir(o.stateDir) // the first volume's key opens the copy
+	}
 	owners, _, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, o.offsite.key)
 	if err != nil {
 		return err
@@ -107,8 +122,27 @@ func (o *mountOptions) mountCopy(cmd *cobra.Command, mount func() error) error {
 		return cli.Fail("read "+choice.String(), err, map[lcfs.Kind]string{lcfs.NoSpace: remedy}[lcfs.KindOf(err)])
 	}
 	cmd.PrintErrf("The mount shows %s, read-only.\n", choice)
-	o.Offsite = &offsiteSettings{Destination: choice.Spec, Key: keys.EncodeIdentity(choice.Owner)}
+	o.Offsite = &offsiteSettings{Destination: choice.Spec, Key: keys.EncodeIdentity(cmp.Or(key, choice.Owner))}
 	return mount()
+}
+
+// loadVolumeKey reads the key of the further volume that the mount of a copy shows.
+func (o *mountOptions) loadVolumeKey(cmd *cobra.Command) (*keys.Identity, error) {
+	path := o.offsite.volumeKey
+	if path == "" {
+		dirs := settings.ListMembershipDirs(o.stateDir)
+		if len(dirs) != 1 {
+			return nil, cli.Fail("find the key of the volume "+o.Volume, fmt.Errorf("%s has %d keys", o.stateDir, len(dirs)),
+				"give --volume-key with its recovery copy or volume.key")
+		}
+		path = filepath.Join(dirs[0], membership.KeyFile)
+	}
+	cmd.PrintErrf("Reading the key of %s, and then that of the first volume.\n", o.Volume)
+	all, _, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, path)
+	if err != nil {
+		return nil, err
+	}
+	return all[0], nil
 }
 
 // openOffsite prepares a worker for --offsite. It sends no request, so a takeover does not depend
@@ -138,4 +172,22 @@ func (w *worker) configureOffsite(c *daemon.Config) {
 			w.log.Warn("the copy's metadata stays until the next mount of a copy", "err", err)
 		}
 	}
+}
+
+// makeOwnToken returns a token for the mount's own cluster. Only a mounted copy shows a further
+// volume of that cluster.
+func (w *worker) makeOwnToken(ctx context.Context, cluster *embedded.Cluster) (pki.Token, error) {
+	if w.Volume == "" {
+		return cluster.ClientToken()
+	}
+	text, err := target.MasterIn(w.cmd, w.dataDir).CreateTokenIn(ctx, w.Volume, lcfs.RoleClient, time.Minute, 1)
+	if err != nil && lcfs.KindOf(err) != lcfs.NotFound {
+		return pki.Token{}, err
+	}
+	t, err := pki.ParseToken(text)
+	if err != nil || t.VID == (lcfs.VolumeID{}) {
+		return t, cli.Fail("mount at "+w.point, errors.New("the copy has no files of a volume "+w.Volume),
+			"check the name, or choose another copy with --from")
+	}
+	return t, nil
 }

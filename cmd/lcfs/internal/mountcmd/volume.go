@@ -17,16 +17,19 @@ func (o *mountOptions) chooseVolume(cmd *cobra.Command) error {
 	switch local := settings.OnCommandLine(cmd, "data-dir"); {
 	case local && o.Volume != "":
 		return cli.UsageError(cmd, "--data-dir and --volume both choose a volume: give one of them")
-	case local || o.Volume != "" || o.Join != "" || o.blank != "" || o.keysFrom != "" ||
-		settings.OnCommandLine(cmd, "master"):
+	case local || o.Volume != "" || o.Join != "" || o.blank != "" || o.keysFrom != "":
 		return nil
 	}
 	names := membership.ListVolumesAt(o.stateDir, o.point)
-	if len(names) > 1 {
+	switch {
+	case len(names) == 0:
+	case settings.OnCommandLine(cmd, "master"):
+		cmd.PrintErrf("lcfs: warning: %s is the place of the volume %s; without --volume %[2]s (in /etc/fstab: "+
+			"volume=%[2]s), this command means the cluster's first volume\n", o.point, names[0])
+	case len(names) > 1:
 		return cli.Fail("mount at "+o.point, fmt.Errorf("this machine has joined %d volumes there", len(names)),
 			"add --volume "+strings.Join(names, " or --volume "))
-	}
-	if len(names) == 1 {
+	default:
 		o.Volume, o.stateDir = names[0], settings.VolumeDir(o.stateDir, names[0])
 	}
 	return nil

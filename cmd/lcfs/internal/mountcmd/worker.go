@@ -363,7 +363,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 	var err error
 	if _, is := membership.IsEnrolled(dir); is {
 		m, err = membership.Load(dir)
-	} else if t, e := cluster.ClientToken(); e != nil {
+	} else if t, e := w.makeOwnToken(ctx, cluster); e != nil {
 		err = e
 	} else {
 		m, err = membership.Enrol(ctx, dir, t)

@@ -23,7 +23,7 @@ var CommandLineOnly = map[string]bool{
 	"config": true, "help": true, "version": true, "json": true, "bare": true, "mount": true, "yes": true,
 	"init": true, "hand-to": true, "role": true, "ttl": true, "uses": true, "label": true,
 	"foreground": true, "replace": true, "all": true, "options": true, "source": true, "sloppy": true, "fake": true,
-	"offsite": true, "key": true, "from": true,
+	"offsite": true, "key": true, "volume-key": true, "from": true,
 	"ready-fd": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true,
 }
 
@@ -66,6 +66,9 @@ func Configure(cmd *cobra.Command) error {
 	fileOf := map[string]string{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if err != nil || f.Changed || !IsSetting(cmd, f.Name) {
+			return
+		}
+		if f.Name == "volume" && OnCommandLine(cmd, "data-dir") { // that chooses a volume, too
 			return
 		}
 		name := "LCFS_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))

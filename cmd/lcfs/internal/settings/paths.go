@@ -19,7 +19,7 @@ import (
 // state directory comes first, because it records where data directories were.
 var pathFlags = []struct{ name, prefix string }{
 	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
-	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""}, {"cache-dir", ""},
+	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""}, {"cache-dir", ""}, {"volume-key", ""},
 }
 
 // ResolvePaths expands ~ in the command's path flags: no shell does that for --flag=~/dir, a

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/pkg/lcfs"
 )
 
@@ -87,4 +89,17 @@ func ListVolumes(stateDir string) (names []string) {
 		}
 	}
 	return names
+}
+
+// SuggestVolume returns the remedy for a command that has found nothing in stateDir because
+// --volume is missing or mistyped, or "".
+func SuggestVolume(stateDir string) string {
+	if names := ListVolumes(stateDir); len(names) > 0 {
+		return "add --volume " + strings.Join(names, " or --volume ")
+	}
+	base, name := SplitVolumeDir(stateDir)
+	if meant := cli.NearestWord(name, ListVolumes(base)); meant != "" && meant != name {
+		return "did you mean --volume " + meant + "?"
+	}
+	return ""
 }

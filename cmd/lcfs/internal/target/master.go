@@ -145,8 +145,8 @@ func (a *Master) noMasterError() error {
 	}
 	if len(hosts) > 0 {
 		f.Why, f.Remedy = "no master runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
-	} else if names := settings.ListVolumes(a.identitiesDir()); a.stateDir != "" && len(names) > 0 {
-		f.Remedy = "run this on a master, or add --volume " + strings.Join(names, " or --volume ")
+	} else if add := settings.SuggestVolume(a.identitiesDir()); a.stateDir != "" && add != "" {
+		f.Remedy = "run this on a master, or " + add
 	} else if a.stateDir != "" { // the command also works as a client
 		f.Cause = cli.ErrNothingOfUser
 	}

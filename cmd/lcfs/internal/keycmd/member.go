@@ -1,0 +1,40 @@
+package keycmd
+
+import (
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/process"
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/fs"
+)
+
+// memberFlags holds the flags of a command that opens a session without a mount.
+type memberFlags struct {
+	stateDir, volume string
+	masters          []string
+}
+
+func (f *memberFlags) declare(cmd *cobra.Command) {
+	settings.DeclareStateDir(cmd, &f.stateDir)
+	settings.DeclareVolume(cmd, &f.volume)
+	settings.DeclareMasters(cmd, &f.masters)
+}
+
+// loadConfig returns the membership that the flags choose, and the settings for its session.
+func (f *memberFlags) loadConfig(cmd *cobra.Command) (*membership.Membership, fs.Config, error) {
+	ctx, cancel := cli.WithPatience(cmd.Context())
+	defer cancel()
+	m, err := membership.Find(ctx, f.stateDir, f.masters)
+	if err != nil {
+		return nil, fs.Config{}, err
+	}
+	if len(f.masters) == 0 {
+		f.masters = m.Masters
+	}
+	return m, fs.Config{Masters: f.masters, Identity: m.Identity, Keys: m.Keys, Name: cli.NameOf(cmd),
+		LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Log: process.NewLog(cmd)}, nil
+}

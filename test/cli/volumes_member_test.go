@@ -1,0 +1,100 @@
+package cli
+
+import "testing"
+
+// withMachines follows withCopies. 'as WHO COMMAND' runs a command on another machine.
+const withMachines = `
+as() { XDG_DATA_HOME=$PWD/none LCFS_STATE_DIR=$PWD/$1 "${@:2}"; }
+invite() { as ann lcfs key invite --volume hr --label $1 | as $1 lcfs mount --volume hr --join - old; lcfs umount old; }
+passphrase() { echo 'a long passphrase'; }
+mkdir hr ci
+`
+
+// TestVolumesOfOneMachine mounts three volumes on one machine, and mixes them up.
+func TestVolumesOfOneMachine(t *testing.T) {
+	newUser(t).typeWithCopies(t, withMachines+`
+token=$(lcfs volume create hr)
+fails 'no key in' lcfs mount --volume hr hr
+fails 'no key in' lcfs snapshot list --volume hr
+fails 'a-z' lcfs mount --volume ../x hr
+fails 'still valid.*with --volume hr' lcfs mount --join $token hr
+fails 'not for ci' lcfs mount --volume ci --join $token hr
+fails 'without --volume' lcfs mount --volume hr --join $(lcfs token create) hr
+says 'key recovery --volume hr' lcfs mount --volume ' HR' --join $token hr
+lcfs volume create ci | lcfs mount -o volume=ci --join - ci
+echo secret >hr/pay; none ls ci
+
+fails '3 volumes' lcfs key list
+fails 'does not show' lcfs key rotate --volume hr --mount ci
+says volumes/ci env LCFS_VOLUME=ci lcfs key show
+says hr lcfs __complete key list --volume ''
+lcfs token create --volume ci | lcfs key create nodes | xargs lcfs key add --volume ci --label nodes
+as node lcfs mount --keys-from nodes new; touch new/job; test -e ci/job; lcfs umount new
+lcfs key invite --mount hr 2>said | as bob lcfs mount --volume hr --join - old
+grep 'lcfs mount --volume hr --join' said; grep secret old/pay; lcfs umount old
+fails 'lcfs mount --volume hr' as bob lcfs mount new
+
+: the mount point remembers its volume
+lcfs mount --replace hr; lcfs umount hr; lcfs mount hr; grep secret hr/pay; lcfs umount hr
+
+: a new volume takes the name
+cp "$LCFS_STATE_DIR"/volumes/hr/*/volume.key first.key
+lcfs volume destroy hr --yes
+fails destroyed lcfs mount hr
+lcfs volume create hr | says 'old key' lcfs mount --volume hr --join - hr
+none ls hr; cmp first.key "$LCFS_STATE_DIR"/volumes/hr/earlier-*/*/volume.key
+invite bob
+lcfs umount hr; lcfs umount ci; lcfs umount real`)
+}
+
+// TestRestoreVolumes restores a copy that lacks a removal, a rotation and a member of a volume.
+func TestRestoreVolumes(t *testing.T) {
+	newUser(t).typeWithCopies(t, withMachines+`
+lcfs volume create hr | as ann lcfs mount --volume hr --join - hr
+cp numbers hr; invite bob
+passphrase | as ann lcfs key recovery --volume hr >hr.txt; grep 'key publish --volume hr' hr.txt
+passphrase | lcfs key recovery >first.txt
+token=$(lcfs volume create ci)
+lcfs backup file; lcfs offsite run ./usb
+as ann lcfs mount --volume ci --join $token ci; lcfs umount ci
+lcfs volume create late | as ann lcfs mount --volume late --join - new; lcfs umount new
+invite eve; lcfs key remove --volume hr bob; lcfs key rotate --volume hr
+RENEWED
+as eve lcfs mount old; lcfs umount old
+lcfs umount hr; lcfs umount real; cp -a ann ann2; cp -a eve eve2
+
+: the owner looks at the copy
+as ann lcfs mount --offsite ./usb --key key --volume hr old; cmp numbers old/numbers; lcfs umount old
+(passphrase; passphrase) | fails 'no files of a volume ci' lcfs mount --offsite ./usb --key first.txt --volume ci --volume-key hr.txt old
+fails 'does not open' lcfs mount --offsite ./usb --volume hr --volume-key key old
+
+: the masters come back from a file
+rm -r .local/share/lcfs/master; says 'key publish --volume' lcfs restore file; lcfs mount real
+for who in ann eve; do fails 'key publish --volume hr' as $who lcfs mount --volume hr old; done
+fails 'did not make' as bob lcfs key publish --volume hr
+says 'removed  bob' as ann lcfs key publish --volume hr
+says already as ann lcfs key publish --volume hr
+as eve lcfs mount old; eventually cmp numbers old/numbers; lcfs umount old
+fails . as bob lcfs mount old
+as ann lcfs mount hr; lcfs key rotate --volume hr; lcfs umount hr
+fails 'never mounted' as ann lcfs mount ci
+fails backup as ann lcfs mount new
+lcfs umount real
+
+: after a fire, the owner has her machine or only the recovery copy
+join() { lcfs token create --volume hr --mount new | as $1 lcfs mount --volume hr --join - hr; }
+for owner in ann2 heir; do
+  says 'token create --volume' as op lcfs restore ./usb --key key --data-dir $owner.data
+  as op lcfs mount --data-dir $owner.data new; lcfs offsite fetch --mount new ./usb
+  if [ $owner = heir ]; then
+    fails 'key restore --volume hr' join heir
+    passphrase | as heir lcfs key restore --volume hr hr.txt
+    says 'members  creator, bob' as heir lcfs key publish --volume hr
+  else
+    fails 'key publish --volume hr' join ann2
+    says 'members  creator, eve' as ann2 lcfs key publish --volume hr
+    join eve2; lcfs umount hr
+  fi
+  as $owner lcfs mount hr; cmp numbers hr/numbers; lcfs umount hr; lcfs umount new
+done`)
+}
