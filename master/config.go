@@ -63,6 +63,9 @@ type Config struct {
 	// KeyringOf, if not nil, replaces Keyring once Restore knows the backup's cluster. A volume has
 	// several clusters after the restore of an offsite copy, and each removes members by itself.
 	KeyringOf func(lcfs.ClusterID) *keys.Keyring
+	// OnVolume, if not nil, is called by Restore and RestoreCopy for each further volume. A volume
+	// has a keyring from its first mount on.
+	OnVolume func(name string, hasKeyring bool)
 
 	// CatchUp is how long a new master must keep up with the log before it votes; 0 = 10 s.
 	CatchUp time.Duration

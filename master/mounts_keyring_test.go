@@ -120,3 +120,39 @@ func TestKeyringCatchesUp(t *testing.T) {
 	})
 	waitFor(t, "the reason to go", func() bool { return !named() })
 }
+
+// TestPublishedKeyring brings keyrings of a later generation. Only the creator's own counts.
+func TestPublishedKeyring(t *testing.T) {
+	t.Parallel()
+	m, k, owner := startWithVolume(t)
+	member, _ := keys.NewIdentity()
+	stranger, _ := keys.NewIdentity()
+	made := func(k *keys.Keyring, err error) *keys.Keyring {
+		if err != nil {
+			t.Fatal(err)
+		}
+		return k
+	}
+	send := func(id *keys.Identity, k *keys.Keyring, want ...lcfs.Kind) {
+		t.Helper()
+		f := newMount(t, m)
+		f.helloAs(id)
+		for i, kind := range want {
+			if d := f.do(putKeyring(k)); d.Kind != uint32(kind) {
+				t.Errorf("command %d: %v, want %v", i, d, kind)
+			}
+		}
+		f.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
+	}
+	early := made(k.Restored(owner))
+	k = made(k.AddSlot(owner, "member", member.Recipient(), member.MemberKey()))
+	send(owner, k, 0)
+	foreign := addSlot(t, made(keys.Format(stranger, keys.DefaultParams())), stranger)
+	next := made(k.RestoredAfter(addSlot(t, k, owner), owner))
+
+	send(member, next, lcfs.Conflict)
+	send(owner, early, lcfs.Conflict)
+	send(owner, made(foreign.Restored(stranger)), lcfs.Unauthenticated)
+	send(owner, next, 0, 0, lcfs.Conflict) // until the row has the keyring's serial
+	send(owner, addSlot(t, next, owner), 0)
+}

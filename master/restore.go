@@ -93,6 +93,7 @@ func (r *restoration) writeStateAndLog() (cluster state.Cluster, err error) {
 		return cluster, err
 	}
 	m.View(func(v *state.View) { cluster, _ = v.Cluster() })
+	m.View(r.reportVolumes)
 	now, err := m.Snapshot()
 	if err != nil {
 		return cluster, err
@@ -100,6 +101,15 @@ func (r *restoration) writeStateAndLog() (cluster state.Cluster, err error) {
 	defer now.Release()
 	return cluster, consensus.Seed(consensus.Config{ID: r.ID, Dir: filepath.Join(r.Dir, datadir.LogDir),
 		Log: r.logger(), Fault: r.Fault}, m.AppliedIndex(), r.term, now.Stream)
+}
+
+func (r *restoration) reportVolumes(v *state.View) {
+	for _, volume := range v.Volumes() {
+		if r.OnVolume != nil && !volume.Destroyed {
+			_, hasKeyring := v.In(volume.Number).Keyring()
+			r.OnVolume(volume.Name, hasKeyring)
+		}
+	}
 }
 
 // beginIncarnation begins a new incarnation, and a new generation of the keyring. It returns the
