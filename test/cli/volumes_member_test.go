@@ -58,8 +58,9 @@ token=$(lcfs volume create ci)
 lcfs backup file; lcfs offsite run ./usb
 as ann lcfs mount --volume ci --join $token ci; lcfs umount ci
 lcfs volume create late | as ann lcfs mount --volume late --join - new; lcfs umount new
-invite eve; lcfs key remove --volume hr bob; lcfs key rotate --volume hr
-RENEWED
+invite eve; lcfs key remove --volume hr bob
+retired() { test $(od -An -tu1 -j88 -N1 ann/volumes/hr/*/keyring) = 5; }     # the keyring's serial
+eventually retired; lcfs key rotate --volume hr
 as eve lcfs mount old; lcfs umount old
 lcfs umount hr; lcfs umount real; cp -a ann ann2; cp -a eve eve2
 

@@ -96,11 +96,14 @@ func UntilInterrupted(ctx context.Context, read func() (string, error)) (string,
 	}
 }
 
+// stdin keeps the second line for a command that asks for two passphrases.
+var stdin = bufio.NewReader(io.LimitReader(os.Stdin, 1<<16))
+
 // AskPassphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from
 // stdin.
 func AskPassphrase(ctx context.Context, prompts ...string) (string, error) {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		line, err := bufio.NewReader(io.LimitReader(os.Stdin, 1<<16)).ReadString('\n')
+		line, err := stdin.ReadString('\n')
 		if line = strings.TrimRight(line, "\r\n"); line == "" {
 			if err == nil || errors.Is(err, io.EOF) {
 				err = errors.New("there is nothing on stdin")
