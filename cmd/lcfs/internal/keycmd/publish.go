@@ -58,8 +58,8 @@ hostile masters and a removed member could forge names together.`,
 				text += "\nremoved  " + cli.Escape(strings.Join(removed, ", "))
 			}
 			if _, err = fmt.Fprintln(cmd.OutOrStdout(), text); before != after {
-				cmd.PrintErrln(cli.NameVolume("Now mount the volume on this machine. If one of the members should be out, "+
-					"run 'lcfs key remove LABEL' then.", member.volume))
+				cmd.PrintErrln(cli.NameVolume("If one of these members should be out, mount the volume, and "+
+					"run 'lcfs key remove LABEL'.", member.volume))
 			}
 			return err
 		},

@@ -41,15 +41,13 @@ func VolumeNameIn(dir string) string {
 	return (&Membership{Dir: dir, Identity: identity}).VolumeName()
 }
 
-// ListVolumesAt returns the further volumes that this machine has joined at a mount point, unless
-// a first volume belongs there.
-func ListVolumesAt(stateDir, point string) []string {
-	if len(listMembershipsAt(stateDir, point)) > 0 {
-		return nil
-	}
-	return slices.DeleteFunc(settings.ListVolumes(stateDir), func(name string) bool {
+// ListVolumesAt returns the further volumes that this machine has joined at a mount point, and
+// whether a first volume belongs there, too.
+func ListVolumesAt(stateDir, point string) (names []string, hasFirst bool) {
+	names = slices.DeleteFunc(settings.ListVolumes(stateDir), func(name string) bool {
 		return len(listMembershipsAt(settings.VolumeDir(stateDir, name), point)) == 0
 	})
+	return names, len(listMembershipsAt(stateDir, point)) > 0
 }
 
 // NotJoinedError returns the error for a further volume whose state directory has no membership.

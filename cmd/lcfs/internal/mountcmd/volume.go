@@ -20,12 +20,12 @@ func (o *mountOptions) chooseVolume(cmd *cobra.Command) error {
 	case local || o.Volume != "" || o.Join != "" || o.blank != "" || o.keysFrom != "":
 		return nil
 	}
-	names := membership.ListVolumesAt(o.stateDir, o.point)
+	names, hasFirst := membership.ListVolumesAt(o.stateDir, o.point)
 	switch {
 	case len(names) == 0:
-	case settings.OnCommandLine(cmd, "master"):
+	case hasFirst || settings.OnCommandLine(cmd, "master"):
 		cmd.PrintErrf("lcfs: warning: %s is the place of the volume %s; without --volume %[2]s (in /etc/fstab: "+
-			"volume=%[2]s), this command means the cluster's first volume\n", o.point, names[0])
+			"volume=%[2]s), this command means another volume\n", o.point, names[0])
 	case len(names) > 1:
 		return cli.Fail("mount at "+o.point, fmt.Errorf("this machine has joined %d volumes there", len(names)),
 			"add --volume "+strings.Join(names, " or --volume "))

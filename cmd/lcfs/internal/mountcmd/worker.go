@@ -306,12 +306,10 @@ func (w *worker) joinOrFindMembership(ctx context.Context) (*membership.Membersh
 		return nil, err
 	}
 	m.WarnOfReplaced(w.messages)
-	if w.Volume != "" {
-		if err := m.ClaimMountPoint(w.point); err != nil {
-			return nil, cli.Fail("keep identity", err, "")
-		}
+	if err := m.MarkJoined(); err != nil || w.Volume == "" {
+		return m, err
 	}
-	return m, m.MarkJoined()
+	return m, cli.Fail("keep identity", m.ClaimMountPoint(w.point), "")
 }
 
 // startCluster starts the cluster in the data directory. If another process has just started there,
