@@ -39,12 +39,17 @@ lcfs mount --replace hr; lcfs umount hr; lcfs mount hr; grep secret hr/pay; lcfs
 
 : a new volume takes the name
 cp "$LCFS_STATE_DIR"/volumes/hr/*/volume.key first.key
-lcfs volume destroy hr --yes
+lcfs backup file; lcfs volume destroy hr --yes
 fails destroyed lcfs mount hr
 lcfs volume create hr | says 'old key' lcfs mount --volume hr --join - hr
 none ls hr; cmp first.key "$LCFS_STATE_DIR"/volumes/hr/earlier-*/*/volume.key
 invite bob
-lcfs umount hr; lcfs umount ci; lcfs umount real`)
+lcfs umount hr; lcfs umount ci; lcfs umount real
+
+: a restore gives the name back
+rm -r .local/share/lcfs/master; lcfs restore file; lcfs mount real
+lcfs token create --volume hr | lcfs mount --volume hr --join - hr
+test -e hr/pay; lcfs umount hr; lcfs umount real`)
 }
 
 // TestRestoreVolumes restores a copy that lacks a removal, a rotation and a member of a volume.
@@ -79,7 +84,7 @@ as eve lcfs mount old; eventually cmp numbers old/numbers; lcfs umount old
 fails . as bob lcfs mount old
 as ann lcfs mount hr; lcfs key rotate --volume hr; lcfs umount hr
 fails 'never mounted' as ann lcfs mount ci
-fails backup as ann lcfs mount new
+fails 'gone back' as ann lcfs mount new
 lcfs umount real
 
 : after a fire, the owner has her machine or only the recovery copy

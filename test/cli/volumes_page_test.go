@@ -8,8 +8,7 @@ import (
 )
 
 // fire comes before the section "After a restore".
-const fire = `lcfs sync hr; lcfs offsite run ./usb
-for point in hr k8s real; do lcfs umount $point; done
+const fire = `lcfs umount hr; lcfs umount k8s; lcfs offsite run ./usb; lcfs umount real
 mv .local/share/lcfs burnt; lcfs restore ./usb; lcfs mount real
 `
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -139,6 +140,9 @@ func (o *mountOptions) loadVolumeKey(cmd *cobra.Command) (*keys.Identity, error)
 	}
 	cmd.PrintErrf("Reading the key of %s, and then that of the first volume.\n", o.Volume)
 	all, _, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, path)
+	if f, is := errors.AsType[*cli.Failure](err); is {
+		f.Remedy = strings.Replace(f.Remedy, "--key", "--volume-key", 1)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -34,12 +34,15 @@ type restoreOptions struct {
 	master              master.Config
 	stateDir, key, from string
 	mastersOnly, asJSON bool
+
+	volumes []restoredVolume // filled by the restore
 }
 
 type restoreJSON struct {
-	MasterDir string    `json:"master_dir"`
-	Copy      uint64    `json:"copy,omitempty"`
-	Time      time.Time `json:"time,omitzero"`
+	MasterDir string           `json:"master_dir"`
+	Copy      uint64           `json:"copy,omitempty"`
+	Time      time.Time        `json:"time,omitzero"`
+	Volumes   []restoredVolume `json:"volumes,omitempty"`
 
 	// Only a new cluster has these.
 	Cluster     string `json:"cluster,omitempty"`
@@ -49,6 +52,8 @@ type restoreJSON struct {
 
 // printResult prints the text. With --json the text goes to stderr, as it has the next steps.
 func (o *restoreOptions) printResult(cmd *cobra.Command, result restoreJSON, text string) error {
+	result.Volumes = o.volumes
+	text += describeVolumes(o.volumes, result.Cluster != "")
 	if o.asJSON {
 		cmd.PrintErr(text)
 		return cli.PrintJSON(cmd.OutOrStdout(), result)
@@ -86,6 +91,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Log, c.ID = process.NewLog(cmd), lcfs.ServerID(id)
+			c.OnVolume = func(name string, owned bool) { o.volumes = append(o.volumes, restoredVolume{name, owned}) }
 			if !cmd.Flags().Changed("data-dir") {
 				c.Dir = cmp.Or(settings.ServiceDir(cmd), c.Dir)
 			}

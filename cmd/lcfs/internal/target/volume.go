@@ -60,7 +60,9 @@ func refuseOtherVolume(cmd *cobra.Command, p *daemon.Client) error {
 func (k *Volume) chooseProcess(ctx context.Context) (*daemon.Client, daemon.Request, error) {
 	all, here := daemon.Mounting(ctx), daemon.MountAround(daemon.WorkingDir())
 	if k.Name != "" {
-		all = slices.DeleteFunc(all, func(p *daemon.Client) bool { return membership.VolumeNameIn(p.IdentityDir) != k.Name })
+		all = slices.DeleteFunc(all, func(p *daemon.Client) bool {
+			return membership.VolumeNameIn(p.IdentityDir) != k.Name
+		})
 		if len(all) == 0 {
 			return nil, daemon.Request{}, &cli.Failure{What: "find the volume " + k.Name, Cause: cli.ErrNothingOfUser,
 				Why: "this user has not mounted it on this machine", Status: cli.ExitFailure,
