@@ -327,7 +327,8 @@ func TestRenewalWaits(t *testing.T) {
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		boss.say(&wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
 		behind := boss.next().GetMembers().GetBehind()
-		if s := m.leading.Load().mounts.Of(lcfs.FirstVolume).KeyRenewal(1); s != nil && s.Behind == 1 && behind == 1 && !s.Waits {
+		s := m.leading.Load().mounts.Of(lcfs.FirstVolume).KeyRenewal(1)
+		if s != nil && s.Behind == 1 && behind == 1 && !s.Waits {
 			return
 		} else if time.Now().After(end) {
 			t.Fatalf("%d are behind; status says %+v", behind, s)

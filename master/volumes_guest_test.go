@@ -41,7 +41,8 @@ func newHousehold(t *testing.T, m *Master, name string) *household {
 	if name != "" {
 		made := mustGet(m.newAdminService(true).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: name}))
 		var err error
-		h.identity, _, err = client.Network{}.Enrol(t.Context(), mustGet(pki.ParseToken(made.Token)), lcfs.RoleClient, "", "", "")
+		h.identity, _, err = client.Network{}.Enrol(t.Context(), mustGet(pki.ParseToken(made.Token)),
+			lcfs.RoleClient, "", "", "")
 		if h.volume = lcfs.VolumeNumber(made.Number); err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +69,8 @@ func (h *household) greet(hello *wire.Hello) *wire.Down {
 }
 
 func (h *household) newFile(parent lcfs.Ino) meta.Inode {
-	return meta.Inode{Ino: h.newRange() + 77, FID: lcfs.NewFID(), Mode: meta.TypeFile, V: 1, Parent: parent, Auth: h.mark}
+	return meta.Inode{Ino: h.newRange() + 77, FID: lcfs.NewFID(), Mode: meta.TypeFile, V: 1, Parent: parent,
+		Auth: h.mark}
 }
 
 func (h *household) nextVersion(ino lcfs.Ino) meta.Inode {
@@ -170,7 +172,8 @@ func (h *household) describeRows() (text string) {
 		for _, ino := range []lcfs.Ino{h.volume.Root(), h.dir, h.file, h.orphan} {
 			text += fmt.Sprintln(v.Inode(ino)) + fmt.Sprintln(v.List(ino, nil, 9))
 		}
-		text += fmt.Sprintln(v.Chunk(lcfs.ChunkID(h.chunk))) + fmt.Sprintln(v.ProjectChain(lcfs.ProjectID(h.projectID))) +
+		text += fmt.Sprintln(v.Chunk(lcfs.ChunkID(h.chunk))) +
+			fmt.Sprintln(v.ProjectChain(lcfs.ProjectID(h.projectID))) +
 			fmt.Sprintln(v.In(h.volume).Keyring()) + fmt.Sprintln(v.Session(h.sid))
 	})
 	return text
@@ -266,7 +269,8 @@ func TestGuestStaysInItsVolume(t *testing.T) {
 			m, _ := startNew(t, testConfig(t))
 			newServer(t, m, "a", 1)
 			newServer(t, m, "b", 1)
-			in := &intrusion{newHousehold(t, m, names[0]), newHousehold(t, m, names[1]), map[protoreflect.FullName]bool{}}
+			in := &intrusion{newHousehold(t, m, names[0]), newHousehold(t, m, names[1]),
+				map[protoreflect.FullName]bool{}}
 			in.run(t)
 		})
 	}
@@ -296,7 +300,8 @@ func (in *intrusion) run(t *testing.T) {
 		}
 	}
 	leader.mounts.FreeOrphans()
-	leader.mounts.Compact(&wire.Compact{Chunks: []uint64{guest.chunk}, Windows: []*wire.WindowRef{{Ino: uint64(guest.file)}}})
+	leader.mounts.Compact(&wire.Compact{Chunks: []uint64{guest.chunk},
+		Windows: []*wire.WindowRef{{Ino: uint64(guest.file)}}})
 
 	if after := victim.describeRows(); after != before {
 		t.Errorf("the rows were\n%s\nand are\n%s", before, after)

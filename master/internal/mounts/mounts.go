@@ -1,6 +1,7 @@
 package mounts
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -114,7 +115,7 @@ type Mounts struct {
 	rounds map[lcfs.ProjectID]*freeRound
 }
 
-// addMounts makes the Mounts of a volume with its known sessions. The caller holds vs.mu, or is New.
+// addMounts makes the Mounts of a volume with its known sessions, unless another call is faster.
 func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mounts {
 	all := &Mounts{cfg: vs.cfg, term: vs.term, log: vs.term.Log, volumes: vs, number: n,
 		opens: sessions.NewOpens(), locks: locks.New(),
@@ -132,8 +133,10 @@ func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mount
 		}
 		all.table.Projects = all.hasProjects(v)
 	})
-	vs.byNumber[n] = all
-	return all
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	vs.byNumber[n] = cmp.Or(vs.byNumber[n], all)
+	return vs.byNumber[n]
 }
 
 // view calls f with the state as far as it is this volume's. All that a mount learns of the state

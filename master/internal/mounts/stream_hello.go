@@ -25,14 +25,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 		return nil, nil, lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
 	}
 	all := t.all
-	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
-	if h.Flushes {
-		t.flushing.open()
-	}
-	if err := t.verifyMemberKey(h); err != nil {
-		return nil, nil, err
-	}
-	if err := t.checkAbilities(h); err != nil {
+	if err := t.identifyMount(h); err != nil {
 		return nil, nil, err
 	}
 	var known bool
@@ -93,9 +86,16 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	return w, k, nil
 }
 
-// checkAbilities refuses an older mount in a further volume. It would look for another root. A
-// mount that only poses as one could stop the coding of all volumes.
-func (t *mountStream) checkAbilities(h *wire.Hello) error {
+// identifyMount records who the mount is and what it can do. It refuses an older mount in a further
+// volume, which would look for another root.
+func (t *mountStream) identifyMount(h *wire.Hello) error {
+	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
+	if h.Flushes {
+		t.flushing.open()
+	}
+	if err := t.verifyMemberKey(h); err != nil {
+		return err
+	}
 	if t.all.number == lcfs.FirstVolume ||
 		t.memberKey != nil && h.Volumes && h.Projects && h.Shards && h.Flushes && h.BindsKeys {
 		return nil

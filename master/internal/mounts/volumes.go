@@ -33,7 +33,7 @@ type Volumes struct {
 	beats    workQueue[pendingKeepAlive]
 	begun    workQueue[state.Session]
 
-	mu       sync.Mutex // taken before all other locks; held while a Mounts is made
+	mu       sync.Mutex // taken before all other locks
 	byNumber map[lcfs.VolumeNumber]*Mounts
 	former   tally.Sum // the activity in volumes that are gone
 }
@@ -86,13 +86,11 @@ func (vs *Volumes) Start(s Snapshots) {
 
 // Of returns the Mounts of a volume, or nil if the volume is destroyed.
 func (vs *Volumes) Of(n lcfs.VolumeNumber) *Mounts {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
 	exists := false
 	if vs.term.View(func(v *state.View) { exists = v.HasVolume(n) }); !exists {
 		return nil
 	}
-	if all := vs.byNumber[n]; all != nil {
+	if all := vs.find(n); all != nil {
 		return all
 	}
 	return vs.addMounts(n, nil) // created in this term, so it has neither a session nor a keyring

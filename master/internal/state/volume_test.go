@@ -87,7 +87,8 @@ func (w *neighbours) commit(g *neighbour, c *meta.Commit) *Result {
 func (w *neighbours) openChunk(g *neighbour) {
 	id := w.do(g, &OpenChunk{Servers: fourServers[:1], ForMoves: w.rnd.IntN(2) == 0}).Chunk
 	g.chunks = append(g.chunks, id)
-	w.commit(g, &meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}})
+	w.commit(g, &meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: 1000, RedoOff: 64,
+		Redo: make([]byte, 936)}}})
 }
 
 // mostly returns g, or sometimes any volume.
@@ -118,7 +119,8 @@ func (w *neighbours) sendAnything(g *neighbour) {
 		w.created++
 		g.projects = append(g.projects, w.created)
 		w.do(g, &CreateProject{ID: w.created})
-		w.addName(c, dir, w.addInode(c, &g.tenant, dir, meta.TypeDir, oneOf(w.tenants, []lcfs.ProjectID{w.created, project})))
+		w.addName(c, dir, w.addInode(c, &g.tenant, dir, meta.TypeDir,
+			oneOf(w.tenants, []lcfs.ProjectID{w.created, project})))
 	case n < 13 && file != 0:
 		w.chunk = oneOf(w.tenants, w.mostly(g).chunks)
 		w.putExtent(c, file, w.rnd.Int64N(600), 1+w.rnd.Uint32N(200))
@@ -371,7 +373,8 @@ func TestVolumeBoundsMetadata(t *testing.T) {
 		return w.commit(g, c).Kind
 	}
 	grow := func(n int) lcfs.Kind {
-		return change(&meta.Commit{Xattrs: []meta.Xattr{{Ino: root, Name: fmt.Append(nil, n), Value: make([]byte, 60<<10)}}})
+		return change(&meta.Commit{Xattrs: []meta.Xattr{{Ino: root, Name: fmt.Append(nil, n),
+			Value: make([]byte, 60<<10)}}})
 	}
 	w.mustApply(&SetVolume{Number: g.Number, Parts: PartBytes, Quota: lcfs.Amount{Bytes: 1 << 20}})
 	n := 0
