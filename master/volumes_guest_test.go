@@ -120,11 +120,12 @@ var revealingProbes = []string{
 	`get{snapshot:$SNAPSHOT chunks:$CHUNK}`, `get_redo{chunk:$CHUNK offset:64 length:99}`,
 	`older{epoch:9 limit:99}`, `members{}`, `changes{from:$SNAPSHOT}`, `list_projects{}`,
 	`find_ruling{projects:$PROJECT}`, `stat_fs{project:$PROJECT}`, `set_lock{what:TEST lock{ino:$FILE length:1}}`,
+	`list_snapshots{}`,
 }
 
 // meddlingProbes would change something in a member's own volume, or tell nothing.
 var meddlingProbes = []string{
-	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`, `list_snapshots{}`,
+	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
 	`drop_temporary{tag:1}`, `hello{}`,
@@ -283,6 +284,7 @@ func (in *intrusion) run(t *testing.T) {
 	leader.term.View(func(v *state.View) { snapshot = v.Snapshots()[len(v.Snapshots())-1].Number })
 	victim.must(commit(&meta.Commit{Inodes: []meta.Inode{victim.nextVersion(victim.file)},
 		Windows: []meta.Window{{Ino: victim.file, Index: 1, Auth: victim.mark}}}))
+	mustGet(leader.settle(&state.TakeSnapshot{Name: string(victim.mark), Scope: state.OnlyVolume(victim.volume)}))
 	before := victim.describeRows()
 
 	in.claimSessionAndLeases()
@@ -307,7 +309,7 @@ func (in *intrusion) run(t *testing.T) {
 		t.Errorf("the rows were\n%s\nand are\n%s", before, after)
 	}
 	for _, d := range victim.unaskedSoFar() {
-		if d.GetRecall() != nil || d.GetRecallRoom() != nil || d.GetCompact() != nil || d.Kind != 0 {
+		if d.GetRecall() != nil || d.GetRecallRoom() != nil || d.GetCompact() != nil || d.GetFlush() != nil || d.Kind != 0 {
 			t.Errorf("the victim gets %v", d)
 		}
 	}

@@ -5193,6 +5193,7 @@ type Snapshots struct {
 	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
 	Dir           string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`             // name under which every directory shows the snapshots
 	Temporary     []*Snapshot            `protobuf:"bytes,3,rep,name=temporary,proto3" json:"temporary,omitempty"` // a mount gets only those of its session
+	Further       []*Snapshot            `protobuf:"bytes,5,rep,name=further,proto3" json:"further,omitempty"`     // for the operator: those of further volumes, named VOLUME/NAME
 	Newest        uint64                 `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5245,6 +5246,13 @@ func (x *Snapshots) GetDir() string {
 func (x *Snapshots) GetTemporary() []*Snapshot {
 	if x != nil {
 		return x.Temporary
+	}
+	return nil
+}
+
+func (x *Snapshots) GetFurther() []*Snapshot {
+	if x != nil {
+		return x.Further
 	}
 	return nil
 }
@@ -7957,8 +7965,10 @@ func (x *Copy) GetGrow() bool {
 	return false
 }
 
+// volume: the first master that gets a member's request sets it; missing: all volumes
 type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *uint32                `protobuf:"varint,1,opt,name=volume,proto3,oneof" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7991,6 +8001,13 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *ListSnapshotsRequest) GetVolume() uint32 {
+	if x != nil && x.Volume != nil {
+		return *x.Volume
+	}
+	return 0
 }
 
 type ListSnapshotsReply struct {
@@ -8048,6 +8065,7 @@ func (x *ListSnapshotsReply) GetSchedule() map[string]string {
 type TakeSnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Volume        *uint32                `protobuf:"varint,2,opt,name=volume,proto3,oneof" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8087,6 +8105,13 @@ func (x *TakeSnapshotRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *TakeSnapshotRequest) GetVolume() uint32 {
+	if x != nil && x.Volume != nil {
+		return *x.Volume
+	}
+	return 0
 }
 
 // without: mounts that have not confirmed their flush in time
@@ -12598,11 +12623,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\":\n" +
 	"\fChangesReply\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\fR\x04next\"\x97\x01\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"\xc4\x01\n" +
 	"\tSnapshots\x12/\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x11.lcfs.v1.SnapshotR\tsnapshots\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12/\n" +
-	"\ttemporary\x18\x03 \x03(\v2\x11.lcfs.v1.SnapshotR\ttemporary\x12\x16\n" +
+	"\ttemporary\x18\x03 \x03(\v2\x11.lcfs.v1.SnapshotR\ttemporary\x12+\n" +
+	"\afurther\x18\x05 \x03(\v2\x11.lcfs.v1.SnapshotR\afurther\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x04R\x06newest\"\x1d\n" +
 	"\tTemporary\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\x80\x01\n" +
@@ -12814,16 +12840,20 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\asources\x18\x06 \x03(\v2\x10.lcfs.v1.ReplicaR\asources\x12!\n" +
 	"\x04code\x18\a \x01(\v2\r.lcfs.v1.CodeR\x04code\x12\x14\n" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
-	"\x04grow\x18\t \x01(\bR\x04grow\"\x16\n" +
-	"\x14ListSnapshotsRequest\"\xca\x01\n" +
+	"\x04grow\x18\t \x01(\bR\x04grow\">\n" +
+	"\x14ListSnapshotsRequest\x12\x1b\n" +
+	"\x06volume\x18\x01 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
+	"\a_volume\"\xca\x01\n" +
 	"\x12ListSnapshotsReply\x120\n" +
 	"\tsnapshots\x18\x01 \x01(\v2\x12.lcfs.v1.SnapshotsR\tsnapshots\x12E\n" +
 	"\bschedule\x18\x02 \x03(\v2).lcfs.v1.ListSnapshotsReply.ScheduleEntryR\bschedule\x1a;\n" +
 	"\rScheduleEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\")\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
 	"\x13TakeSnapshotRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\\\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\x06volume\x18\x02 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
+	"\a_volume\"\\\n" +
 	"\x11TakeSnapshotReply\x12-\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x11.lcfs.v1.SnapshotR\bsnapshot\x12\x18\n" +
 	"\awithout\x18\x02 \x03(\tR\awithout\"+\n" +
@@ -13422,151 +13452,152 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	55,  // 77: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 78: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
 	63,  // 79: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	69,  // 80: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	67,  // 81: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	69,  // 82: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 83: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	73,  // 84: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	73,  // 85: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	78,  // 86: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	79,  // 87: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	82,  // 88: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	84,  // 89: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	85,  // 90: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	86,  // 91: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	80,  // 92: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	82,  // 93: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	67,  // 94: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 95: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	81,  // 96: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	25,  // 97: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	83,  // 98: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 99: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	88,  // 100: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	90,  // 101: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	92,  // 102: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	93,  // 103: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	66,  // 104: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	96,  // 105: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	94,  // 106: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	95,  // 107: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	89,  // 108: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	91,  // 109: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	26,  // 110: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	25,  // 111: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	61,  // 112: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	174, // 113: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	63,  // 114: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	175, // 115: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	106, // 116: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	24,  // 117: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 118: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 119: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 120: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 121: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 122: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	134, // 123: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	139, // 124: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	142, // 125: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	142, // 126: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	176, // 127: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	177, // 128: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	161, // 129: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 130: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 131: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	168, // 132: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	171, // 133: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 134: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 135: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 136: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 137: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 138: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	124, // 139: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	126, // 140: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	135, // 141: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	135, // 142: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	137, // 143: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	128, // 144: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	130, // 145: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	132, // 146: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	140, // 147: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	140, // 148: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	140, // 149: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	143, // 150: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	112, // 151: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	114, // 152: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	116, // 153: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	118, // 154: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	120, // 155: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	122, // 156: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	145, // 157: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	147, // 158: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	149, // 159: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	151, // 160: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	153, // 161: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	155, // 162: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	165, // 163: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	159, // 164: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	162, // 165: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	162, // 166: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	157, // 167: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 168: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 169: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 170: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 171: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	172, // 172: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 173: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	108, // 174: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	110, // 175: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	169, // 176: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 177: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 178: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 179: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 180: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 181: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	125, // 182: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	127, // 183: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	136, // 184: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	136, // 185: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	138, // 186: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	129, // 187: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	131, // 188: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	133, // 189: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	141, // 190: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	141, // 191: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	141, // 192: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	144, // 193: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	113, // 194: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	115, // 195: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	117, // 196: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	119, // 197: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	121, // 198: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	123, // 199: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	146, // 200: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	148, // 201: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	150, // 202: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	152, // 203: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	154, // 204: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	156, // 205: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	166, // 206: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	160, // 207: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	163, // 208: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	164, // 209: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	158, // 210: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 211: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 212: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 213: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 214: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	173, // 215: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	107, // 216: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	109, // 217: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	111, // 218: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	170, // 219: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	177, // [177:220] is the sub-list for method output_type
-	134, // [134:177] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	63,  // 80: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	69,  // 81: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	67,  // 82: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	69,  // 83: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 84: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	73,  // 85: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	73,  // 86: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	78,  // 87: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	79,  // 88: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	82,  // 89: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	84,  // 90: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	85,  // 91: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	86,  // 92: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	80,  // 93: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	82,  // 94: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	67,  // 95: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 96: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	81,  // 97: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	25,  // 98: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	83,  // 99: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 100: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	88,  // 101: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	90,  // 102: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	92,  // 103: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	93,  // 104: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	66,  // 105: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	96,  // 106: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	94,  // 107: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	95,  // 108: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	89,  // 109: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	91,  // 110: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	26,  // 111: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	25,  // 112: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	61,  // 113: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	174, // 114: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	63,  // 115: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	175, // 116: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	106, // 117: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	24,  // 118: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 119: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 120: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 121: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 122: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 123: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	134, // 124: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	139, // 125: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	142, // 126: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	142, // 127: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	176, // 128: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	177, // 129: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	161, // 130: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 131: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	66,  // 132: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	168, // 133: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	171, // 134: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 135: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 136: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 137: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 138: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	77,  // 139: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	124, // 140: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	126, // 141: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	135, // 142: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	135, // 143: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	137, // 144: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	128, // 145: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	130, // 146: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	132, // 147: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	140, // 148: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	140, // 149: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	140, // 150: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	143, // 151: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	112, // 152: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	114, // 153: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	116, // 154: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	118, // 155: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	120, // 156: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	122, // 157: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	145, // 158: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	147, // 159: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	149, // 160: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	151, // 161: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	153, // 162: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	155, // 163: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	165, // 164: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	159, // 165: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	162, // 166: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	162, // 167: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	157, // 168: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	97,  // 169: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	99,  // 170: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	101, // 171: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	103, // 172: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	172, // 173: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	105, // 174: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	108, // 175: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	110, // 176: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	169, // 177: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 178: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 179: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 180: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 181: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	87,  // 182: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	125, // 183: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	127, // 184: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	136, // 185: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	136, // 186: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	138, // 187: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	129, // 188: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	131, // 189: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	133, // 190: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	141, // 191: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	141, // 192: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	141, // 193: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	144, // 194: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	113, // 195: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	115, // 196: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	117, // 197: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	119, // 198: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	121, // 199: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	123, // 200: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	146, // 201: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	148, // 202: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	150, // 203: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	152, // 204: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	154, // 205: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	156, // 206: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	166, // 207: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	160, // 208: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	163, // 209: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	164, // 210: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	158, // 211: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	98,  // 212: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	100, // 213: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	102, // 214: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	104, // 215: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	173, // 216: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	107, // 217: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	109, // 218: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	111, // 219: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	170, // 220: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	178, // [178:221] is the sub-list for method output_type
+	135, // [135:178] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -13657,6 +13688,8 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
+	file_pkg_wire_control_proto_msgTypes[96].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[98].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

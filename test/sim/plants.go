@@ -187,7 +187,7 @@ var plants = []plant{
 		"l.mounts.FreeOrphans()\n", "if !PLANTED { l.mounts.FreeOrphans() }\n"},
 
 	{"a snapshot does not wait for what mounts have", "master/internal/snapshots/ask.go",
-		"without = m.Flush(ctx)", "if !PLANTED { without = m.Flush(ctx) }"},
+		"without = m.Flush(ctx, scope)", "if !PLANTED { without = m.Flush(ctx, scope) }"},
 	{"bytes of files that change are not put aside for snapshots", state + "snapshot_history.go",
 		"if newestNote(notes) >= user {", "if newestNote(notes) >= user || PLANTED && table(key[0]) == meta.Extents {"},
 	{"what is put aside for a deleted snapshot is kept from older ones", state + "snapshot_history.go",

@@ -125,7 +125,7 @@ func (s *Service) HoldOffsite(ctx context.Context, q *wire.HoldOffsiteRequest) (
 				l.Term.OlderMaster()).WithRemedy("upgrade all masters")
 		}
 		if q.Flush {
-			l.Snapshots.Flush(ctx) // a silent mount must not prevent the copy
+			l.Snapshots.Flush(ctx, state.AllVolumes) // a silent mount must not prevent the copy
 			l.closeOpenChunks()
 		}
 		result, err := l.Term.Propose(&state.HoldOffsite{Number: q.Run,

@@ -258,17 +258,34 @@ func (s *Service) Backup(r *wire.BackupRequest, stream grpc.ServerStreamingServe
 	return wire.ToStatus(err)
 }
 
+// confineToCaller returns the scope of a request about snapshots. It overwrites the request's
+// volume with that in a member's certificate, so that a forwarded request keeps it.
+func confineToCaller(ctx context.Context, volume **uint32) state.Scope {
+	switch role, id, _ := wire.Peer(ctx); role {
+	case lcfs.RoleClient:
+		*volume = new(uint32(lcfs.VolumeOfClient(id)))
+	case lcfs.RoleChunkserver:
+		*volume = new(uint32(lcfs.FirstVolume))
+	}
+	if *volume == nil {
+		return state.AllVolumes
+	}
+	return state.OnlyVolume(lcfs.VolumeNumber(**volume))
+}
+
 // ListSnapshots returns the snapshots and their schedule.
 func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsRequest) (*wire.ListSnapshotsReply, error) {
+	scope := confineToCaller(ctx, &r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.ListSnapshots, r, func(l *Leader) (*wire.ListSnapshotsReply, error) {
-		return &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term), Schedule: l.Snapshots.Schedule()}, nil
+		return &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule()}, nil
 	})
 }
 
 // TakeSnapshot takes a snapshot of the volume.
 func (s *Service) TakeSnapshot(ctx context.Context, r *wire.TakeSnapshotRequest) (*wire.TakeSnapshotReply, error) {
+	scope := confineToCaller(ctx, &r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.TakeSnapshot, r, func(l *Leader) (*wire.TakeSnapshotReply, error) {
-		snapshot, without, err := l.Snapshots.Take(ctx, r.Name)
+		snapshot, without, err := l.Snapshots.Take(ctx, scope, r.Name)
 		return &wire.TakeSnapshotReply{Snapshot: snapshot, Without: without}, err
 	})
 }

@@ -8,20 +8,12 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Flush asks all mounts to send their pending changes, and returns when they have done so or ctx
-// ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an absent one.
-func (vs *Volumes) Flush(ctx context.Context) (without []string) {
-	return vs.flushSessions(ctx, vs.readSessions())
-}
-
-// Flush is Volumes.Flush for the mounts of one volume.
-func (all *Mounts) Flush(ctx context.Context) (without []string) {
+// Flush asks the mounts in a scope to send their pending changes, and returns when they have done
+// so or ctx ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an
+// absent one.
+func (vs *Volumes) Flush(ctx context.Context, scope state.Scope) (without []string) {
 	var known []state.Session
-	all.view(func(v *state.View) { known = v.Sessions() })
-	return all.volumes.flushSessions(ctx, known)
-}
-
-func (vs *Volumes) flushSessions(ctx context.Context, known []state.Session) (without []string) {
+	vs.term.View(func(v *state.View) { known = v.Within(scope).Sessions() })
 	number := vs.flushes.Add(1)
 	done := make([]chan bool, len(known))
 	for i, s := range known {

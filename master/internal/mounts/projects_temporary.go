@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -13,8 +14,8 @@ const maxTemporaries = 64 // most unanswered requests of one mount about tempora
 // Snapshots takes and drops the temporary snapshots of sessions.
 type Snapshots interface {
 	// Flush waits for a limited time until the mounts have sent their pending changes.
-	Flush(ctx context.Context) (without []string)
-	TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) (name string, err error)
+	Flush(ctx context.Context, scope state.Scope) (without []string)
+	TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs.SessionID, tag uint64) (name string, err error)
 	DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error
 }
 
@@ -44,8 +45,9 @@ type temporaryRequest struct {
 // answerTemporarySnapshots answers requests in order, so that a request that the mount has given up
 // cannot replace the snapshot of a later one. One flush serves them all.
 func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
+	scope := state.OnlyVolume(t.all.number)
 	if slices.ContainsFunc(requests, func(q temporaryRequest) bool { return q.take }) {
-		if without := t.all.volumes.snapshots.Flush(t.ctx); len(without) > 0 && t.ctx.Err() == nil {
+		if without := t.all.volumes.snapshots.Flush(t.ctx, scope); len(without) > 0 && t.ctx.Err() == nil {
 			t.all.log.Warn("a temporary snapshot may lack changes that were not synced", "mounts", without)
 		}
 	}
@@ -53,7 +55,7 @@ func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
 		var name string
 		var err error
 		if q.take {
-			name, err = t.all.volumes.snapshots.TakeTemporary(t.ctx, t.sid, q.tag)
+			name, err = t.all.volumes.snapshots.TakeTemporary(t.ctx, scope, t.sid, q.tag)
 		} else {
 			err = t.all.volumes.snapshots.DropTemporary(t.ctx, t.sid, q.tag)
 		}

@@ -9,7 +9,7 @@ import (
 // TestPins: a chunk that was closed before a snapshot was taken has files that stay in that, too.
 // Snapshots stop its compaction only if space is tight.
 func TestPins(t *testing.T) {
-	p := snapshotPins{stays: 10, goes: 20}
+	p := snapshotPins{state.AllVolumes: {goes: 20}, state.OnlyVolume(0): {stays: 10}, state.OnlyVolume(7): {99, 99}}
 	for name, c := range map[string]struct {
 		state.Chunk
 		room                     int64

@@ -54,13 +54,17 @@ func (m *Manager) Waiting() int64 { return m.waiting.Load() }
 // snapshotPins says how snapshots limit compaction. If a chunk was closed before a snapshot was
 // taken, the snapshot has its files, too. Resealing them elsewhere stores them twice, until the old
 // chunk goes with the last such snapshot. That limits compaction only if space is tight.
-type snapshotPins struct{ stays, goes int64 } // the times of the newest manual snapshot, and of the newest other one
+type snapshotPins map[state.Scope]pinTimes
+
+// pinTimes has the times of the newest manual snapshot, and of the newest other one.
+type pinTimes struct{ stays, goes int64 }
 
 // compactionFrees reports whether compacting a chunk frees space at once, and whether it does once
 // the scheduled snapshots are gone.
 func (p snapshotPins) compactionFrees(c *state.Chunk) (now, later bool) {
-	later = c.Changed > p.stays
-	return later && c.Kept == 0 && c.Changed > p.goes, later
+	all, own := p[state.AllVolumes], p[state.OnlyVolume(c.Volume)]
+	later = c.Changed > max(all.stays, own.stays)
+	return later && c.Kept == 0 && c.Changed > max(all.goes, own.goes), later
 }
 
 // allowsCompaction reports whether a chunk's live bytes should move. If space is tight, that must
@@ -71,14 +75,17 @@ func (p snapshotPins) allowsCompaction(c *state.Chunk, tight bool, room int64) b
 	return c.Live > 0 && (!tight || now || !later && c.Live <= min(int64(c.Length)/4, room))
 }
 
-func (m *Manager) readSnapshotPins() (p snapshotPins) {
+func (m *Manager) readSnapshotPins() snapshotPins {
+	p := snapshotPins{}
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
+			times := p[s.Scope]
 			if !s.IsManual() || s.Going {
-				p.goes = s.Taken
+				times.goes = s.Taken
 			} else {
-				p.stays = s.Taken
+				times.stays = s.Taken
 			}
+			p[s.Scope] = times
 		}
 	})
 	return p

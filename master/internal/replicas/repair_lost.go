@@ -133,7 +133,7 @@ func (m *Manager) snapshotNames(numbers map[uint64]bool) (names []string) {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if numbers[s.Number] && !s.Going {
-				names = append(names, s.Name)
+				names = append(names, v.QualifiedName(s))
 			}
 		}
 	})
@@ -146,7 +146,7 @@ func CommandToDelete(snapshots []string) string {
 	if slices.ContainsFunc(snapshots, func(name string) bool { return strings.HasPrefix(name, "-") }) {
 		words = append(words, "--")
 	}
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-+:,@"
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-+:,@/"
 	for _, name := range snapshots {
 		if strings.Trim(name, plain) != "" {
 			name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"

@@ -65,7 +65,7 @@ func (o *Observer) View() *events.ClusterView {
 	r.Term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if s.IsManual() && !s.Going {
-				out.Named = append(out.Named, events.Snapshot{Number: s.Number, Name: s.Name})
+				out.Named = append(out.Named, events.Snapshot{Number: s.Number, Name: v.QualifiedName(s)})
 			}
 		}
 		if row, ok := v.Keyring(); ok {

@@ -89,7 +89,7 @@ func (w *Web) buildPage(ctx context.Context) (any, error) {
 		p.Settings, p.Schedule = w.Settings(v), [3]uint32{s.Hourly, s.Daily, s.Weekly}
 		p.addKeys(v)
 	})
-	all := snapshots.List(w.Self.State).Snapshots
+	all := snapshots.List(w.Self.State, state.AllVolumes).Snapshots
 	for _, s := range slices.Backward(all[max(0, len(all)-shownSnapshots):]) {
 		p.Snapshots = append(p.Snapshots, pageSnapshot{s.Name, s.Bytes})
 	}

@@ -3,6 +3,8 @@ package snapshots
 import (
 	"context"
 	"fmt"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,102 +20,75 @@ const (
 	// Latest is the name under which mounts show the newest snapshot.
 	Latest = "latest"
 	byUTC  = ".utc" // mounts show the snapshots by their times there, for Samba
-	// Manual and scheduled snapshots each get half of the limit. The schedule leaves room for
-	// temporary snapshots, and for those that are still being freed.
-	maxAsked     = state.MaxSnapshots / 2
-	maxScheduled = state.MaxSnapshots/2 - 50
 
 	flushFor = 8 * time.Second // time for mounts to flush before a snapshot
 )
-
-type viewer interface{ View(func(*state.View)) }
-
-// List returns the snapshots, without those that are being freed. It works on any master.
-func List(masters viewer) *wire.Snapshots { return listWithPrefix(masters, state.TemporaryPrefix) }
-
-// listWithPrefix is List with only those temporary snapshots whose names begin with prefix.
-func listWithPrefix(masters viewer, prefix string) *wire.Snapshots {
-	var all []state.Snapshot
-	r := &wire.Snapshots{}
-	masters.View(func(v *state.View) { all, r.Dir = v.Snapshots(), v.Schedule().Dir })
-	carryNegativeSizes(all)
-	for _, s := range all {
-		if s.Going {
-			continue
-		}
-		if r.Newest = s.Number; !s.IsTemporary() {
-			r.Snapshots = append(r.Snapshots, snapshotToWire(s))
-		} else if strings.HasPrefix(s.Name, prefix) {
-			r.Temporary = append(r.Temporary, snapshotToWire(s))
-		}
-	}
-	return r
-}
-
-// carryNegativeSizes moves negative sizes to older snapshots; all is ordered oldest first. A size
-// turns negative when a file gets back bytes that only an old snapshot had, because the newest
-// snapshot is credited with them.
-func carryNegativeSizes(all []state.Snapshot) {
-	for i := len(all) - 1; i > 0; i-- {
-		credit := min(0, all[i].Bytes)
-		all[i].Bytes -= credit
-		all[i-1].Bytes += credit
-	}
-}
-
-func snapshotToWire(s state.Snapshot) *wire.Snapshot {
-	return &wire.Snapshot{Number: s.Number, Name: s.Name, Taken: s.Taken, Scheduled: s.Scheduled,
-		Bytes: max(0, s.Bytes)}
-}
 
 // Take takes a manual snapshot, which stays until a person deletes it. An empty name stands for the
 // current time. The snapshot includes all changes that programs were told are done, except those of
 // the mounts in without, which did not flush in time. Kinds: Exist; Invalid, the name is impossible
 // or misleading; Limit, there are too many snapshots; NotFound, there is no volume yet;
-// Unsupported, a master is of an older release.
-func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
-	if !m.volumeExists() {
-		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet").
-			WithRemedy("the first mount makes it")
-	}
-	_, all := m.readScheduleAndSnapshots()
-	if err := checkMayTake(all, name); err != nil {
+// Unsupported, a master is of an older release; NotPermitted, the volume's snapshots are off.
+func (m *Manager) Take(ctx context.Context, scope state.Scope,
+	name string) (taken *wire.Snapshot, without []string, err error) {
+	if err := m.checkMayTake(scope, name); err != nil {
 		return nil, nil, err
 	}
 	if err := m.checkVersion(); err != nil {
 		return nil, nil, err
 	}
-	without = m.Flush(ctx)
-	s, err := m.takeSnapshot(name, false, time.Now())
+	without = m.Flush(ctx, scope)
+	m.requests.Lock()
+	defer m.requests.Unlock()
+	if err := m.checkMayTake(scope, name); err != nil { // other requests have gone on meanwhile
+		return nil, nil, err
+	}
+	s, err := m.takeSnapshot(state.TakeSnapshot{Name: name, Scope: scope}, time.Now())
 	return snapshotToWire(s), without, err
 }
 
-// Flush asks the mounts for their pending changes, and names those that did not confirm in time.
-func (m *Manager) Flush(ctx context.Context) (without []string) {
+// Flush asks the mounts in a scope for their pending changes, and names those that did not confirm
+// in time.
+func (m *Manager) Flush(ctx context.Context, scope state.Scope) (without []string) {
 	ctx, cancel := context.WithTimeout(ctx, flushFor)
 	defer cancel()
-	return m.Mounts.Flush(ctx)
+	return m.Mounts.Flush(ctx, scope)
 }
 
 // checkMayTake returns an error if a manual snapshot of this name is not allowed.
-func checkMayTake(all []state.Snapshot, name string) error {
+func (m *Manager) checkMayTake(scope state.Scope, name string) error {
 	const op = "take snapshot"
-	asked := 0
-	for _, s := range all {
-		if s.IsManual() {
-			asked++
-		}
-		if s.Name == name && !s.Going {
-			return lcfs.Errorf(op, lcfs.Exist, "there is a snapshot of this name")
-		}
+	if err := m.checkScope(op, scope); err != nil {
+		return err
 	}
-	if asked >= maxAsked {
-		return lcfs.Errorf(op, lcfs.Limit, "there are already %d snapshots that stay until they are deleted", asked)
+	if slices.ContainsFunc(List(m.Term, scope).Snapshots, func(s *wire.Snapshot) bool { return s.Name == name }) {
+		return lcfs.Errorf(op, lcfs.Exist, "there is a snapshot of this name")
+	}
+	_, all := m.readScheduleAndSnapshots()
+	if err := manualLimit.check(op, all, scope); err != nil {
+		if scope.IsFurther() {
+			return err.WithRemedy("ask the operator to delete some")
+		}
+		return err
 	}
 	if name == "" {
 		return nil
 	}
 	return checkName(name)
+}
+
+// checkScope returns an error if a snapshot with this scope would be empty.
+func (m *Manager) checkScope(op string, scope state.Scope) (err error) {
+	if !m.hasRoot(scope) {
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
+	}
+	m.Term.View(func(v *state.View) {
+		if row, ok := v.Volume(scope.Owner()); ok && v.Rules(row.Project).NoSnapshots {
+			err = lcfs.Errorf(op, lcfs.NotPermitted, "the snapshots of the volume %s are off", row.Name).
+				WithRemedy("the operator turns them on with 'lcfs volume set %s --snapshots on'", row.Name)
+		}
+	})
+	return err
 }
 
 // checkName refuses names that a directory cannot have, or that would be misread.
@@ -140,27 +115,32 @@ func checkName(name string) error {
 
 // takeSnapshot proposes a snapshot. An unnamed snapshot is named after the time, plus a number if
 // that name is taken.
-func (m *Manager) takeSnapshot(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
+func (m *Manager) takeSnapshot(wish state.TakeSnapshot, now time.Time) (s state.Snapshot, err error) {
 	if err := m.checkVersion(); err != nil {
 		return s, err
 	}
-	wish := &state.TakeSnapshot{Name: name, Scheduled: scheduled}
+	m.Term.View(func(v *state.View) {
+		if !v.KnowsScopes() {
+			wish.Scope = state.AllVolumes
+		}
+	})
+	name := wish.Name
 	for n := 1; ; n++ {
 		if name == "" {
 			if wish.Name = now.Format(byTime); n > 1 {
-				wish.Name = fmt.Sprint(wish.Name, "-", n)
+				wish.Name = numberedName(wish.Name, n)
 			}
 		}
-		if _, err = m.Term.Propose(wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {
+		if _, err = m.Term.Propose(&wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {
 			break
 		}
 	}
 	if err != nil {
 		return s, err
 	}
-	s, err = m.findSnapshot(wish.Name)
+	s, err = m.findSnapshot(m.qualifiedName(state.Snapshot{Name: wish.Name, Scope: wish.Scope}))
 	if err == nil {
-		m.log.Info("snapshot taken", "name", s.Name, "by_itself", scheduled)
+		m.log.Info("snapshot taken", "name", m.qualifiedName(s), "by_itself", s.Scheduled)
 	}
 	return s, err
 }
@@ -175,17 +155,24 @@ func (m *Manager) checkVersion() error {
 		"a master runs lcfs 0.1, or has not answered since this leader was elected")
 }
 
+func (m *Manager) qualifiedName(s state.Snapshot) (name string) {
+	m.Term.View(func(v *state.View) { name = v.QualifiedName(s) })
+	return name
+}
+
+// findSnapshot returns the snapshot with a qualified name.
 func (m *Manager) findSnapshot(name string) (state.Snapshot, error) {
 	_, all := m.readScheduleAndSnapshots()
 	for _, s := range all {
-		if s.Name == name && !s.Going {
+		if !s.Going && s.Name == path.Base(name) && m.qualifiedName(s) == name {
 			return s, nil
 		}
 	}
 	return state.Snapshot{}, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot %q", state.CleanText(name))
 }
 
-// Delete drops a snapshot of any kind. Kind NotFound.
+// Delete drops a snapshot of any kind. That of a further volume is named VOLUME/NAME. Kind
+// NotFound.
 func (m *Manager) Delete(name string) error {
 	s, err := m.findSnapshot(name)
 	if err != nil {

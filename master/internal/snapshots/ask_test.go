@@ -1,9 +1,11 @@
 package snapshots
 
 import (
+	"strings"
 	"testing"
 
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 )
 
 // TestLimits leaves room for the schedule, whatever people have taken.
@@ -12,11 +14,11 @@ func TestLimits(t *testing.T) {
 	for range maxAsked - 1 {
 		all = append(all, state.Snapshot{Name: "x"})
 	}
-	if err := checkMayTake(all, "y"); err != nil {
+	if err := manualLimit.check("", all, state.AllVolumes); err != nil {
 		t.Error(err)
 	}
 	all = append(all, state.Snapshot{Name: "x"})
-	if err := checkMayTake(all, "y"); err == nil {
+	if err := manualLimit.check("", all, state.AllVolumes); err == nil {
 		t.Error("people can take one too many")
 	}
 	for range maxScheduled {
@@ -30,10 +32,45 @@ func TestLimits(t *testing.T) {
 // TestBalance has what all cost together stay the same, and none cost less than nothing.
 func TestBalance(t *testing.T) {
 	all := []state.Snapshot{{Bytes: 10}, {Bytes: 3}, {Bytes: 0}, {Bytes: -8}, {Bytes: 2}}
-	carryNegativeSizes(all)
+	carryNegativeSizes(all, 0)
 	for i, want := range []int64{5, 0, 0, 0, 2} {
 		if got := all[i].Bytes; got != want {
 			t.Errorf("the cost of snapshot %d is %d, want %d", i, got, want)
+		}
+	}
+}
+
+// TestLimitsOfFurtherVolumes lets one volume after another take all that it can.
+func TestLimitsOfFurtherVolumes(t *testing.T) {
+	var all []state.Snapshot
+	for name, l := range map[string]limit{"manual": manualLimit, "-temporary": temporaryLimit} {
+		before := len(all)
+		for n := 1; n < 30; n++ {
+			scope := state.OnlyVolume(lcfs.VolumeNumber(n))
+			for l.check("", all, scope) == nil {
+				all = append(all, state.Snapshot{Name: name, Scope: scope})
+			}
+			if got := len(all) - before; got != min(n*l.further, l.allFurther) {
+				t.Fatalf("%d volumes have %d %s", n, got, l.kind)
+			}
+		}
+		if err := l.check("", all, state.OnlyVolume(lcfs.FirstVolume)); err != nil {
+			t.Error(err)
+		}
+	}
+	if len(all) > state.MaxFurtherSnapshots {
+		t.Errorf("the state has no room for %d snapshots", len(all))
+	}
+}
+
+func TestNamesakes(t *testing.T) {
+	own, long := state.OnlyVolume(7), strings.Repeat("ä", 127)
+	all := []state.Snapshot{{Name: "a", Scope: own}, {Name: "a-2", Scope: own}, {Name: "a"}, {Name: "a-3"}, {Name: "b"},
+		{Name: long, Scope: own}, {Name: long}}
+	renameNamesakes(all)
+	for i, want := range []string{"a", "a-2", "a-3", "a-3-2", "b", long, long[:252] + "-2"} {
+		if all[i].Name != want {
+			t.Errorf("snapshot %d is named %q, want %q", i, all[i].Name, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package snapshots manages the snapshots of the volume during one leader's term. It takes
+// Package snapshots manages the snapshots of the volumes during one leader's term. It takes
 // scheduled, manual and temporary snapshots, drops the expired and the deleted ones, and frees the
 // data that only they held. Package state defines how a snapshot is stored.
 //
@@ -11,11 +11,13 @@
 //   - Only a person deletes a manual snapshot.
 //   - A session drops only its own temporary snapshots (temporary.go). They are no part of the
 //     volume's history: they have a limit and a list of their own, and go first if disks run full.
+//   - A client's snapshot includes only its own volume. Further volumes have names and limits of
+//     their own (limits.go), so they take neither from the operator nor from the schedule.
 //
 // # Goroutines and locks
 //
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
 // term ends. All requests run in their callers' goroutines, and the log orders their commands. The
-// one lock makes the requests about temporary snapshots take turns, so that their limits are exact.
+// one lock makes the requests for snapshots take turns, so that their limits are exact.
 // Only these requests wait for it, and none holds it while mounts flush.
 package snapshots

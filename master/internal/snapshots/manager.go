@@ -10,7 +10,6 @@ import (
 	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
-	"lcfs/pkg/lcfs"
 )
 
 const (
@@ -28,9 +27,9 @@ type Config struct {
 
 // Mounts is the interface to the mounts, which hold changes that the masters do not have yet.
 type Mounts interface {
-	// Flush asks the mounts to send their pending changes, and returns when they have or ctx ends.
-	// It names the mounts that did not confirm.
-	Flush(ctx context.Context) (without []string)
+	// Flush asks the mounts in a scope to send their pending changes, and returns when they have or
+	// ctx ends. It names the mounts that did not confirm.
+	Flush(ctx context.Context, scope state.Scope) (without []string)
 }
 
 // Manager takes, drops and frees snapshots, by the schedule and on request.
@@ -40,7 +39,7 @@ type Manager struct {
 	began time.Time
 	wake  chan struct{} // signals that a snapshot was dropped
 
-	temporary sync.Mutex // held while a session's request counts, takes or drops temporary snapshots
+	requests sync.Mutex // held while a request counts and takes snapshots, or drops a temporary one
 
 	refused atomic.Bool             // an allocation has failed for lack of space since the last check
 	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
@@ -61,7 +60,7 @@ func New(c Config) *Manager {
 // Start follows the schedule and frees dropped snapshots until the term ends.
 func (m *Manager) Start() {
 	m.first = m.Term.Began.Add(firstAfter)
-	if m.volumeExists() {
+	if m.hasRoot(state.AllVolumes) {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
 	m.Term.Go(func() {
@@ -114,8 +113,8 @@ func (m *Manager) followSchedule(now time.Time) error {
 	if n := len(scheduled); n > 0 && m.taken.IsZero() {
 		m.taken = time.Unix(0, scheduled[n-1].Taken)
 	}
-	if isSnapshotDue(schedule, m.taken.In(now.Location()), m.first, now) && m.volumeExists() {
-		s, err := m.takeSnapshot("", true, now)
+	if isSnapshotDue(schedule, m.taken.In(now.Location()), m.first, now) && m.hasRoot(state.AllVolumes) {
+		s, err := m.takeSnapshot(state.TakeSnapshot{Scheduled: true}, now)
 		if err != nil {
 			return err
 		}
@@ -136,17 +135,20 @@ func (m *Manager) readScheduleAndSnapshots() (schedule state.Schedule, all []sta
 	return schedule, all
 }
 
-// volumeExists reports whether the volume exists.
-func (m *Manager) volumeExists() (is bool) {
-	m.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
-	return is
+// hasRoot reports whether a volume in a scope has its root directory.
+func (m *Manager) hasRoot(scope state.Scope) (has bool) {
+	m.Term.View(func(v *state.View) {
+		_, has = v.Inode(scope.Owner().Root())
+		has = has || scope == state.AllVolumes && v.Counters().Inodes > 0
+	})
+	return has
 }
 
 func (m *Manager) dropSnapshot(s state.Snapshot) error {
 	if _, err := m.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
 		return err
 	}
-	m.log.Info("snapshot dropped", "name", s.Name, "by_itself", s.Scheduled)
+	m.log.Info("snapshot dropped", "name", m.qualifiedName(s), "by_itself", s.Scheduled)
 	wait.Wake(m.wake)
 	return nil
 }

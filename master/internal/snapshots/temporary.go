@@ -10,16 +10,9 @@ import (
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/wire"
 )
 
-const (
-	// maxTemporary includes the temporary snapshots that are still being freed, so that they can
-	// never take the place of another snapshot.
-	maxTemporary = 32
-	maxOfSession = 8 // temporary snapshots of one session
-	temporaryFor = 24 * time.Hour
-)
+const temporaryFor = 24 * time.Hour
 
 // The name of a temporary snapshot is all that the state knows of its owner: -SESSION-TAG-RANDOM.
 func sessionPrefix(sid lcfs.SessionID) string { return state.TemporaryPrefix + sid.String() + "-" }
@@ -35,42 +28,37 @@ func ownerOf(s state.Snapshot) (sid lcfs.SessionID) {
 	return sid
 }
 
-// ListFor is List for a mount, which learns only of its own session's temporary snapshots.
-func ListFor(masters viewer, sid lcfs.SessionID) *wire.Snapshots {
-	return listWithPrefix(masters, sessionPrefix(sid))
-}
-
 // TakeTemporary takes a snapshot that belongs to a session, and drops the session's earlier one
 // with this tag. Call Flush first. It does nothing once ctx has ended: the mount may have repeated
-// the request on its next stream, and may be reading that snapshot. Kinds: Limit, Unsupported.
-func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) (name string, err error) {
+// the request on its next stream, and may be reading that snapshot. Kinds: Limit, Unsupported,
+// NotPermitted.
+func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs.SessionID,
+	tag uint64) (name string, err error) {
 	const op = "take a temporary snapshot"
 	if err := m.checkVersion(); err != nil {
 		return "", err
 	}
-	m.temporary.Lock()
-	defer m.temporary.Unlock()
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	if err := ctx.Err(); err != nil {
 		return "", lcfs.E(op, lcfs.Unavailable, err)
 	}
+	if err := m.checkScope(op, scope); err != nil {
+		return "", err
+	}
 	_, all := m.readScheduleAndSnapshots()
-	total, others := 0, 0
+	others := 0
 	for _, s := range all {
-		if !s.IsTemporary() {
-			continue
-		}
-		total++
-		if !s.Going && ownerOf(s) == sid && !strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
+		if s.IsTemporary() && !s.Going && ownerOf(s) == sid && !strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
 			others++
 		}
 	}
-	switch {
+	switch full := temporaryLimit.check(op, all, scope); {
 	case others >= maxOfSession:
 		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already", others).
 			WithRemedy("try again when one is dropped")
-	case total >= maxTemporary:
-		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already", total).
-			WithRemedy("try again when one is freed")
+	case full != nil:
+		return "", full.WithRemedy("try again when one is freed")
 	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.wouldDroppingFreeEnough(all):
 		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
 		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full").WithRemedy("try again when there is room")
@@ -78,7 +66,8 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	if _, err := m.dropTagged(sid, tag); err != nil {
 		return "", err
 	}
-	s, err := m.takeSnapshot(fmt.Sprintf("%s%08x", tagPrefix(sid, tag), rand.Uint32()), false, time.Now())
+	name = fmt.Sprintf("%s%08x", tagPrefix(sid, tag), rand.Uint32())
+	s, err := m.takeSnapshot(state.TakeSnapshot{Name: name, Scope: scope}, time.Now())
 	return s.Name, err
 }
 
@@ -86,8 +75,8 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 // NotFound.
 func (m *Manager) DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error {
 	const op = "drop a temporary snapshot"
-	m.temporary.Lock()
-	defer m.temporary.Unlock()
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	if err := ctx.Err(); err != nil {
 		return lcfs.E(op, lcfs.Unavailable, err)
 	}

@@ -11,7 +11,7 @@ import (
 type tx struct {
 	history
 	index   uint64 // of the log entry
-	freeing uint64 // the snapshot that the command frees, or that inherits its bytes
+	freeing uint64 // the snapshot that the command frees
 	step    int    // freeStep, except in tests
 	page    int    // sweepStep, except in tests
 	margin  int64  // metadataMargin, except in tests
@@ -40,12 +40,13 @@ func (t *tx) applyOrUndo(f func() *Result) *Result {
 	r.Index = t.index
 	if r.Kind == 0 {
 		t.saveLoaded()
-		t.chargeKeptBytes(t.m.totals.Kept - before.Kept)
+		t.chargeKeptBytes()
 	} else {
 		t.revert(undo, before)
 	}
 	clear(t.loaded)
 	clear(t.lives)
+	clear(t.kept)
 	t.fresh = false
 	clear(t.users)
 	t.cuts = nil

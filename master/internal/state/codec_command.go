@@ -286,6 +286,7 @@ func (k *PutSecrets) fields(c *codec) { c.bytesField(&k.Secrets) }
 func (k *TakeSnapshot) fields(c *codec) {
 	stringField(c, &k.Name)
 	c.boolField(&k.Scheduled)
+	scopeField(c, &k.Scope)
 }
 
 func (k *DropSnapshot) fields(c *codec) { u64Field(c, &k.Number) }

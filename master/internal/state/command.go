@@ -262,11 +262,13 @@ type LastMount struct {
 // PutSecrets replaces the masters' sealed secrets, and ends the holds of all backups.
 type PutSecrets struct{ Secrets []byte }
 
-// TakeSnapshot takes a snapshot of the volume. Exist: a snapshot has this name. Limit: there are
-// MaxSnapshots already. Invalid: Name is not a valid file name.
+// TakeSnapshot takes a snapshot. Exist: the scope's owner has or sees a snapshot of this name.
+// Limit: there are too many already. Invalid: Name is not a valid file name. NotFound: the volume
+// is destroyed.
 type TakeSnapshot struct {
 	Name      string
 	Scheduled bool
+	Scope     Scope // see View.KnowsScopes
 }
 
 // DropSnapshot makes a snapshot unreadable; FreeSnapshot then frees it. DropSnapshot also succeeds

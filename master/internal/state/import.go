@@ -129,6 +129,7 @@ var valueChecks = [256]func([]byte) error{
 	tBegan:          checkWith(parseRecord[number]),
 	tRangeSum:       checkWith(parseRecord[HeldRange]),
 	tSnapshot:       checkWith(parseRecord[Snapshot]),
+	tPortion:        checkWith(parseRecord[number]),
 	tOmission:       checkWith(parseRecord[omission]),
 	tFormer:         checkWith(parseRecord[formerProjectRow]),
 	tSchedule:       checkWith(parseRecord[Schedule]),

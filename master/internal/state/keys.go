@@ -45,6 +45,7 @@ const (
 	tOldRow   table = 'A' // snapshot, key of the volume → its old row, or present
 	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
 	tOmission table = 'X' // snapshot, project → omission
+	tPortion  table = 'Z' // snapshot, further volume → number: its part of the snapshot's Bytes
 	tFormer   table = 'Q' // volume, inode → former; only in the keys of tOldRow and tNotes
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 

@@ -150,7 +150,8 @@ type Machine struct {
 	damaged atomic.Bool   // verifyRows has found damage in the store
 	tx      *tx           // of Apply
 	// caches the result of View.Servers; nil after a server's row has changed; set under mu
-	servers atomic.Pointer[[]Server]
+	servers  atomic.Pointer[[]Server]
+	timeline timeline // guarded by mu: see history.timeline; nil: not cached
 
 	writing sync.Mutex // held while store is written or replaced; lock it before mu
 
@@ -236,6 +237,7 @@ func (m *Machine) useStore(s store) error {
 	m.checksums.add(StateChecksum{next.Applied, next.Sum})
 	m.flushes++
 	m.servers.Store(nil)
+	m.timeline = nil
 	return nil
 }
 

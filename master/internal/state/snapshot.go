@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	// MaxSnapshots is the greatest number of snapshots at one time.
+	// MaxSnapshots is the greatest number of snapshots that include the first volume.
 	MaxSnapshots = 500
+	// MaxFurtherSnapshots is the greatest number of all other snapshots.
+	MaxFurtherSnapshots = 1000
 	// SnapshotSlots is the number of snapshots that a mount can tell apart. No two existing
 	// snapshots have the same Number modulo SnapshotSlots.
 	SnapshotSlots = 65533
@@ -22,7 +24,7 @@ const (
 	numbers = 1 << 31
 )
 
-// Snapshot is the row of a snapshot: the read-only state of the volume at one moment.
+// Snapshot is the row of a snapshot: the read-only state of some volumes at one moment.
 type Snapshot struct {
 	Number    uint64 // rises with each snapshot
 	Name      string
@@ -30,6 +32,7 @@ type Snapshot struct {
 	Scheduled bool  // the schedule took it and will drop it
 	Going     bool  // it is dropped, and its rows are being freed
 	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
+	Scope     Scope
 }
 
 // TemporaryPrefix begins the names of temporary snapshots. No release lets a person give such a
@@ -50,6 +53,7 @@ func (s *Snapshot) fields(c *codec) {
 	c.boolField(&s.Scheduled)
 	c.boolField(&s.Going)
 	u64Field(c, &s.Bytes)
+	scopeField(c, &s.Scope)
 }
 
 // Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
@@ -89,16 +93,28 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	if !isValidSnapshotName(k.Name) {
 		return refuseCommand(lcfs.Invalid, "not a name for a snapshot")
 	}
-	there := t.snapshots()
-	if len(there) >= MaxSnapshots {
-		return refuseCommand(lcfs.Limit, "there are as many snapshots as there can be")
+	if !t.hasVolume(k.Scope.volume) {
+		return refuseCommand(lcfs.NotFound, noVolume)
 	}
-	slots := map[uint64]bool{}
-	for _, s := range there {
+	room := MaxSnapshots
+	if k.Scope.IsFurther() {
+		room = MaxFurtherSnapshots
+	}
+	slots, named := map[uint64]bool{}, false
+	for _, s := range t.snapshots() {
+		if s.Scope.IsFurther() == k.Scope.IsFurther() {
+			room--
+		}
 		if s.Name == k.Name && !s.Going {
-			return refuseCommand(lcfs.Exist, "there is a snapshot of this name")
+			named = named || s.Scope.volume == k.Scope.volume || t.showsSnapshot(&s, k.Scope.volume)
 		}
 		slots[s.Number%SnapshotSlots] = true
+	}
+	if room <= 0 {
+		return refuseCommand(lcfs.Limit, "there are as many snapshots as there can be")
+	}
+	if named {
+		return refuseCommand(lcfs.Exist, "there is a snapshot of this name")
 	}
 	totals := &t.m.totals
 	cluster, _ := t.cluster()
@@ -106,8 +122,8 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	for totals.Snapshots++; slots[totals.Snapshots%SnapshotSlots]; totals.Snapshots++ {
 	}
 	totals.format, totals.Latest = max(totals.format, snapshotFormat), totals.Snapshots
-	t.putSnapshot(&Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled})
-	t.omitProjects(totals.Latest, there)
+	t.putSnapshot(&Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled, Scope: k.Scope})
+	t.omitProjects(totals.Latest, k.Scope)
 	return &Result{}
 }
 
@@ -146,44 +162,11 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 		return refuseCommand(lcfs.Invalid, "the snapshot has not been dropped")
 	}
 	t.freeing = s.Number
-	var before, heir Snapshot
-	for _, other := range t.snapshots() {
-		if other.Number < s.Number {
-			before, heir = other, other
-		} else if other.Number > s.Number && heir.Number == 0 {
-			heir = other
-		}
-	}
-	if t.freeOldRows(s.Number, before.Number, t.step) {
+	if t.freeOldRows(s.Number, t.step) {
 		return &Result{More: true}
 	}
 	t.delAll(t.keysWithPrefix(idKey(tOmission, s.Number), lcfs.MaxProjects))
 	t.del(idKey(tSnapshot, s.Number))
-	if t.freeing = heir.Number; heir.Number != 0 {
-		heir.Bytes += s.Bytes
-		t.putSnapshot(&heir)
-	}
+	t.passBytesOn(s)
 	return &Result{}
-}
-
-// chargeKeptBytes adds a change of the bytes that only snapshots keep to one snapshot: the one that
-// is being freed, or else the newest. So the Bytes of all snapshots add up to totals.Kept.
-func (t *tx) chargeKeptBytes(bytes int64) {
-	if bytes == 0 {
-		return
-	}
-	number := t.freeing
-	if number == 0 {
-		number = t.m.totals.Latest
-	}
-	s, ok := t.snapshot(number)
-	if !ok { // all have been dropped
-		if all := t.snapshots(); len(all) > 0 {
-			s, ok = all[len(all)-1], true
-		}
-	}
-	if ok {
-		s.Bytes += bytes
-		t.putSnapshot(&s)
-	}
 }

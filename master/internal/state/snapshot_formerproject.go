@@ -17,10 +17,10 @@ func (f *formerProjectRow) fields(c *codec) { u64Field(c, &f.Project) }
 // saveFormerProject records that an inode, or the project of which it is the top, leaves its place.
 // The existing snapshots need to know that only if one of them lacks either project.
 func (h *history) saveFormerProject(ino lcfs.Ino, from, to lcfs.ProjectID) {
-	k, latest := tFormer.Key(ino), h.m.totals.Latest
-	notes := h.snapshotsWithOldRow(k)
-	if latest > newestNote(notes) && slices.ContainsFunc(h.snapshots(), func(s Snapshot) bool {
-		return h.get(omissionKey(s.Number, from)) != nil || h.get(omissionKey(s.Number, to)) != nil
+	k := tFormer.Key(ino)
+	notes, latest := h.snapshotsWithOldRow(k), h.latestSnapshotFor(k)
+	if latest > newestNote(notes) && slices.ContainsFunc(h.timeline(), func(s timelineEntry) bool {
+		return h.get(omissionKey(s.number, from)) != nil || h.get(omissionKey(s.number, to)) != nil
 	}) {
 		h.putRecord(oldRowKey(latest, k), &formerProjectRow{from})
 		h.putNotes(k, append(notes, latest))

@@ -17,7 +17,7 @@ type history struct {
 
 func newHistory(m *Machine) history {
 	return history{chunkSet: chunkSet{writer: writer{reader: reader{m: m}}, loaded: map[lcfs.ChunkID]*Chunk{},
-		lives: map[lcfs.ServerID]*ServerTransition{}},
+		lives: map[lcfs.ServerID]*ServerTransition{}, kept: map[lcfs.VolumeNumber]int64{}},
 		users: map[inodePart]uint64{}}
 }
 
@@ -28,7 +28,7 @@ func (h *history) replaceRow(key, val []byte) {
 		return
 	}
 	notes := h.snapshotsWithOldRow(key)
-	if latest := h.m.totals.Latest; latest > newestNote(notes) {
+	if latest := h.latestSnapshotFor(key); latest > newestNote(notes) {
 		notes = h.saveBeforeChange(latest, key, val, notes)
 	}
 	h.put(key, val)
@@ -42,7 +42,7 @@ func (h *history) replaceRow(key, val []byte) {
 
 // saveRowForSnapshots saves a row as if it were about to change.
 func (h *history) saveRowForSnapshots(key []byte) {
-	if notes, latest := h.snapshotsWithOldRow(key), h.m.totals.Latest; latest > newestNote(notes) {
+	if notes, latest := h.snapshotsWithOldRow(key), h.latestSnapshotFor(key); latest > newestNote(notes) {
 		h.saveBeforeChange(latest, key, nil, notes)
 	}
 }
@@ -79,7 +79,8 @@ func newestNote(notes []uint64) uint64 {
 	return notes[len(notes)-1]
 }
 
-// newestSnapshotWithKey returns the newest snapshot up to s that can reach a key, or 0.
+// newestSnapshotWithKey returns the newest snapshot up to s that can reach a key, or 0. s
+// includes the key's volume, or is 0.
 func (h *history) newestSnapshotWithKey(s uint64, key []byte) uint64 {
 	p := inodePartOf(key)
 	if table(key[0]) == tFormer { // the snapshots that lack the inode need this row, too
@@ -163,9 +164,9 @@ func (h *history) putNotes(key []byte, notes []uint64) {
 	h.put(row, val)
 }
 
-// freeOldRows passes at most limit old rows of snapshot s on to the previous snapshot, before, and
-// deletes those that no older snapshot needs. It reports whether s has more old rows.
-func (h *history) freeOldRows(s, before uint64, limit int) (more bool) {
+// freeOldRows passes at most limit old rows of snapshot s on to the previous snapshot of their
+// volume, and deletes those that no older snapshot needs. It reports whether s has more old rows.
+func (h *history) freeOldRows(s uint64, limit int) (more bool) {
 	prefix := idKey(tOldRow, s)
 	type row struct{ key, val []byte }
 	var rows []row
@@ -178,7 +179,7 @@ func (h *history) freeOldRows(s, before uint64, limit int) (more bool) {
 	for _, r := range rows {
 		notes := h.snapshotsWithOldRow(r.key)
 		at := slices.Index(notes, s)
-		heir := h.newestSnapshotWithKey(before, r.key)
+		heir := h.newestSnapshotWithKey(h.previousSnapshot(s, inodeOfKey(r.key)), r.key)
 		h.del(oldRowKey(s, r.key))
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {
 			notes[at] = heir

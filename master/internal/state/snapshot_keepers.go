@@ -41,7 +41,7 @@ func (v *View) FindKeepingSnapshots(saved uint64, chunks map[lcfs.ChunkID]bool, 
 
 // hasNameInSnapshot reports whether an inode has a name in a snapshot that is not dropped.
 func (v *View) hasNameInSnapshot(snapshot uint64, ino lcfs.Ino) bool {
-	past, ok := v.At(snapshot)
+	past, ok := v.In(v.VolumeOfInode(ino)).At(snapshot)
 	if !ok {
 		return false
 	}

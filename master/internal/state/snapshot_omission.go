@@ -25,20 +25,17 @@ func omissionKey(s uint64, id lcfs.ProjectID) []byte {
 	return be.AppendUint64(idKey(tOmission, s), uint64(id))
 }
 
-// omitProjects records the projects that the new snapshot s lacks. earlier are all other snapshots.
-func (h *history) omitProjects(s uint64, earlier []Snapshot) {
+// omitProjects records the projects in its scope that the new snapshot s lacks.
+func (h *history) omitProjects(s uint64, scope Scope) {
 	if h.m.totals.Projects == 0 {
 		return
 	}
-	var before uint64
-	if len(earlier) > 0 {
-		before = earlier[len(earlier)-1].Number
-	}
+	earlier := h.timeline().before(s)
 	for _, p := range readAllRows(&h.reader, tableKey(tProject), parseRecord[Project]) {
-		if p.Top == 0 || !h.effectiveRules(p.ID).NoSnapshots {
+		if p.Top == 0 || !scope.Includes(p.Volume) || !h.effectiveRules(p.ID).NoSnapshots {
 			continue
 		}
-		o, ok := readRow(&h.reader, omissionKey(before, p.ID), parseRecord[omission])
+		o, ok := readRow(&h.reader, omissionKey(earlier.newest(p.Volume), p.ID), parseRecord[omission])
 		if !ok {
 			o.Since = s
 		}
@@ -72,28 +69,26 @@ func (r *reader) findOmission(s uint64, id lcfs.ProjectID, p inodePart) (o omiss
 
 // newestSnapshotWithPart returns the newest snapshot up to s that does not lack a part of an inode,
 // or 0. projectOf explains created.
-func (r *reader) newestSnapshotWithPart(s uint64, p inodePart, created []byte) uint64 {
-	if r.m.totals.format < projectFormat {
+func (h *history) newestSnapshotWithPart(s uint64, p inodePart, created []byte) uint64 {
+	if h.m.totals.format < projectFormat {
 		return s
 	}
-	last, moves := r.projectOf(p.ino, created), r.snapshotsWithOldRow(tFormer.Key(p.ino))
+	last, moves := h.projectOf(p.ino, created), h.snapshotsWithOldRow(tFormer.Key(p.ino))
 	for {
-		id, moved := r.formerProject(s, p.ino, moves)
+		id, moved := h.formerProject(s, p.ino, moves)
 		if !moved {
 			id = last
 		}
-		o, lacks := r.findOmission(s, id, p)
+		o, lacks := h.findOmission(s, id, p)
 		if !lacks {
 			return s
 		}
 		if at, _ := slices.BinarySearch(moves, s); at > 0 { // earlier snapshots have the inode elsewhere
 			o.Since = max(o.Since, moves[at-1]+1)
 		}
-		before, _ := r.lastRowInRange(tableKey(tSnapshot), idKey(tSnapshot, o.Since), false)
-		if before == nil {
+		if s = h.previousSnapshot(o.Since, p.ino); s == 0 {
 			return 0
 		}
-		s = idAtEndOfKey(before)
 	}
 }
 

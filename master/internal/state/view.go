@@ -17,10 +17,11 @@ import (
 type View struct{ r *reader }
 
 // At returns a view of the volume at a snapshot: inodes, names, extents, windows and attributes.
-// All other rows are current. ok is false if the snapshot does not exist or is dropped.
+// All other rows are current. ok is false if the snapshot does not exist or is dropped. Call In
+// first: a snapshot has no valid rows outside its scope.
 func (v *View) At(snapshot uint64) (past *View, ok bool) {
 	s, ok := v.r.snapshot(snapshot)
-	if !ok || s.Going {
+	if !ok || s.Going || v.r.hidesSnapshot(s) {
 		return nil, false
 	}
 	r := v.r.derive()
@@ -309,7 +310,16 @@ func (v *View) LastMount(member [32]byte) (LastMount, bool) {
 }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
-func (v *View) Snapshots() []Snapshot { return v.r.snapshots() }
+// In a further volume, their Bytes are only that volume's.
+func (v *View) Snapshots() []Snapshot {
+	all := slices.DeleteFunc(v.r.snapshots(), v.r.hidesSnapshot)
+	if v.r.volume != lcfs.FirstVolume {
+		for i := range all {
+			all[i].Bytes = v.r.portion(all[i].Number, v.r.volume)
+		}
+	}
+	return all
+}
 
 // ChangedInodes lists the inodes whose records or other rows differ between two snapshots; to = 0
 // means the current state. The list may have duplicates, and inodes that have changed back. One

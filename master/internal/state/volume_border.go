@@ -51,9 +51,9 @@ func (r *reader) volumeOfInode(ino lcfs.Ino) lcfs.VolumeNumber {
 }
 
 // In returns the view that the mounts of one volume get. Its keyring and its last mounts are that
-// volume's. The inodes of other volumes with all their rows, and their chunks, redo and projects,
-// do not exist in it, nor does it list their sessions. Listings of chunks and of all extents need
-// the whole view.
+// volume's. The inodes of other volumes with all their rows, and their chunks, redo, projects and
+// snapshots, do not exist in it, nor does it list their sessions. Listings of chunks and of all
+// extents need the whole view.
 func (v *View) In(n lcfs.VolumeNumber) *View {
 	if n == v.r.volume && v.r.m.totals.format < volumeFormat {
 		return v

@@ -7,8 +7,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// DestroyVolume marks a further volume as destroyed, and deletes its tokens. It also succeeds if
-// the volume is gone.
+// DestroyVolume marks a further volume as destroyed, deletes its tokens, and drops its snapshots.
+// It also succeeds if the volume is gone.
 type DestroyVolume struct{ Number lcfs.VolumeNumber }
 
 // FreeVolume deletes the rows of a destroyed volume in steps, also those in snapshots; repeat it
@@ -34,6 +34,11 @@ func (t *tx) destroyVolume(n lcfs.VolumeNumber) *Result {
 			t.del(tableKey(tToken, k.Hash[:]))
 		}
 	}
+	for _, s := range t.timeline() {
+		if s.scope.volume == n {
+			t.dropSnapshot(&DropSnapshot{s.number})
+		}
+	}
 	return &Result{}
 }
 
@@ -52,6 +57,7 @@ var freeingStages = []func(*volumeFreer){
 	(*volumeFreer).releaseHeldChunks,
 	(*volumeFreer).deleteOwnProject,
 	(*volumeFreer).deleteOmissions,
+	(*volumeFreer).deleteSnapshots,
 	(*volumeFreer).deleteRanges,
 	(*volumeFreer).deleteLastMounts,
 	(*volumeFreer).deleteShutOutClients,
@@ -160,7 +166,6 @@ func (f *volumeFreer) deleteOldRows(key []byte) {
 	for _, s := range f.snapshotsWithOldRow(key) {
 		f.countKeptBytes(s, key, f.get(oldRowKey(s, key)), -1)
 		f.del(oldRowKey(s, key))
-		f.freeing = s
 	}
 	f.putNotes(key, nil)
 }
@@ -200,6 +205,20 @@ func (f *volumeFreer) deleteOmissions() {
 			f.del(key)
 		}
 	})
+}
+
+// deleteSnapshots deletes the volume's portions, which add up to 0 by now, and its own snapshots.
+// It takes a single step, because FreeSnapshot moves portions.
+func (f *volumeFreer) deleteSnapshots() {
+	n := f.row.Number
+	for _, s := range f.timeline() {
+		if bytes := f.portion(s.number, n); bytes != 0 {
+			f.addSnapshotBytes(s.number, n, -bytes)
+		}
+		if s.scope.volume == n {
+			f.del(idKey(tSnapshot, s.number))
+		}
+	}
 }
 
 func (f *volumeFreer) deleteRanges() { f.visitRanges(f.del) }

@@ -147,13 +147,17 @@ func (w *neighbours) doChore() {
 	var orphans []Orphan
 	w.m.View(func(v *View) { snapshots, orphans = v.Snapshots(), v.Orphans(0, MaxList) })
 	s := oneOf(w.tenants, snapshots)
-	switch w.rnd.IntN(8) {
-	case 0:
-		w.mustApply(&TakeSnapshot{Name: fmt.Sprint(len(w.log))})
+	switch w.rnd.IntN(10) {
+	case 0, 5:
+		scope := OnlyVolume(oneOf(w.tenants, w.all).Number)
+		scope = oneOf(w.tenants, []Scope{AllVolumes, scope, scope})
+		w.mustApply(&TakeSnapshot{Name: fmt.Sprint(len(w.log)), Scope: scope})
 		for _, g := range w.all {
-			g.past[w.m.totals.Latest] = w.describeFiles(g, g, w.m.totals.Latest)
+			if scope.Includes(g.Number) {
+				g.past[w.m.totals.Latest] = w.describeFiles(g, g, w.m.totals.Latest)
+			}
 		}
-	case 1:
+	case 1, 6:
 		if len(snapshots) > 2 {
 			w.mustApply(&DropSnapshot{s.Number})
 			for _, g := range w.all {
@@ -165,7 +169,9 @@ func (w *neighbours) doChore() {
 	case 3, 4:
 		w.mustApply(&FreeOrphan{oneOf(w.tenants, orphans).Ino})
 	default:
-		w.apply(&FreeSnapshot{s.Number})
+		for _, s := range snapshots {
+			w.apply(&FreeSnapshot{s.Number})
+		}
 		w.mustApply(&Sweep{})
 	}
 	w.now = takeCensus(w.m)
@@ -249,6 +255,44 @@ func (w *neighbours) checkBorders(g *neighbour) {
 	})
 }
 
+// checkSnapshots checks that a volume sees its snapshots alone, that no other volume's snapshot has
+// its rows, and that it is charged with its own bytes.
+func (w *neighbours) checkSnapshots(g *neighbour) {
+	scopes, unpaid := map[uint64]Scope{}, int64(0)
+	w.m.View(func(v *View) {
+		for _, s := range v.Snapshots() {
+			_, want := g.past[s.Number]
+			if _, got := v.In(g.Number).At(s.Number); got != want {
+				w.t.Errorf("volume %d can read %+v: %v", g.Number, s, got)
+			}
+			if own := v.r.portion(s.Number, s.Scope.volume); s.Scope.IsFurther() && own != s.Bytes {
+				w.t.Errorf("%+v has %d bytes of its own volume", s, own)
+			}
+			scopes[s.Number] = s.Scope
+		}
+		for _, s := range v.In(g.Number).Snapshots() {
+			if _, want := g.past[s.Number]; !want && !s.Going {
+				w.t.Errorf("volume %d lists %+v", g.Number, s)
+			}
+		}
+		for s := range scopes {
+			unpaid -= v.r.portion(s, g.Number)
+		}
+		for _, id := range g.chunks {
+			c, _ := v.Chunk(id)
+			unpaid += c.snapshotOnlyBytes()
+		}
+	})
+	if g.Number != lcfs.FirstVolume && unpaid != 0 {
+		w.t.Errorf("the portions of volume %d lack %d bytes", g.Number, unpaid)
+	}
+	allRows(w.m, func(key, _ []byte) {
+		if table(key[0]) == tOldRow && g.owns(inodeOfKey(key[9:])) && !scopes[be.Uint64(key[1:])].Includes(g.Number) {
+			w.t.Errorf("another volume's snapshot has the row %q of volume %d", key, g.Number)
+		}
+	})
+}
+
 // checkGone erases the doomed chunks, and then looks for any row that names something of a volume.
 func (w *neighbours) checkGone(g *neighbour) {
 	var orders []EraseOrder
@@ -273,6 +317,10 @@ func (w *neighbours) checkGone(g *neighbour) {
 			stays = g.owns(lcfs.Ino(idAtEndOfKey(key) * RangeUnit))
 		case t == tKeyring || t == tVolume:
 			stays = bytes.Equal(key, volumeKey(t, g.Number))
+		case t == tSnapshot:
+			stays = mustParse(key, val, parseRecord[Snapshot]).Scope.volume == g.Number
+		case t == tPortion:
+			stays = be.Uint32(key[9:]) == uint32(g.Number)
 		case t == tToken:
 			stays = mustParse(key, val, parseRecord[Token]).Volume == g.Number
 		}
@@ -306,6 +354,7 @@ func TestVolumesStayApart(t *testing.T) {
 			}
 			if i%30 == 0 {
 				w.checkBorders(g)
+				w.checkSnapshots(g)
 			}
 			if i%300 == 0 {
 				w.mustApply(&DestroyVolume{w.all[1].Number})
@@ -451,5 +500,7 @@ func volumeRecords() []record {
 		&entry{Time: 1, Cmd: &SetVolume{Number: 2, Parts: PartFiles, Quota: amountPair(3), Rules: Rules{5, true}}},
 		&entry{Time: 1, Cmd: &DestroyVolume{2}},
 		&entry{Time: 1, Cmd: &FreeVolume{2}},
+		&Snapshot{Number: 1, Name: "a", Scope: OnlyVolume(2)},
+		&entry{Time: 1, Cmd: &TakeSnapshot{Name: "a", Scope: OnlyVolume(lcfs.FirstVolume)}},
 	}
 }

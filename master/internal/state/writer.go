@@ -28,8 +28,16 @@ func (w *writer) put(key, val []byte) {
 	w.m.totals.Sum += boltstore.RowSum(key, val)
 	w.undo = append(w.undo, undoRecord{n, n.val})
 	n.val = val
-	if table(key[0]) == tServer {
+	w.forgetCached(table(key[0]))
+}
+
+// forgetCached empties the cache of a table in which a row has changed.
+func (w *writer) forgetCached(t table) {
+	switch t {
+	case tServer:
 		w.m.servers.Store(nil)
+	case tSnapshot:
+		w.m.timeline = nil
 	}
 }
 
@@ -68,9 +76,7 @@ func (w *writer) setFlagRow(key []byte, was, is bool) {
 func (w *writer) revert(n int, before totals) {
 	for _, c := range slices.Backward(w.undo[n:]) {
 		c.n.val = c.val
-		if table(c.n.key[0]) == tServer {
-			w.m.servers.Store(nil)
-		}
+		w.forgetCached(table(c.n.key[0]))
 	}
 	w.undo, w.m.totals = w.undo[:n], before
 }

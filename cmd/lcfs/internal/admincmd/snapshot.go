@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -40,7 +41,8 @@ func snapshotCreateCommand() *cobra.Command {
 		Long: `Takes a snapshot of the whole volume and prints its name, which is the time unless you give NAME. All
 mounts are first asked to flush the data that programs have written; the command lists the mounts that do not answer
 within a few seconds. Programs keep running meanwhile. The snapshot stays until you delete it. Until then, data that
-is deleted or overwritten keeps using space.`,
+is deleted or overwritten keeps using space. On a master, the snapshot includes all volumes; on a client, or with
+--volume, only that volume.`,
 		Example: "  lcfs snapshot create\n  lcfs snapshot create before-the-upgrade", Args: cli.ArgsBetween(0, 1, "one NAME, or none"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := cli.WithPatience(cmd.Context())
@@ -110,13 +112,14 @@ func fetchSnapshots(ctx context.Context, a *target.Master) (r *wire.ListSnapshot
 
 func snapshotListCommand() *cobra.Command {
 	a := &target.Master{}
-	var asJSON bool
+	var asJSON, all bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the snapshots, the oldest first",
 		Long: `Lists the snapshots, the oldest first, with the space that each one costs: the bytes of files that
 were deleted or overwritten between that snapshot and the next. Bytes that older snapshots also hold are freed only
-when those snapshots are deleted, too. The table ends with the temporary snapshots, from which the CSI driver copies;
---json omits them.`,
+when those snapshots are deleted, too. The table ends with the temporary snapshots, from which the CSI driver copies,
+and on a master with those that members of further volumes have taken, as VOLUME/NAME. --json omits both, unless you
+add --all.`,
 		Example: "  lcfs snapshot list\n  lcfs snapshot list --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := cli.WithPatience(cmd.Context())
@@ -129,15 +132,15 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 			if err != nil {
 				return cli.Fail("list the snapshots", err, "")
 			}
-			list := []snapshot{}
-			for _, s := range r.Snapshots.Snapshots {
+			shown, list := r.Snapshots.Snapshots, []snapshot{}
+			if all || !asJSON { // scripts take the last in JSON for the newest
+				shown = slices.Concat(shown, r.Snapshots.Temporary, r.Snapshots.Further)
+			}
+			for _, s := range shown {
 				list = append(list, snapshotOf(s))
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
-			}
-			for _, s := range r.Snapshots.Temporary { // not in JSON: scripts take its last for the newest
-				list = append(list, snapshotOf(s))
 			}
 			if len(list) == 0 {
 				defer cmd.PrintErrln("There is no snapshot yet; 'lcfs snapshot create' takes one now.")
@@ -146,6 +149,7 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 		},
 	}
 	declareClientFlags(cmd, a, &asJSON)
+	cmd.Flags().BoolVar(&all, "all", false, "with --json, also list temporary snapshots and those of further volumes")
 	return cmd
 }
 
@@ -156,7 +160,7 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 		stays := "stays until it is deleted"
 		if s.Scheduled {
 			stays = ""
-		} else if strings.HasPrefix(s.Name, "-") {
+		} else if strings.HasPrefix(path.Base(s.Name), "-") {
 			stays = "temporary: goes by itself"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), describeSnapshotAge(now.Sub(s.Taken)),
@@ -184,8 +188,9 @@ func snapshotDeleteCommand() *cobra.Command {
 		Use: "delete NAME…", Short: "Delete snapshots",
 		Long: `Deletes snapshots, scheduled or not. The present files stay as they are. Data that only these
 snapshots held cannot be brought back. Run this on a master: clients may not delete snapshots, so an intruder on a
-client cannot either.`,
-		Example: "  lcfs snapshot delete before-the-upgrade", Args: cli.ArgsBetween(1, 500, "the NAME of a snapshot, or several"),
+client cannot either. A snapshot that a member of a further volume has taken is named VOLUME/NAME.`,
+		Example: "  lcfs snapshot delete before-the-upgrade\n  lcfs snapshot delete hr/monday",
+		Args:    cli.ArgsBetween(1, 500, "the NAME of a snapshot, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, done, err := a.DialLocal()
 			if err != nil {

@@ -255,7 +255,7 @@ func (a *Master) FetchCluster(ctx context.Context) (s status.Cluster, err error)
 	return s, err
 }
 
-// ListSnapshotNames returns the names of the snapshots, the oldest first and temporary ones last.
+// ListSnapshotNames returns the names of the snapshots, in the order of 'lcfs snapshot list'.
 func (a *Master) ListSnapshotNames(ctx context.Context) (names []string, err error) {
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
@@ -264,7 +264,8 @@ func (a *Master) ListSnapshotNames(ctx context.Context) (names []string, err err
 		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
 		return err
 	})
-	for _, s := range slices.Concat(r.GetSnapshots().GetSnapshots(), r.GetSnapshots().GetTemporary()) {
+	all := r.GetSnapshots()
+	for _, s := range slices.Concat(all.GetSnapshots(), all.GetTemporary(), all.GetFurther()) {
 		names = append(names, s.Name)
 	}
 	return names, err

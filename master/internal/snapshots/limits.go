@@ -1,0 +1,55 @@
+package snapshots
+
+import (
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+)
+
+// The operator, the schedule and the first volume share state.MaxSnapshots. Manual and scheduled
+// snapshots each get half of it. The schedule leaves room for temporary snapshots, and for those
+// that are still being freed.
+const (
+	maxAsked     = state.MaxSnapshots / 2
+	maxScheduled = state.MaxSnapshots/2 - 50
+	maxTemporary = 32
+	maxOfSession = 8 // temporary snapshots of one session
+)
+
+// A limit bounds the snapshots of one kind. It includes those that are still being freed, so that
+// they can never take the place of another kind.
+type limit struct {
+	kind   string
+	counts func(*state.Snapshot) bool
+	// the most of the first volume and the operator, of one further volume, and of all further ones
+	first, further, allFurther int
+}
+
+var (
+	manualLimit = limit{kind: "snapshots that stay until they are deleted", counts: (*state.Snapshot).IsManual,
+		first: maxAsked, further: 32, allFurther: state.MaxFurtherSnapshots * 4 / 5}
+	temporaryLimit = limit{kind: "temporary snapshots", counts: (*state.Snapshot).IsTemporary,
+		first: maxTemporary, further: 16, allFurther: state.MaxFurtherSnapshots / 5}
+)
+
+// check returns an error of Kind Limit unless there is room for another snapshot with a scope.
+func (l *limit) check(op string, all []state.Snapshot, scope state.Scope) *lcfs.Error {
+	own, further := 0, 0
+	for i, s := range all {
+		if !l.counts(&all[i]) {
+			continue
+		}
+		if s.Scope.Owner() == scope.Owner() {
+			own++
+		}
+		if s.Scope.IsFurther() {
+			further++
+		}
+	}
+	switch {
+	case own >= l.first || scope.IsFurther() && own >= l.further:
+		return lcfs.Errorf(op, lcfs.Limit, "there are already %d %s", own, l.kind)
+	case scope.IsFurther() && further >= l.allFurther:
+		return lcfs.Errorf(op, lcfs.Limit, "the cluster's volumes together already have %d %s", further, l.kind)
+	}
+	return nil
+}

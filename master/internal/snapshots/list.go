@@ -1,0 +1,87 @@
+package snapshots
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+type viewer interface{ View(func(*state.View)) }
+
+// List returns the snapshots that the clients of one volume see, or the operator's list of all. It
+// leaves out those that are being freed, and works on any master.
+func List(masters viewer, scope state.Scope) *wire.Snapshots {
+	r := &wire.Snapshots{}
+	masters.View(func(v *state.View) {
+		r.Dir = v.Schedule().Dir
+		all := v.Within(scope).Snapshots()
+		carryNegativeSizes(all, scope.Owner())
+		all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return s.Going })
+		if scope.IsFurther() {
+			renameNamesakes(all)
+		}
+		for _, s := range all {
+			switch r.Newest = s.Number; {
+			case !s.Scope.Includes(scope.Owner()):
+				s.Name = v.QualifiedName(s)
+				r.Further = append(r.Further, snapshotToWire(s))
+			case s.IsTemporary():
+				r.Temporary = append(r.Temporary, snapshotToWire(s))
+			default:
+				r.Snapshots = append(r.Snapshots, snapshotToWire(s))
+			}
+		}
+	})
+	return r
+}
+
+// ListFor is List for a mount, which learns only of its own session's temporary snapshots.
+func ListFor(masters viewer, volume lcfs.VolumeNumber, sid lcfs.SessionID) *wire.Snapshots {
+	r := List(masters, state.OnlyVolume(volume))
+	r.Temporary = slices.DeleteFunc(r.Temporary, func(s *wire.Snapshot) bool {
+		return !strings.HasPrefix(s.Name, sessionPrefix(sid))
+	})
+	return r
+}
+
+// carryNegativeSizes moves negative sizes to older snapshots that include a volume; all is ordered
+// oldest first. A size turns negative when a file gets back bytes that only an old snapshot had,
+// because the newest snapshot is credited with them.
+func carryNegativeSizes(all []state.Snapshot, volume lcfs.VolumeNumber) {
+	var credit int64
+	for i, s := range slices.Backward(all) {
+		if s.Scope.Includes(volume) {
+			all[i].Bytes, credit = max(0, s.Bytes+credit), min(0, s.Bytes+credit)
+		}
+	}
+}
+
+// renameNamesakes makes the names in a further volume unique. The operator and the schedule may use
+// a name that the volume has already; their snapshot then gets a number in that volume.
+func renameNamesakes(all []state.Snapshot) {
+	used := map[string]bool{}
+	for _, s := range all {
+		used[s.Name] = used[s.Name] || s.Scope.IsFurther()
+	}
+	for i, s := range all {
+		for n := 2; !s.Scope.IsFurther() && used[all[i].Name]; n++ {
+			all[i].Name = numberedName(s.Name, n)
+		}
+		used[all[i].Name] = true
+	}
+}
+
+// numberedName returns NAME-N, with NAME cut so that the result is a file name.
+func numberedName(name string, n int) string {
+	suffix := fmt.Sprint("-", n)
+	return strings.ToValidUTF8(name[:min(len(name), lcfs.MaxName-len(suffix))], "") + suffix
+}
+
+func snapshotToWire(s state.Snapshot) *wire.Snapshot {
+	return &wire.Snapshot{Number: s.Number, Name: s.Name, Taken: s.Taken, Scheduled: s.Scheduled,
+		Bytes: max(0, s.Bytes)}
+}
