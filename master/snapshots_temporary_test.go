@@ -61,7 +61,7 @@ func TestTemporarySnapshots(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	l := m.leading.Load()
 	f, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
-	if _, _, err := l.snapshots.Take(t.Context(), "history"); err != nil {
+	if _, _, err := l.snapshots.Take(t.Context(), state.AllVolumes, "history"); err != nil {
 		t.Fatal(err)
 	}
 	first, second := f.temporary(1), f.temporary(2)
@@ -77,7 +77,7 @@ func TestTemporarySnapshots(t *testing.T) {
 		got.Newest != got.Temporary[1].Number+1 {
 		t.Errorf("a mount gets %v", got)
 	}
-	if got := snapshots.List(l.term); len(got.Snapshots) != 1 || len(got.Temporary) != 3 {
+	if got := snapshots.List(l.term, state.AllVolumes); len(got.Snapshots) != 1 || len(got.Temporary) != 3 {
 		t.Errorf("an operator gets %v", got)
 	}
 	if s := l.reporter.Status().Snapshots; s.Total != 1 || s.Temporary != 3 {
@@ -141,7 +141,7 @@ func TestTemporaryLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, _, err := l.snapshots.Take(t.Context(), "the last that people get"); err != nil {
+	if _, _, err := l.snapshots.Take(t.Context(), state.AllVolumes, "the last that people get"); err != nil {
 		t.Error(err)
 	}
 }
@@ -189,7 +189,7 @@ func TestTemporaryWaitsForFlush(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	end()
 	manager := m.leading.Load().snapshots
-	if _, err := manager.TakeTemporary(ended, f.sid, 1); err == nil || manager.DropTemporary(ended, f.sid, 1) == nil {
+	if _, err := manager.TakeTemporary(ended, state.AllVolumes, f.sid, 1); err == nil || manager.DropTemporary(ended, f.sid, 1) == nil {
 		t.Error("a request of an ended stream takes effect")
 	}
 	wantSnapshots(t, m, name)

@@ -106,7 +106,7 @@ func TestSnapshotAsksMounts(t *testing.T) {
 		}
 		got := make(chan reply, 1)
 		go func() {
-			_, without, err := m.leading.Load().snapshots.Take(t.Context(), "")
+			_, without, err := m.leading.Load().snapshots.Take(t.Context(), state.AllVolumes, "")
 			got <- reply{without, err}
 		}()
 		var asked *wire.Flush
@@ -142,7 +142,7 @@ func TestSnapshotFreedByNextLeader(t *testing.T) {
 	root.V++
 	f.must(commit(&meta.Commit{Inodes: append([]meta.Inode{root}, made.Inodes...), Dentries: made.Dentries}))
 	l := m.leading.Load()
-	if _, _, err := l.snapshots.Take(t.Context(), "one"); err != nil {
+	if _, _, err := l.snapshots.Take(t.Context(), state.AllVolumes, "one"); err != nil {
 		t.Fatal(err)
 	}
 	root.V++
@@ -220,7 +220,7 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 	}
 	p := newProgram(t, w.m)
 	p.write("mine", 16<<20)
-	if _, without, err := l.snapshots.Take(t.Context(), "mine"); err != nil || len(without) > 0 {
+	if _, without, err := l.snapshots.Take(t.Context(), state.AllVolumes, "mine"); err != nil || len(without) > 0 {
 		t.Fatal(without, err)
 	}
 	p.remove("mine")

@@ -38,6 +38,8 @@ var openToMembers = map[string]bool{
 // openToFurtherVolumes lists the calls that the clients of further volumes may make. Each takes the
 // volume from the caller's name before any forwarding, since the leader trusts other masters.
 var openToFurtherVolumes = map[string]bool{
+	wire.Admin_ListSnapshots_FullMethodName:    true,
+	wire.Admin_TakeSnapshot_FullMethodName:     true,
 	wire.Admin_Status_FullMethodName:           true,
 	wire.Admin_OpenInvitation_FullMethodName:   true,
 	wire.Admin_AwaitGuest_FullMethodName:       true,
@@ -50,6 +52,14 @@ var openToFurtherVolumes = map[string]bool{
 func (s *Service) findCallersVolume(ctx context.Context) (n lcfs.VolumeNumber, confined bool) {
 	role, id, _ := wire.Peer(ctx) // checkRight refuses callers without a certificate
 	return lcfs.VolumeOfClient(id), !s.Local && role != lcfs.RoleMaster
+}
+
+// confineToCaller returns the field volume of a request. A member cannot choose it.
+func (s *Service) confineToCaller(ctx context.Context, asked *uint32) *uint32 {
+	if n, confined := s.findCallersVolume(ctx); confined {
+		return new(uint32(n))
+	}
+	return asked
 }
 
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin

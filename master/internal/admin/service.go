@@ -60,9 +60,7 @@ type Leader struct {
 // Status answers with the JSON of a status.Cluster. Without a leader, this master reports its own
 // view to the control socket, and to callers that ask for that. A member sees only its own volume.
 func (s *Service) Status(ctx context.Context, r *wire.StatusRequest) (*wire.StatusReply, error) {
-	if n, confined := s.findCallersVolume(ctx); confined {
-		r.Volume = (*uint32)(&n)
-	}
+	r.Volume = s.confineToCaller(ctx, r.Volume)
 	encode := func(c *status.Cluster) (*wire.StatusReply, error) {
 		if r.Volume != nil {
 			c = report.Confine(s.Self, c, lcfs.VolumeNumber(*r.Volume))
@@ -258,24 +256,18 @@ func (s *Service) Backup(r *wire.BackupRequest, stream grpc.ServerStreamingServe
 	return wire.ToStatus(err)
 }
 
-// confineToCaller returns the scope of a request about snapshots. It overwrites the request's
-// volume with that in a member's certificate, so that a forwarded request keeps it.
-func confineToCaller(ctx context.Context, volume **uint32) state.Scope {
-	switch role, id, _ := wire.Peer(ctx); role {
-	case lcfs.RoleClient:
-		*volume = new(uint32(lcfs.VolumeOfClient(id)))
-	case lcfs.RoleChunkserver:
-		*volume = new(uint32(lcfs.FirstVolume))
-	}
-	if *volume == nil {
+// scopeOf returns the scope that the field volume of a request names.
+func scopeOf(volume *uint32) state.Scope {
+	if volume == nil {
 		return state.AllVolumes
 	}
-	return state.OnlyVolume(lcfs.VolumeNumber(**volume))
+	return state.OnlyVolume(lcfs.VolumeNumber(*volume))
 }
 
 // ListSnapshots returns the snapshots and their schedule.
 func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsRequest) (*wire.ListSnapshotsReply, error) {
-	scope := confineToCaller(ctx, &r.Volume)
+	r.Volume = s.confineToCaller(ctx, r.Volume)
+	scope := scopeOf(r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.ListSnapshots, r, func(l *Leader) (*wire.ListSnapshotsReply, error) {
 		return &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule()}, nil
 	})
@@ -283,7 +275,8 @@ func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsReques
 
 // TakeSnapshot takes a snapshot of the volume.
 func (s *Service) TakeSnapshot(ctx context.Context, r *wire.TakeSnapshotRequest) (*wire.TakeSnapshotReply, error) {
-	scope := confineToCaller(ctx, &r.Volume)
+	r.Volume = s.confineToCaller(ctx, r.Volume)
+	scope := scopeOf(r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.TakeSnapshot, r, func(l *Leader) (*wire.TakeSnapshotReply, error) {
 		snapshot, without, err := l.Snapshots.Take(ctx, scope, r.Name)
 		return &wire.TakeSnapshotReply{Snapshot: snapshot, Without: without}, err

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/internal/units"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
 
@@ -309,18 +310,25 @@ func (f *facts) addSnapshots() {
 		subject := fmt.Sprint("snapshot ", s.Number)
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: here + s.Name,
-			event: newEvent("snapshot-taken", "", s.Name, "the snapshot %q was taken", s.Name)})
+			event: newSnapshotEvent("snapshot-taken", s.Name, "taken")})
 	}
 	for _, subject := range f.recordedSubjects("snapshot") {
 		if _, name, _ := strings.Cut(f.known[subject], "\n"); !there[subject] {
 			f.list = append(f.list, fact{subject: subject,
-				event: newEvent("snapshot-deleted", "", name, "the snapshot %q was deleted", name)})
+				event: newSnapshotEvent("snapshot-deleted", name, "deleted")})
 		}
 	}
 	if !f.Yielded.IsZero() {
 		f.list = append(f.list, fact{subject: "yielded", value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
 			event: newEvent("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
 	}
+}
+
+func newSnapshotEvent(kind, name, verb string) state.Event {
+	if strings.Contains(name, "/") { // VOLUME/NAME
+		kind = insideVolume + kind
+	}
+	return newEvent(kind, "", name, "the snapshot %q was %s", name, verb)
 }
 
 // addSettings adds the settings, the keyring and the authority. Their first recorded value is no

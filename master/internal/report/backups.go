@@ -2,6 +2,10 @@ package report
 
 import (
 	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -68,20 +72,36 @@ func (d *diagnosis) checkBackups() (out []status.Reason) {
 }
 
 // checkLostSnapshotChunks reports chunks that cannot be read, and that only snapshots have. lost is
-// their number.
-func (d *diagnosis) checkLostSnapshotChunks(lost uint64) []status.Reason {
+// their number. The snapshots of a further volume get a reason of their own.
+func (d *diagnosis) checkLostSnapshotChunks(lost uint64) (out []status.Reason) {
 	if lost == 0 {
 		return nil
 	}
-	what, remedy := "snapshots are", remedyForLostChunks+"; else wait a minute for their names"
-	if names := d.damagedSnapshots; len(names) > 0 {
-		if what = fmt.Sprintf("%d snapshots are", len(names)); len(names) == 1 {
+	add := func(volume, what, remedy string) {
+		if what += " damaged, but no present file"; volume == "" {
+			what += fmt.Sprintf(": %s %s", units.Count(lost, "chunk"), d.chunkWording().lost)
+		}
+		r := newReason("", status.Degraded, what, remedyForLostChunks+"; else "+remedy)
+		r.Volume = volume
+		out = append(out, r)
+	}
+	if len(d.damagedSnapshots) == 0 {
+		add("", "snapshots are", "wait a minute for their names")
+	}
+	byPrefix := map[string][]string{}
+	for _, name := range d.damagedSnapshots {
+		prefix, _ := path.Split(name)
+		byPrefix[prefix] = append(byPrefix[prefix], name)
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(byPrefix)) {
+		names := byPrefix[prefix]
+		what := fmt.Sprintf("%d snapshots are", len(names))
+		if len(names) == 1 {
 			what = fmt.Sprintf("the snapshot %s is", names[0])
 		}
-		remedy = remedyForLostChunks + "; else run '" + replicas.CommandToDelete(names) + "'"
+		add(strings.TrimSuffix(prefix, "/"), what, "run '"+replicas.CommandToDelete(names)+"'")
 	}
-	return []status.Reason{newReason("", status.Degraded,
-		fmt.Sprintf("%s damaged, but no present file: %s %s", what, units.Count(lost, "chunk"), d.chunkWording().lost), remedy)}
+	return out
 }
 
 // backupMetrics show status.Backups.

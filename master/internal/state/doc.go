@@ -56,6 +56,11 @@
 // freed, whose bytes pass on with its rows. So the bytes of all snapshots add up to their total
 // cost.
 //
+// A snapshot includes all volumes or one (snapshot_scope.go). All of the above holds for each
+// volume by itself: "newest" and "previous" skip the snapshots that do not include it. A snapshot
+// has a portion of its bytes for each further volume (snapshot_bytes.go), because the rows of two
+// volumes may pass on to different snapshots.
+//
 // # Backups
 //
 // A chunk without extents stays while a backup needs it for files whose bytes a mount has moved

@@ -180,7 +180,7 @@ func (o *projectOptions) printProject(dir *projectDir, p fs.Project, path string
 		warn("with 1 replica, one failed disk loses files of the project")
 	}
 	if c.Snapshots != nil && *c.Snapshots && !p.Snapshots {
-		warn("snapshots stay off, because they are off in a project around this one; turn them on there")
+		warn("snapshots stay off, because they are off in a project around this one, or in the volume; turn them on there")
 	}
 	if o.asJSON {
 		return json.NewEncoder(o.out).Encode(listedProject{Project: p, Path: path})
