@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -53,6 +54,8 @@ func (h *household) invite(t *testing.T) pki.Token {
 // each call that is not in operatorCalls.
 var guestCalls = map[string][2]lcfs.Kind{
 	"Status":           {},
+	"ListSnapshots":    {},
+	"TakeSnapshot":     {lcfs.NotPermitted, lcfs.NotPermitted}, // the guest's snapshots are off
 	"OpenInvitation":   {lcfs.NotPermitted, lcfs.Unavailable},
 	"AwaitGuest":       {lcfs.Invalid, lcfs.Unavailable},
 	"CloseInvitation":  {lcfs.Invalid, lcfs.Unavailable},
@@ -64,7 +67,7 @@ var guestCalls = map[string][2]lcfs.Kind{
 
 var operatorCalls = strings.Fields(`CreateToken RevokeTokens RevokeToken ListTokens CreateVolume SetVolume
 	DestroyVolume IdentifyCluster LockOffsite ScanState HoldOffsite ListChunks LocateChunk Set Backup BeginBackup
-	EndBackup Drain Remove Scrub ListLostChunks RefillChunk ConfirmRefill ReplaceAuthority ListSnapshots TakeSnapshot
+	EndBackup Drain Remove Scrub ListLostChunks RefillChunk ConfirmRefill ReplaceAuthority
 	DeleteSnapshot ScheduleSnapshots Dashboard RecordOffsite Understands FindOriginal Events`)
 
 // TestGuestCalls makes every call of Admin and Enrolment as the owner of a further volume, at the
@@ -73,6 +76,8 @@ func TestGuestCalls(t *testing.T) {
 	t.Parallel()
 	leader, follower, _ := startPair(t)
 	first, payroll, builds := newHouseholds(t, leader)
+	mustGet(leader.leading.Load().settle(&state.SetVolume{Number: builds.volume, Parts: state.PartSnapshots,
+		Rules: state.Rules{NoSnapshots: true}}))
 	waitFor(t, "the follower to know the volume", func() bool { return isServed(t, follower, builds.identity) })
 	for at, m := range []*Master{leader, follower} {
 		conn := mustGet(client.Network{}.DialMaster(m.Addr(), builds.identity))

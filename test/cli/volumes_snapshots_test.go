@@ -46,5 +46,5 @@ func TestSnapshotsInVolume(t *testing.T) {
 	wantContent(t, hr+"/present", "three")
 	wantContent(t, hr+"/past", "two")
 	h.run(t, "snapshot", "delete", "hr/monday")
-	shows(hr, "latest monday")
+	shows(hr, "latest monday-2")
 }

@@ -325,10 +325,11 @@ func (f *facts) addSnapshots() {
 }
 
 func newSnapshotEvent(kind, name, verb string) state.Event {
-	if strings.Contains(name, "/") { // VOLUME/NAME
+	object, _, further := strings.Cut(name, "/") // NAME, or VOLUME/NAME
+	if further {
 		kind = insideVolume + kind
 	}
-	return newEvent(kind, "", name, "the snapshot %q was %s", name, verb)
+	return newEvent(kind, "", object, "the snapshot %q was %s", name, verb)
 }
 
 // addSettings adds the settings, the keyring and the authority. Their first recorded value is no

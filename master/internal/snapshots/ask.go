@@ -128,7 +128,7 @@ func (m *Manager) takeSnapshot(wish state.TakeSnapshot, now time.Time) (s state.
 	for n := 1; ; n++ {
 		if name == "" {
 			if wish.Name = now.Format(byTime); n > 1 {
-				wish.Name = numberedName(wish.Name, n)
+				wish.Name = state.NumberedName(wish.Name, n)
 			}
 		}
 		if _, err = m.Term.Propose(&wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {

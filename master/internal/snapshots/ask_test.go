@@ -1,7 +1,6 @@
 package snapshots
 
 import (
-	"strings"
 	"testing"
 
 	"lcfs/master/internal/state"
@@ -60,17 +59,5 @@ func TestLimitsOfFurtherVolumes(t *testing.T) {
 	}
 	if len(all) > state.MaxFurtherSnapshots {
 		t.Errorf("the state has no room for %d snapshots", len(all))
-	}
-}
-
-func TestNamesakes(t *testing.T) {
-	own, long := state.OnlyVolume(7), strings.Repeat("ä", 127)
-	all := []state.Snapshot{{Name: "a", Scope: own}, {Name: "a-2", Scope: own}, {Name: "a"}, {Name: "a-3"}, {Name: "b"},
-		{Name: long, Scope: own}, {Name: long}}
-	renameNamesakes(all)
-	for i, want := range []string{"a", "a-2", "a-3", "a-3-2", "b", long, long[:252] + "-2"} {
-		if all[i].Name != want {
-			t.Errorf("snapshot %d is named %q, want %q", i, all[i].Name, want)
-		}
 	}
 }

@@ -1,7 +1,6 @@
 package snapshots
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -21,9 +20,6 @@ func List(masters viewer, scope state.Scope) *wire.Snapshots {
 		all := v.Within(scope).Snapshots()
 		carryNegativeSizes(all, scope.Owner())
 		all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return s.Going })
-		if scope.IsFurther() {
-			renameNamesakes(all)
-		}
 		for _, s := range all {
 			switch r.Newest = s.Number; {
 			case !s.Scope.Includes(scope.Owner()):
@@ -58,27 +54,6 @@ func carryNegativeSizes(all []state.Snapshot, volume lcfs.VolumeNumber) {
 			all[i].Bytes, credit = max(0, s.Bytes+credit), min(0, s.Bytes+credit)
 		}
 	}
-}
-
-// renameNamesakes makes the names in a further volume unique. The operator and the schedule may use
-// a name that the volume has already; their snapshot then gets a number in that volume.
-func renameNamesakes(all []state.Snapshot) {
-	used := map[string]bool{}
-	for _, s := range all {
-		used[s.Name] = used[s.Name] || s.Scope.IsFurther()
-	}
-	for i, s := range all {
-		for n := 2; !s.Scope.IsFurther() && used[all[i].Name]; n++ {
-			all[i].Name = numberedName(s.Name, n)
-		}
-		used[all[i].Name] = true
-	}
-}
-
-// numberedName returns NAME-N, with NAME cut so that the result is a file name.
-func numberedName(name string, n int) string {
-	suffix := fmt.Sprint("-", n)
-	return strings.ToValidUTF8(name[:min(len(name), lcfs.MaxName-len(suffix))], "") + suffix
 }
 
 func snapshotToWire(s state.Snapshot) *wire.Snapshot {

@@ -33,6 +33,7 @@ type Snapshot struct {
 	Going     bool  // it is dropped, and its rows are being freed
 	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
 	Scope     Scope
+	aliases   []alias
 }
 
 // TemporaryPrefix begins the names of temporary snapshots. No release lets a person give such a
@@ -53,7 +54,7 @@ func (s *Snapshot) fields(c *codec) {
 	c.boolField(&s.Scheduled)
 	c.boolField(&s.Going)
 	u64Field(c, &s.Bytes)
-	scopeField(c, &s.Scope)
+	scopeOrAliasesField(c, s)
 }
 
 // Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
@@ -100,12 +101,12 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	if k.Scope.IsFurther() {
 		room = MaxFurtherSnapshots
 	}
-	slots, named := map[uint64]bool{}, false
-	for _, s := range t.snapshots() {
+	there, slots, named := t.snapshots(), map[uint64]bool{}, false
+	for _, s := range there {
 		if s.Scope.IsFurther() == k.Scope.IsFurther() {
 			room--
 		}
-		if s.Name == k.Name && !s.Going {
+		if s.nameIn(k.Scope.volume) == k.Name && !s.Going {
 			named = named || s.Scope.volume == k.Scope.volume || t.showsSnapshot(&s, k.Scope.volume)
 		}
 		slots[s.Number%SnapshotSlots] = true
@@ -122,7 +123,11 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	for totals.Snapshots++; slots[totals.Snapshots%SnapshotSlots]; totals.Snapshots++ {
 	}
 	totals.format, totals.Latest = max(totals.format, snapshotFormat), totals.Snapshots
-	t.putSnapshot(&Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled, Scope: k.Scope})
+	taken := &Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled, Scope: k.Scope}
+	if k.Scope == AllVolumes {
+		taken.aliases = chooseAliases(k.Name, there)
+	}
+	t.putSnapshot(taken)
 	t.omitProjects(totals.Latest, k.Scope)
 	return &Result{}
 }

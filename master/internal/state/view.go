@@ -310,12 +310,12 @@ func (v *View) LastMount(member [32]byte) (LastMount, bool) {
 }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
-// In a further volume, their Bytes are only that volume's.
+// In a further volume, their names and Bytes are that volume's.
 func (v *View) Snapshots() []Snapshot {
 	all := slices.DeleteFunc(v.r.snapshots(), v.r.hidesSnapshot)
 	if v.r.volume != lcfs.FirstVolume {
 		for i := range all {
-			all[i].Bytes = v.r.portion(all[i].Number, v.r.volume)
+			all[i].Name, all[i].Bytes = all[i].nameIn(v.r.volume), v.r.portion(all[i].Number, v.r.volume)
 		}
 	}
 	return all

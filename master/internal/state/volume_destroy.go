@@ -207,17 +207,20 @@ func (f *volumeFreer) deleteOmissions() {
 	})
 }
 
-// deleteSnapshots deletes the volume's portions, which add up to 0 by now, and its own snapshots.
-// It takes a single step, because FreeSnapshot moves portions.
+// deleteSnapshots deletes the volume's snapshots, its aliases, and its portions, which add up to 0
+// by now. It takes a single step, because FreeSnapshot moves portions.
 func (f *volumeFreer) deleteSnapshots() {
 	n := f.row.Number
-	for _, s := range f.timeline() {
-		if bytes := f.portion(s.number, n); bytes != 0 {
-			f.addSnapshotBytes(s.number, n, -bytes)
+	for _, s := range f.snapshots() {
+		switch s.Scope {
+		case OnlyVolume(n):
+			f.del(idKey(tSnapshot, s.Number))
+		case AllVolumes:
+			s.Bytes -= f.portion(s.Number, n)
+			s.aliases = slices.DeleteFunc(s.aliases, func(a alias) bool { return a.volume == n })
+			f.putSnapshot(&s)
 		}
-		if s.scope.volume == n {
-			f.del(idKey(tSnapshot, s.number))
-		}
+		f.del(portionKey(s.Number, n))
 	}
 }
 

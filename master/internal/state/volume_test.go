@@ -318,7 +318,8 @@ func (w *neighbours) checkGone(g *neighbour) {
 		case t == tKeyring || t == tVolume:
 			stays = bytes.Equal(key, volumeKey(t, g.Number))
 		case t == tSnapshot:
-			stays = mustParse(key, val, parseRecord[Snapshot]).Scope.volume == g.Number
+			s := mustParse(key, val, parseRecord[Snapshot])
+			stays = s.Scope.volume == g.Number || s.nameIn(g.Number) != s.Name
 		case t == tPortion:
 			stays = be.Uint32(key[9:]) == uint32(g.Number)
 		case t == tToken:
@@ -501,6 +502,7 @@ func volumeRecords() []record {
 		&entry{Time: 1, Cmd: &DestroyVolume{2}},
 		&entry{Time: 1, Cmd: &FreeVolume{2}},
 		&Snapshot{Number: 1, Name: "a", Scope: OnlyVolume(2)},
+		&Snapshot{Number: 1, Name: "a", aliases: []alias{{2, "b"}}},
 		&entry{Time: 1, Cmd: &TakeSnapshot{Name: "a", Scope: OnlyVolume(lcfs.FirstVolume)}},
 	}
 }
