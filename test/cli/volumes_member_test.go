@@ -48,8 +48,8 @@ lcfs umount hr; lcfs umount ci; lcfs umount real
 
 : a restore gives the name back
 rm -r .local/share/lcfs/master; lcfs restore file; lcfs mount real
-lcfs token create --volume hr | lcfs mount --volume hr --join - hr
-test -e hr/pay; lcfs umount hr; lcfs umount real`)
+lcfs token create --volume hr | lcfs mount --volume hr --join - new; lcfs umount new
+lcfs mount hr; test -e hr/pay; lcfs umount hr; lcfs umount real`)
 }
 
 // TestRestoreVolumes restores a copy that lacks a removal, a rotation and a member of a volume.

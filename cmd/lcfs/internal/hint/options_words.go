@@ -62,6 +62,8 @@ var optionAdvice = []struct{ commands, names, advice string }{
 	{"cluster create", "name", "a cluster has no name; leave it out"},
 	{"cluster create", "nodes masters servers hosts", aboutJoining},
 	{"restore", "snapshot target to include path dry-run", aboutRestoring},
+	{"restore,backup,offsite add,offsite run,offsite fetch", "volume", "the command covers all volumes; leave it out"},
+	{"set", "volume", "'lcfs volume set NAME' changes one volume, and --mount chooses a cluster"},
 	{"restore-files", "target to dest output o", "files come back in place; for another place, copy them from .snapshots/NAME"},
 	{"snapshot delete,snapshot create", "keep keep-last keep-daily keep-hourly keep-weekly older-than ttl expire", aboutRetention},
 	{"snapshot create", "path dir r recursive project", "a snapshot always has the whole volume; leave it out"},
@@ -109,7 +111,7 @@ var optionAdvice = []struct{ commands, names, advice string }{
 
 // surplusAdvice answers an argument too many, for commands that take an option in its place.
 var surplusAdvice = map[string]string{
-	"mount":           "name a cluster with --master HOST, or the place of a local volume with --data-dir DIR",
+	"mount":           "name a cluster with --master HOST, a further volume with --volume NAME, or the place of a local volume with --data-dir DIR",
 	"master":          "name its directory with --data-dir DIR",
 	"chunkserver":     "name its directory with --disk DIR",
 	"cluster create":  "a cluster has no name, disks follow --disk, and other machines run 'lcfs cluster join'",

@@ -112,7 +112,11 @@ func (m *Membership) enterVolume(offered, wanted string, id lcfs.VolumeID) error
 	if err := errors.Join(disk.SyncDir(stateDir), os.Rename(m.Dir, m.aside), disk.SyncDir(aside)); err != nil {
 		return err
 	}
-	return disk.SyncDir(stateDir)
+	err = disk.MkdirAll(m.Dir)
+	for _, point := range readMountPoints(m.aside) { // they belong to the name
+		err = errors.Join(err, KeepMountPoint(m.Dir, point))
+	}
+	return err
 }
 
 func readVolumeID(dir string) (id lcfs.VolumeID, known bool) {

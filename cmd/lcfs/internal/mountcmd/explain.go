@@ -68,6 +68,9 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 	case s.isCopy() && m.IsFurther() && (strange || errors.Is(f.Err, fs.ErrNoSlot)):
 		return cli.Fail(what, errors.New("the key does not open this copy of it"),
 			"give --volume-key with the recovery copy of its owner, or choose another copy with --from")
+	case lcfs.KindOf(f.Err) == lcfs.NotFound && s.Show.ReadOnly && !s.isCopy() && m.Keys.Volume == (lcfs.VolumeID{}):
+		return cli.Fail(what, errors.New("it has no key yet, and a read-only mount makes none"),
+			"mount it once for writing, without --join")
 	case errors.Is(f.Err, fs.ErrMade) && m.IsFurther():
 		return cli.Fail(what, errors.New("the masters say that it was never mounted, but this machine has its key"),
 			"have the operator restore a later backup; to begin with an empty volume, move "+m.Dir+

@@ -17,7 +17,7 @@ func TestHelperArguments(t *testing.T) {
 		{"mount.lcfs", "/home/joe/lcfs /mnt", "mount --source=lcfs " + fixed + " -- /mnt"},
 		{"mount.lcfs", "none /mnt -sfv",
 			"mount --source=none --sloppy=true --fake=true --verbose=true --wait=2m0s -- /mnt"},
-		{"mount.lcfs", "a:/sub /mnt", `"a:/sub" ends in "/sub": write a:/, and name the directory with the option subdir=DIR`},
+		{"mount.lcfs", "a:/sub /mnt", `"a:/sub" ends in "/sub": write a:/, and add the option subdir=DIR or volume=NAME`},
 		{"mount.lcfs", "team /mnt", `"team" names no cluster: `},
 		{"mount.lcfs", "a:/", "expected what to mount, and where"},
 		{"umount.fuse.lcfs", "/mnt -n", "umount --verbose=false -- /mnt"},

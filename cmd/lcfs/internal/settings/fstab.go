@@ -49,7 +49,7 @@ func MastersOf(spec string) (masters []string, err error) {
 		return nil, fmt.Errorf("%q names no cluster: it is HOST:/ of a master, HOST,HOST,HOST:/ of several, or lcfs for one of the mount's own", spec)
 	}
 	if path != "" && path != "/" {
-		return nil, fmt.Errorf("%q ends in %q: write %s:/, and name the directory with the option subdir=DIR", spec, path, hosts)
+		return nil, fmt.Errorf("%q ends in %q: write %s:/, and add the option subdir=DIR or volume=NAME", spec, path, hosts)
 	}
 	for host := range strings.SplitSeq(hosts, ",") {
 		masters = append(masters, withPort(host))
