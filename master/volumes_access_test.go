@@ -37,7 +37,8 @@ func newHouseholds(t *testing.T, m *Master) (first, payroll, builds *household) 
 }
 
 func (h *household) makeToken(uses int) pki.Token {
-	return mustGet(pki.ParseToken(mustGet(h.m.leading.Load().issuer.CreateToken(h.volume, lcfs.RoleClient, time.Hour, uses))))
+	text := mustGet(h.m.leading.Load().issuer.CreateToken(h.volume, lcfs.RoleClient, time.Hour, uses))
+	return mustGet(pki.ParseToken(text))
 }
 
 func (h *household) signInviter(token pki.Token) *wire.InviterRequest {
@@ -163,7 +164,8 @@ func TestInvitationsStayInTheirVolume(t *testing.T) {
 	for range 16 {
 		builds.invite(t)
 	}
-	if kindOfCall(dialAdminAs(t, m, builds.identity).OpenInvitation(ctx, builds.signInviter(pki.Token{}))) != lcfs.Limit {
+	owner := dialAdminAs(t, m, builds.identity)
+	if kindOfCall(owner.OpenInvitation(ctx, builds.signInviter(pki.Token{}))) != lcfs.Limit {
 		t.Error("a volume's invitations have no limit")
 	}
 	for inviter, stranger := range map[*household]*household{first: builds, payroll: first} {
@@ -175,7 +177,8 @@ func TestInvitationsStayInTheirVolume(t *testing.T) {
 			t.Errorf("volume %d takes part in an invitation to %d", stranger.volume, inviter.volume)
 		}
 		_, _ = c.CloseInvitation(ctx, stranger.signInviter(token))
-		if name, err := enrolSeat(t, token, 0, lcfs.RoleClient); err != nil || lcfs.VolumeOfClient(name) != inviter.volume {
+		name, err := enrolSeat(t, token, 0, lcfs.RoleClient)
+		if err != nil || lcfs.VolumeOfClient(name) != inviter.volume {
 			t.Errorf("the invitation to %d admits %s, %v", inviter.volume, name, err)
 		}
 	}
@@ -184,15 +187,16 @@ func TestInvitationsStayInTheirVolume(t *testing.T) {
 func TestOldMasterIsRefusedBesideVolumes(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
+	l := m.leading.Load()
 	enrol := func() (*wire.EnrolReply, error) {
 		_, csr, _ := pki.NewKeyAndCSR()
 		token := sharedToken(t, m, lcfs.RoleMaster, 1)
-		return m.leading.Load().issuer.Enrol(&wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr})
+		return l.issuer.Enrol(&wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr})
 	}
 	early := mustGet(enrol())
 	mustGet(dialOperator(t, m).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: "payroll"}))
 	_, joins := enrol()
-	registers := m.leading.Load().registerMaster(lcfs.ServerID(early.Id), &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster)})
+	registers := l.registerMaster(lcfs.ServerID(early.Id), &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster)})
 	if !errors.Is(joins, lcfs.VersionMismatch) || !errors.Is(registers, lcfs.VersionMismatch) {
 		t.Errorf("an old master joins with %v, and registers with %v", joins, registers)
 	}

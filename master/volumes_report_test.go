@@ -38,7 +38,8 @@ func TestDestroyLeavesNoAccess(t *testing.T) {
 		})
 	}
 	awaitEvent("volume payroll was created")
-	mustGet(operator.Remove(ctx, &wire.RemoveRequest{Name: mustGet(enrolSeat(t, payroll.invite(t), 1, lcfs.RoleClient))}))
+	invited := mustGet(enrolSeat(t, payroll.invite(t), 1, lcfs.RoleClient))
+	mustGet(operator.Remove(ctx, &wire.RemoveRequest{Name: invited}))
 	mustGet(enrolSeat(t, payroll.makeToken(5), 2, lcfs.RoleClient))
 	awaitEvent("has been shut out")
 	if members, err := destroyAsOperator(t, m, payroll.volume); members != 1 || err != nil {

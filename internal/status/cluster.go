@@ -44,9 +44,11 @@ type Cluster struct {
 	// ServerClients lacks the clients that are shut out. Leaders before 0.4 report none.
 	ServerClients []ServerClient `json:"server_clients,omitempty"`
 	Volumes       []Volume       `json:"volumes,omitempty"` // by name
-	// OnlyVolume names the further volume whose member has asked. Of the rest of the cluster, such a
-	// status has only Health.
+	// OnlyVolume names the further volume whose member has asked. Of the rest of the cluster, such
+	// a status has only Health.
 	OnlyVolume string `json:"only_volume,omitempty"`
+	// VolumesHidden tells a member of the first volume that the status leaves further volumes out.
+	VolumesHidden bool `json:"volumes_hidden,omitempty"`
 
 	LeftMasters []lcfs.ServerID `json:"-"` // a chunkserver that has left stays in Chunkservers
 	ShutOut     []lcfs.ServerID `json:"-"` // clients

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// Each subject of a further volume is this word, the volume's number, and a subject as the first
+	// Each subject of a further volume is this word, its number, and a subject as the first
 	// volume has it. The volume's own quota has the subjects of a project with the id wholeVolume.
 	volumeSubject = "volume "
 	wholeVolume   = "whole"
 
-	// The kinds of a further volume's events begin with one of these. They have rate limits of their
-	// own, so the members can hide neither the first volume's events nor the operator's acts.
+	// The kinds of a further volume's events begin with one of these. Each has its own rate limit,
+	// so the members can hide neither the first volume's events nor the operator's acts.
 	aboutVolume  = "volume-"
 	insideVolume = "inside-"
 )
@@ -51,7 +51,7 @@ func (s *ClusterView) splitByVolume() func(*status.Volume) *ClusterView {
 }
 
 // addVolumes adds the facts of each further volume, and ends all subjects of the destroyed ones.
-// Those come first, since a new volume may have the same name.
+// The endings come first, since a new volume may have the same name.
 func (f *facts) addVolumes(viewOf func(*status.Volume) *ClusterView) {
 	knownOf := map[string]map[string]string{} // by the volume's number
 	for subject, value := range f.known {

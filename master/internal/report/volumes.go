@@ -34,7 +34,7 @@ func (r *Reporter) listVolumes() (all []status.Volume) {
 	return all
 }
 
-// nameVolumesOf gives each mount the name of its volume, and drops those whose volume has just gone.
+// nameVolumesOf gives each mount the name of its volume, and drops those whose volume is gone.
 func (r *Reporter) nameVolumesOf(all []status.Mount) []status.Mount {
 	names := map[lcfs.VolumeNumber]string{lcfs.FirstVolume: ""}
 	r.Term.View(func(v *state.View) {
@@ -92,13 +92,14 @@ func (r *Reporter) findLastMount(n lcfs.VolumeNumber) (last time.Time) {
 	return last
 }
 
-// Confine returns the part of a status that the members of one volume may see. Those of the first
-// volume see the servers, too. Those of a further one get only the fields that are copied here, so
-// a new field stays hidden from them.
+// Confine returns the part of a status that the members of one volume may see. The first volume's
+// members see the servers, too. Other members get only the fields that are copied here, so a new
+// field stays hidden from them.
 func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status.Cluster {
 	var row state.Volume
 	self.State.View(func(v *state.View) { row, _ = v.Volume(n) })
 	out := *s
+	out.VolumesHidden = len(s.Volumes) > 0
 	if n != lcfs.FirstVolume {
 		out = *status.New()
 		out.Health, out.OnlyVolume = s.Health, cmp.Or(row.Name, "(destroyed)")

@@ -39,7 +39,8 @@ mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged
 Each server and mount is shown with its version. During an upgrade, the command lists the restarts that remain; they
 change neither the health nor the exit status.
 
-Only a master shows all volumes. A member of a further volume sees that volume, and the cluster's health as one word.`,
+On a master, and without --master, the command shows all volumes. A member of a further volume sees that volume, and the
+cluster's health as one word.`,
 		Example: "  lcfs status\n  lcfs status /mnt/data\n  lcfs status --master host-a:9400 --json",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && a.Mount != "" {

@@ -14,6 +14,9 @@ const namedVolumes = 10 // in `lcfs status`
 
 // printVolumes prints a line for each of the fullest further volumes.
 func (s *statusReport) printVolumes(w io.Writer) {
+	if s.VolumesHidden {
+		fmt.Fprintln(w, "further volumes: not shown to a client; see 'lcfs volume list' on a master")
+	}
 	status.SortFullestVolumes(s.Volumes)
 	for _, v := range s.Volumes[:min(len(s.Volumes), namedVolumes)] {
 		fmt.Fprintf(w, "volume %s: %s; %s\n", cli.Escape(v.Name), v.DescribeUse(), describeMembers(&v))

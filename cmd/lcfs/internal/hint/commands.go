@@ -27,7 +27,7 @@ func suggestCommand(root *cobra.Command, args []string) string {
 		}
 		return describePhrases(best)
 	}
-	if len(best[0].words) == 1 && slices.Contains(listSynonyms("volume"), words[0]) { // there is only one
+	if len(best[0].words) == 1 && slices.Contains(listSynonyms("volume"), words[0]) { // as in "volume mount"
 		if behind := d.findPhrases(words[1:]); len(behind) > 0 {
 			return describePhrases(behind)
 		}

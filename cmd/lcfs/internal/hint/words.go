@@ -87,7 +87,7 @@ var pathAdvice = []struct{ words, advice string }{
 // systemctl type. Commas separate phrases. The two words of a phrase may come in either order.
 var foreignCommands = []struct{ phrases, advice string }{
 	{"server|cluster|volume|mount|disk|session list|status, df|du|space|usage|capacity|sessions|" +
-		"servers|nodes|masters|chunkservers|machines|hosts|peers|mounts|volumes|disks|leader, " +
+		"servers|nodes|masters|chunkservers|machines|hosts|peers|mounts|disks|leader, " +
 		"cluster server|members, drain status|list", aboutStatus},
 	{"authority status|list|check|expiry", "certificates renew by themselves, and 'lcfs status --json' has their ends; 'lcfs authority replace' replaces all"},
 	{"maintenance|reboot|cordon|noout, server|cluster maintenance|reboot|cordon", aboutMaintenance},
@@ -105,11 +105,13 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"join|get|cluster token", "did you mean 'lcfs token create'?"},
 	{"help|man|manual|?|commands|docs", "see 'lcfs --help', or 'lcfs help COMMAND'"},
 	{"completion|autocomplete", "'lcfs completion bash' prints the script for that shell"},
-	{"init|setup|install|bootstrap|mkfs|volume, volume create",
+	{"init|setup|install|bootstrap|mkfs",
 		"'lcfs mount DIR' makes a volume on this machine, and 'lcfs cluster create' a cluster of several"},
 	{"master init", "'lcfs cluster create' sets up the services, and 'lcfs master --init' runs a first master by hand"},
 	{"join|login, server add|create|join|probe, cluster add|invite|expand|grow", aboutJoining},
-	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe, volume remove", aboutDestroying},
+	{"destroy|uninstall|teardown|wipe, cluster destroy|teardown|wipe", aboutDestroying},
+	{"volume remove", "'lcfs volume destroy NAME' deletes a further volume with all its files"},
+	{"volumes", "'lcfs volume list' shows the further volumes, and 'lcfs status' the cluster"},
 	{"node|machine|host remove, server leave", aboutLeaving},
 	{"server replace", "'lcfs cluster remove NAME' takes the old machine out, and 'lcfs cluster join' adds the new one"},
 	{"disk, disk add|remove|replace", "the disks of a server are the option --disk of 'lcfs chunkserver' and 'lcfs cluster join'; " + aboutDisks},
@@ -128,7 +130,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"snapshot rename|tag|hold", "a snapshot keeps its name; 'lcfs snapshot create NAME' takes one that stays"},
 	{"quota, project quota", aboutQuotas},
 	{"project rename", "mv renames a project, and 'lcfs project set DIR --label TEXT' changes its label"},
-	{"config|get|unset, config list|set, cluster|volume config|set",
+	{"config|get|unset, config list|set, cluster config|set",
 		"'lcfs set' shows the cluster's settings, and 'lcfs set KEY=VALUE' changes one"},
 	{"replicas|replication|copies|setgoal|scale", "'lcfs set replicas=3' chooses the number of copies, and 'lcfs project set DIR --replicas 3' that of one directory"},
 	{"balance|rebalance|balancer", "the cluster balances by itself; 'lcfs set balance=fast' hurries it"},

@@ -150,10 +150,11 @@ func (r *remains) print(w io.Writer) {
 		say("The volume %s is destroyed. It never had a key or a file.", r.Name)
 		return
 	}
-	say("The volume %s is destroyed. The chunkservers erase its chunks %.0f s after this command ends (erase-after).",
-		r.Name, r.EraseAfter)
+	say("The volume %s is destroyed.", r.Name)
+	say("The chunkservers erase its chunks %.0f s (erase-after) and about a minute after this command ends.",
+		r.EraseAfter)
 	if len(r.Away) > 0 {
-		say("These are away, and erase them when they are back: %s.", status.JoinIDs(r.Away))
+		say("These chunkservers are away, and do so when they are back: %s.", status.JoinIDs(r.Away))
 	}
 	say("Backups and offsite copies begun since %s keep it, encrypted, until they are deleted:", date(r.Created))
 	if b := r.Automatic; b != nil {
