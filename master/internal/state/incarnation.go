@@ -9,6 +9,9 @@ import (
 // skipped bounds the chunk ids and inode numbers that the masters may have used since the backup.
 const skipped = 1 << 32
 
+// scattered bounds the further ranges that an incarnation skips. It is prime, for coarse clocks.
+const scattered = 1<<19 - 1
+
 func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	cluster, _ := t.cluster()
 	if k.Incarnation <= cluster.Incarnation {
@@ -20,6 +23,11 @@ func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	t.putNumber(tableKey(tBegan), k.Term)
 	t.m.totals.NextChunk += skipped
 	t.m.totals.NextRange += skipped / RangeUnit
+	if t.clusterVersion() >= WithVolumes {
+		// A backup may be restored twice. The clients of the volumes that were created after the first
+		// restore must not fit those after the second.
+		t.m.totals.NextRange += uint64(t.now) % scattered
+	}
 	for _, e := range readAllRows(&t.reader, tableKey(tErase), parseRecord[EraseOrder]) {
 		t.removeReplica(t.loadChunk(e.Chunk), e.Server)
 	}

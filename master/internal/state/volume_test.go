@@ -474,6 +474,18 @@ func TestCommitsOfChangedPrograms(t *testing.T) {
 	}
 }
 
+func TestVolumesAfterTwoRestores(t *testing.T) {
+	var numbers [2]lcfs.VolumeNumber
+	for i := range numbers {
+		w := newNeighbours(t, 1)
+		w.m.Load(int64(i)*1e9, func(l *Loader) { l.Do(&BeginIncarnation{Incarnation: inc + 1}) })
+		numbers[i] = w.addVolume().Number
+	}
+	if numbers[0] == numbers[1] {
+		t.Errorf("both new volumes have the number %d", numbers[0])
+	}
+}
+
 func TestVolumeEarnsInodeNumbers(t *testing.T) {
 	w := newNeighbours(t, 1)
 	g := w.all[1]
