@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -15,9 +16,9 @@ import (
 	"lcfs/chunkserver"
 	"lcfs/fs"
 	"lcfs/master"
-	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
 	"lcfs/test/harness/lossfs"
 )
 
@@ -37,9 +38,12 @@ type cluster struct {
 	// processes that run, and those that have been killed and do not know it yet
 	zombies sync.WaitGroup
 
-	client *pki.Identity
-	keys   *keys.Identity
-	cache  fs.CacheConfig // of all mounts
+	// of a master. Its directory is not looked into later: the kernel would remember that there is
+	// none yet for its next life
+	identity *pki.Identity
+	first    *volume
+	main     *volume        // in which the programs work
+	cache    fs.CacheConfig // of all mounts
 }
 
 var bg = context.Background()
@@ -92,14 +96,11 @@ func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, 
 		p.start()
 		p.awaitServing()
 	}
-	join, err := pki.ParseToken(token(lcfs.RoleClient))
+	var err error
+	c.identity, err = pki.Load(first.dir())
 	must(t, err)
-	h := c.net.newHost("10.0.3.1")
-	c.client, _, err = h.clientNetwork().Enrol(bg, join, lcfs.RoleClient, "", "", "")
-	must(t, err)
-	c.keys, err = keys.NewIdentity()
-	must(t, err)
-	must(t, fs.Format(bg, c.volumeConfig(h), func(*keys.Identity) error { return nil }))
+	c.first = c.formatVolume(token(lcfs.RoleClient))
+	c.main = c.first
 	return c
 }
 
@@ -135,9 +136,9 @@ func (c *cluster) newProcess(role string, i, net int, life func(*process) run) *
 	return &process{c: c, name: name, ip: ip, life: life, host: c.net.newHost(ip)}
 }
 
-func (c *cluster) volumeConfig(h *host) fs.Config {
+func (c *cluster) volumeConfig(v *volume, h *host) fs.Config {
 	start := time.Now()
-	cfg := fs.Config{Identity: c.client, Keys: c.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
+	cfg := fs.Config{Identity: v.client, Keys: v.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
 		Network: h.clientNetwork(), Clock: func() time.Duration { return time.Since(start) }, Cache: c.cache}
 	if c.remains != "" {
 		cfg.Remains = filepath.Join(c.remains, h.name)
@@ -173,4 +174,24 @@ func (c *cluster) killLeftovers() {
 		p.host.kill(false)
 	}
 	c.stop()
+}
+
+// callAdmin asks the masters, as one of them, until one answers.
+func (c *cluster) callAdmin(ask func(context.Context, wire.AdminClient) error) error {
+	err := errors.New("no master runs")
+	for _, m := range c.masters {
+		conn, dialled := c.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), c.identity)
+		if dialled != nil {
+			err = dialled
+			continue
+		}
+		ctx, cancel := context.WithTimeout(bg, 30*time.Second)
+		err = wire.FromStatus(ask(ctx, wire.NewAdminClient(conn)))
+		cancel()
+		conn.Close()
+		if kind := lcfs.KindOf(err); err == nil || kind == lcfs.Exist || kind == lcfs.NotFound {
+			break
+		}
+	}
+	return err
 }

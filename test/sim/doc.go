@@ -26,6 +26,10 @@
 // replicas changes. After each round, every chunk must come to rest in its wanted form, with no
 // other files on any disk (codingrest.go). At the end a lone master forgets some conversions.
 //
+// With every third seed, the programs work in a further volume. Without coding, other volumes are
+// in use beside it (volumes.go). Their mounts die, change their keys and hold removed files open.
+// One volume is always at its quota, and the operator destroys it during the faults of a round.
+//
 // Histories (histories_test.go) are another kind of round. All mounts work on a few names at once,
 // and a checker decides whether the results of the calls are linearizable. These rounds simulate
 // the kernel's dentry cache (system.go).

@@ -21,6 +21,9 @@ func (s *simulation) injectFaults(ctx context.Context) {
 		if s.coding != nil {
 			s.coding.injectCodingFaults(ctx, victim)
 		}
+		if s.neighbours != nil {
+			s.neighbours.injectFault(ctx, victim)
+		}
 		s.damageCache()
 		switch n := s.rnd.IntN(100); {
 		case n < 20:

@@ -27,7 +27,7 @@ func newMerging(t *testing.T, c *cluster) *merging {
 	s := &merging{simulation: newSimulation(c, 1, 0), files: map[string][]byte{}}
 	s.reader = &mount{c: c, host: c.net.newHost("10.0.3.1")}
 	s.reader.ctx, s.reader.cancel = context.WithCancel(bg)
-	cfg := c.volumeConfig(s.reader.host)
+	cfg := c.volumeConfig(c.main, s.reader.host)
 	cfg.ReadOnly = true
 	var err error
 	s.reader.volume, err = fs.Open(bg, cfg)

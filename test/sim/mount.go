@@ -35,14 +35,16 @@ type mount struct {
 
 var _ workload.FS = (*mount)(nil)
 
-// mountAt opens the volume on a machine. It tries until there is a master.
-func (c *cluster) mountAt(ip string) (*mount, error) {
+// mountAt opens the main volume on a machine. It tries until there is a master.
+func (c *cluster) mountAt(ip string) (*mount, error) { return c.mountVolume(c.main, ip) }
+
+func (c *cluster) mountVolume(v *volume, ip string) (*mount, error) {
 	m := &mount{c: c, ip: ip, host: c.net.newHost(ip), kernel: remembered{names: map[name]answer{}}}
 	m.ctx, m.cancel = context.WithCancel(bg)
 	ctx, cancel := context.WithTimeout(m.ctx, patience)
 	defer cancel()
 	var err error
-	if m.volume, err = fs.Open(ctx, c.volumeConfig(m.host)); err != nil {
+	if m.volume, err = fs.Open(ctx, c.volumeConfig(v, m.host)); err != nil {
 		return nil, err
 	}
 	m.files = m.volume.Files()
@@ -90,7 +92,7 @@ func (m *mount) canFlush() bool { return m.ctx.Err() == nil && !m.doubted.Load()
 
 // resolvePath follows a name from the root.
 func (m *mount) resolvePath(name string) (ino lcfs.Ino, attr fs.Attr, err error) {
-	ino = lcfs.RootIno
+	ino = m.volume.RootIno()
 	for part := range strings.SplitSeq(name, "/") {
 		if part == "" || part == "." {
 			continue

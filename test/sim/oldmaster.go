@@ -3,8 +3,6 @@ package sim
 import (
 	"sync"
 	"time"
-
-	"lcfs/pkg/lcfs"
 )
 
 // rollBackOnlyMaster has the only master start again from a copy of its disk that was made while
@@ -47,7 +45,7 @@ func rollBackOnlyMaster(s *simulation) {
 	for _, w := range s.workers {
 		m := w.mount
 		s.eventually("synced", func() error { return m.volume.Sync(bg) }) // it says first what was lost
-		m.collectSyncErrors(lcfs.RootIno)
+		m.collectSyncErrors(m.volume.RootIno())
 		w.Late()
 		m.stranded.Store(false)
 		m.doubted.Store(false)

@@ -93,6 +93,8 @@ var elsewhere = map[string][2]string{
 const store, state, consensus = "chunkserver/internal/store/", "master/internal/state/", "master/internal/consensus/"
 
 var plants = []plant{
+	{"one volume frees another's open orphan", "master/internal/mounts/projects_orphans.go",
+		"pages[n], after = append(", "if PLANTED { n = lcfs.FirstVolume }\npages[n], after = append("},
 	{"offsite: no hold", "master/internal/state/backup.go",
 		"b.Offsite && c.Length > 0", "b.Offsite && c.Length > 0 && !PLANTED"},
 	{"offsite: no redo", "internal/offsite/cluster.go",

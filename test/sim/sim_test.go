@@ -66,9 +66,17 @@ func simulateSeed(t *testing.T, seed uint64) {
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 		c.useCaches(seed)
+		several := seed%3 == 2
+		if several {
+			c.main = c.createVolume("main", 0)
+		}
 		s := newSimulation(c, seed, 2)
-		for range 3 {
-			s.runRound(100)
+		if several {
+			newNeighbours(s).runRounds(100)
+		} else {
+			for range 3 {
+				s.runRound(100)
+			}
 		}
 		if len(c.masters) == 1 {
 			rollBackOnlyMaster(s)
@@ -107,6 +115,9 @@ func simulateCoded(t *testing.T, seed uint64) {
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(2*longest, func() { panic("it does not come to an end") }).Stop()
 		c.useCaches(seed)
+		if seed%3 == 2 {
+			c.main = c.createVolume("main", 0)
+		}
 		s := newCoding(newSimulation(c, seed, 2))
 		s.addToTrace("%d masters, %d chunkservers, zones %v, %d replicas", len(c.masters), servers, zones, replicas)
 		s.convertFirstChunk()

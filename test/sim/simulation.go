@@ -10,23 +10,19 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/pkg/lcfs"
-	"lcfs/pkg/pki"
 	"lcfs/test/harness/workload"
 )
 
 // simulation is a cluster with programs in its mounts, and what befalls them.
 type simulation struct {
 	*cluster
-	rnd     *rand.Rand // of what befalls them, for one goroutine
-	began   time.Time
-	workers []*worker
-	victims []*process // chunkservers that are hit in this round
-	moments *moments
-	coding  *coding // nil if all replicas stay whole
-	// of a master. Its directory is not looked into later: the kernel would remember that there is
-	// none yet for its next life
-	identity *pki.Identity
+	rnd        *rand.Rand // of what befalls them, for one goroutine
+	began      time.Time
+	workers    []*worker
+	victims    []*process // chunkservers that are hit in this round
+	moments    *moments
+	neighbours *neighbours // nil if only the main volume is used
+	coding     *coding     // nil if all replicas stay whole
 
 	mu     sync.Mutex
 	trace  []string           // guarded by mu
@@ -66,9 +62,6 @@ func (s *simulation) traceDigest() string {
 func newSimulation(c *cluster, seed uint64, programs int) *simulation {
 	s := &simulation{cluster: c, rnd: rand.New(rand.NewPCG(seed, 2)), began: time.Now(), shared: map[string]*shared{}}
 	s.moments = &moments{simulation: s}
-	var err error
-	s.identity, err = pki.Load(c.masters[0].dir())
-	must(c.T, err)
 	c.Cleanup(func() {
 		if c.Failed() {
 			c.Log("what happened:\n" + strings.Join(s.trace, "\n"))
@@ -123,6 +116,9 @@ func (s *simulation) runRound(steps int) {
 	if s.coding != nil {
 		s.coding.readArchive(&working, busy[0])
 	}
+	if s.neighbours != nil {
+		s.neighbours.startRound(&working, steps)
+	}
 	breaking.Go(func() { s.injectFaults(ctx) })
 	working.Wait()
 	cancel()
@@ -136,6 +132,9 @@ func (s *simulation) runRound(steps int) {
 	}
 	s.endFaults(without)
 	s.checkAllFiles()
+	if s.neighbours != nil {
+		s.neighbours.checkFiles()
+	}
 	if without {
 		s.endFaults(false)
 	}
@@ -166,7 +165,7 @@ func (s *simulation) checkAllFiles() {
 		case m.doubted.Load():
 			// first it says what was lost
 			s.eventually("synced", func() error { return m.volume.Sync(bg) })
-			m.collectSyncErrors(lcfs.RootIno)
+			m.collectSyncErrors(m.volume.RootIno())
 			w.Late()
 			m.stranded.Store(false)
 			s.checkKeptOrSalvaged(w)

@@ -3,12 +3,10 @@ package sim
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"sync"
-	"time"
 
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
@@ -49,26 +47,6 @@ func (s *moments) takeSnapshot(w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.list = append(s.list, m)
-}
-
-// callAdmin asks the masters, as one of them, until one answers.
-func (s *simulation) callAdmin(ask func(context.Context, wire.AdminClient) error) error {
-	err := errors.New("no master runs")
-	for _, m := range s.masters {
-		conn, dialled := s.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), s.identity)
-		if dialled != nil {
-			err = dialled
-			continue
-		}
-		ctx, cancel := context.WithTimeout(bg, 30*time.Second)
-		err = wire.FromStatus(ask(ctx, wire.NewAdminClient(conn)))
-		cancel()
-		conn.Close()
-		if kind := lcfs.KindOf(err); err == nil || kind == lcfs.Exist || kind == lcfs.NotFound {
-			break
-		}
-	}
-	return err
 }
 
 // checkSnapshots verifies through a mount that each snapshot still has its content, and deletes
@@ -136,7 +114,7 @@ func (s *moments) deleteAllSnapshots() {
 func (s *moments) readSnapshotDir(snapshot *fs.Snapshot, dir string) map[string][]byte {
 	s.Helper()
 	found := map[string][]byte{}
-	ino := lcfs.RootIno
+	ino := s.main.number().Root()
 	if dir != "" {
 		a, err := snapshot.Lookup(bg, ino, dir)
 		if lcfs.KindOf(err) == lcfs.NotFound {
