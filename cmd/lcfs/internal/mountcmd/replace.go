@@ -132,7 +132,10 @@ func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daem
 	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
 		args = append(args, "--map-user=1:1")
 	}
-	if w.inFurtherVolume || slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.Subdir != "" }) {
+	if w.inFurtherVolume {
+		args = append(args, "--volume=any")
+	}
+	if slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.Subdir != "" }) {
 		args = append(args, "--subdir=/")
 	}
 	if w.Offsite != nil {
