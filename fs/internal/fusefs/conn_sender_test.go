@@ -51,7 +51,7 @@ func TestHiddenNames(t *testing.T) {
 	s.handles.maps[7] = 1
 	for thread, want := range map[int]bool{child.Process.Pid: true, os.Getppid(): false, 0: false} {
 		in := fuse.InHeader{NodeId: uint64(lcfs.RootIno)}
-		r := request{in: bytesOf(&in), call: &call{thread: uint32(thread)}}
+		r := request{in: bytesOf(&in), call: &call{conn: &conn{top: lcfs.RootIno}, thread: uint32(thread)}}
 		if _, found := s.findHiddenName(&r, s.prefix+"7"); found != want {
 			t.Errorf("the thread %d finds a mapped file by its hidden name: %v, want %v", thread, found, want)
 		}

@@ -31,7 +31,7 @@ func TestPlaceInUseStays(t *testing.T) {
 		p.noteEntry(place{lcfs.RootIno, strconv.Itoa(i)}, ino)
 		p.noteForget(ino)
 	}
-	if got := p.pathOf(used); got != "queue" || len(p.of) > maxPlaces {
+	if got := p.pathOf(lcfs.RootIno, used); got != "queue" || len(p.of) > maxPlaces {
 		t.Errorf("the directory has the path %q, among %d places", got, len(p.of))
 	}
 }
