@@ -31,6 +31,8 @@ type Conn struct {
 	fence bool
 	hold  chan struct{} // commands wait until it is closed; nil: they do not wait
 
+	Barred atomic.Bool // makes Refusal fail
+
 	restarts atomic.Int32
 	applied  map[uint64]bool // the numbers of the applied commits; only the goroutine uses it
 
@@ -268,6 +270,14 @@ func (c *Conn) Trust() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.trust
+}
+
+// Refusal returns an error if Barred is set.
+func (c *Conn) Refusal() error {
+	if c.Barred.Load() {
+		return lcfs.E("session", lcfs.Unauthenticated, nil)
+	}
+	return nil
 }
 
 // Now returns the local clock.

@@ -43,6 +43,7 @@ type Master interface {
 	Release(...lcfs.Ino)
 	ReleaseTurn(number uint64)
 	Trust() time.Duration
+	Refusal() error
 	Now() time.Time
 	ObserveTime(change int64)
 	Restart(why error)
@@ -274,6 +275,10 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 // held, but not while waiting.
 func (v *DB) waitUntilRunnable(ctx context.Context, tx *Tx) error {
 	for v.mustWait(tx) {
+		// a removed machine may never hear that its session has ended, and so keeps its leases
+		if err := v.master.Refusal(); err != nil {
+			return err
+		}
 		err := v.runUnlocked(func() error { return sleepOrInterrupt(ctx, turnPause) })
 		if err != nil {
 			return err

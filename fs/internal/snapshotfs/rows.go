@@ -44,6 +44,9 @@ func (rowSource) ReleaseTurn(uint64) {}
 // Trust never runs out, because a snapshot never changes.
 func (rowSource) Trust() time.Duration { return time.Hour }
 
+// Refusal is nil, because no reader waits for trust.
+func (rowSource) Refusal() error { return nil }
+
 func (rowSource) Now() time.Time { return time.Now() }
 
 func (rowSource) ObserveTime(int64) {}
