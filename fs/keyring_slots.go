@@ -19,6 +19,7 @@ type Slot struct {
 	// number of the keyring that added the slot, counted from 1
 	Keyring   uint64     `json:"keyring"`
 	Since     *time.Time `json:"since,omitempty"` // nil for slots that the first release made
+	Until     time.Time  `json:"until,omitzero"`  // when the slot expires; zero = never
 	Recipient string     `json:"recipient"`       // as 'lcfs key show' prints it on the machine
 	Member    string     `json:"member"`          // the member key, likewise
 	Here      bool       `json:"here"`            // this mount uses the slot
@@ -58,7 +59,7 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 		if s.Passphrase() {
 			one.Kind = "passphrase"
 		}
-		if !s.Since.IsZero() {
+		if one.Until = s.Until; !s.Since.IsZero() {
 			one.Since = &s.Since
 		}
 		for _, p := range places {

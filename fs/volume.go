@@ -316,6 +316,7 @@ func (v *Volume) startGoroutines() {
 	}
 	v.mu.Unlock()
 	v.running.Go(func() { v.runKeyRenewals(run) })
+	v.running.Go(func() { v.removeExpiredSlots(run) })
 	v.running.Go(func() { v.offerKeyrings(run) })
 	if v.shared != nil {
 		v.running.Go(func() { v.chunks.closeInherited(run) })

@@ -60,22 +60,32 @@ func (k *Keyring) encode() []byte {
 	return b
 }
 
-// labelWithTime returns the label, followed by a line with the slot's creation time. The format has
-// no field for that time.
+// The format has no fields for a slot's times, so they follow its label in lines that begin so.
+const untilLine, sinceLine = "\nuntil ", "\n"
+
 func (s *Slot) labelWithTime() string {
-	if s.Since.IsZero() {
-		return s.Label
-	}
-	return s.Label + "\n" + strconv.FormatInt(s.Since.Unix(), 10)
+	return s.Label + formatTimeLine(untilLine, s.Until) + formatTimeLine(sinceLine, s.Since)
 }
 
 func (s *Slot) parseLabelWithTime(label string) {
-	s.Label = label
-	if i := strings.LastIndexByte(label, '\n'); i >= 0 {
-		if at, err := strconv.ParseInt(label[i+1:], 10, 64); err == nil {
-			s.Label, s.Since = label[:i], time.Unix(at, 0)
+	label, s.Since = cutTimeLine(label, sinceLine)
+	s.Label, s.Until = cutTimeLine(label, untilLine)
+}
+
+func formatTimeLine(prefix string, t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return prefix + strconv.FormatInt(t.Unix(), 10)
+}
+
+func cutTimeLine(text, prefix string) (string, time.Time) {
+	if i := strings.LastIndex(text, prefix); i >= 0 {
+		if at, err := strconv.ParseInt(text[i+len(prefix):], 10, 64); err == nil {
+			return text[:i], time.Unix(at, 0)
 		}
 	}
+	return text, time.Time{}
 }
 
 // ParseKeyring decodes a keyring, and keeps b. It checks only the format: call Verify before

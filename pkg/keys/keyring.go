@@ -96,6 +96,7 @@ type Slot struct {
 	ID        uint64    // the serial of the keyring that added the slot
 	Label     string    // for people
 	Since     time.Time // when the slot was added; zero if an older release added it
+	Until     time.Time // when the slot expires; zero = never
 	Recipient string    // "age1…"
 	Rights    uint8
 	member    [32]byte // Ed25519

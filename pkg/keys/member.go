@@ -59,8 +59,8 @@ func (k *Keyring) ProjectRight(key [32]byte) uint8 {
 }
 
 // Closed reports whether only members may have sessions. A keyring is closed once the volume's key
-// has been changed, or while a member may only read. Until then the masters accept mounts without a
-// claim, because mounts of the first releases send none.
+// has been changed, or while a member may only read or has a time limit. Until then the masters
+// accept mounts without a claim, because mounts of the first releases send none.
 func (k *Keyring) Closed() bool {
-	return len(k.domains[0].epochs) > 1 || slices.ContainsFunc(k.slots, Slot.OnlyReads)
+	return len(k.domains[0].epochs) > 1 || slices.ContainsFunc(k.slots, Slot.OnlyReads) || k.HasTimeLimits()
 }

@@ -1765,12 +1765,13 @@ type Welcome struct {
 	Keyring       []byte                 `protobuf:"bytes,3,opt,name=keyring,proto3" json:"keyring,omitempty"` // empty: the volume is not formatted yet
 	Cid           []byte                 `protobuf:"bytes,4,opt,name=cid,proto3" json:"cid,omitempty"`
 	Masters       []string               `protobuf:"bytes,5,rep,name=masters,proto3" json:"masters,omitempty"`
-	Replicas      uint32                 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`      // wanted
-	Lease         bool                   `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`            // the lease of the hello still stands
-	Slept         bool                   `protobuf:"varint,8,opt,name=slept,proto3" json:"slept,omitempty"`            // the session was silent for long: its read leases on directories have ended
-	Members       bool                   `protobuf:"varint,9,opt,name=members,proto3" json:"members,omitempty"`        // this master sends new keyrings to mounts, and ends the sessions of removed members
-	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`              // token with which the mount may open a lane for this stream; empty: it may not
-	Prefetches    bool                   `protobuf:"varint,11,opt,name=prefetches,proto3" json:"prefetches,omitempty"` // this master knows Get.if_free, Get.unused and Get.upgrade
+	Replicas      uint32                 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`                        // wanted
+	Lease         bool                   `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`                              // the lease of the hello still stands
+	Slept         bool                   `protobuf:"varint,8,opt,name=slept,proto3" json:"slept,omitempty"`                              // the session was silent for long: its read leases on directories have ended
+	Members       bool                   `protobuf:"varint,9,opt,name=members,proto3" json:"members,omitempty"`                          // this master sends new keyrings to mounts, and ends the sessions of removed members
+	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`                                // token with which the mount may open a lane for this stream; empty: it may not
+	Prefetches    bool                   `protobuf:"varint,11,opt,name=prefetches,proto3" json:"prefetches,omitempty"`                   // this master knows Get.if_free, Get.unused and Get.upgrade
+	TimeLimits    bool                   `protobuf:"varint,12,opt,name=time_limits,json=timeLimits,proto3" json:"time_limits,omitempty"` // this master refuses a member whose slot has expired
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1878,6 +1879,13 @@ func (x *Welcome) GetLane() []byte {
 func (x *Welcome) GetPrefetches() bool {
 	if x != nil {
 		return x.Prefetches
+	}
+	return false
+}
+
+func (x *Welcome) GetTimeLimits() bool {
+	if x != nil {
+		return x.TimeLimits
 	}
 	return false
 }
@@ -12352,7 +12360,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05proof\x18\x04 \x01(\fR\x05proof\"\x8b\x02\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xac\x02\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -12367,7 +12375,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	" \x01(\fR\x04lane\x12\x1e\n" +
 	"\n" +
 	"prefetches\x18\v \x01(\bR\n" +
-	"prefetches\"\xd2\x02\n" +
+	"prefetches\x12\x1f\n" +
+	"\vtime_limits\x18\f \x01(\bR\n" +
+	"timeLimits\"\xd2\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"time"
 
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -53,6 +54,6 @@ func isMember(ring *keys.Keyring, hexKey string) bool {
 	if ring == nil || err != nil || len(key) != 32 {
 		return false
 	}
-	_, is := ring.Member([32]byte(key))
-	return is
+	s, is := ring.Member([32]byte(key))
+	return is && !s.HasExpired(time.Now())
 }

@@ -50,7 +50,14 @@ func (all *Mounts) applyNewKeyring() {
 	})
 }
 
-// evictRemovedMembers ends the sessions of members that are not in the keyring. It also
+// evictExpiredMembers starts evictRemovedMembers if a slot has expired between two times.
+func (all *Mounts) evictExpiredMembers(since, now time.Time) {
+	if k := all.ring.Load(); k != nil && len(k.ListExpired(since, now)) > 0 {
+		all.term.Go(all.evictRemovedMembers)
+	}
+}
+
+// evictRemovedMembers ends the sessions of members whose slot is removed or has expired. It also
 // makes the cluster refuse their machines, whose certificates allow more than mounting.
 func (all *Mounts) evictRemovedMembers() {
 	k := all.ring.Load()
@@ -94,8 +101,12 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 		}
 		return nil
 	}
-	if _, ok := k.Member(*key); !ok {
+	switch s, ok := k.Member(*key); {
+	case !ok:
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key does not open the volume")
+	case s.HasExpired(time.Now()):
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key expired at %s UTC",
+			s.Until.UTC().Format(time.DateTime)).WithRemedy("ask the volume's owner for a new invitation")
 	}
 	return nil
 }
@@ -223,10 +234,11 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 	}
 	var row state.Keyring
 	var present *keys.Keyring
-	var formatted, repeated, upgraded bool
+	var formatted, repeated bool
+	var version state.ClusterVersion
 	t.all.view(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithSnapshots
+		repeated, version = v.HasResult(t.sid, seq), v.ClusterVersion()
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {
@@ -239,7 +251,13 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
 	}
-	if next.Closed() && !upgraded && !repeated {
+	if next.HasTimeLimits() && version < state.WithVolumes && !repeated {
+		t.term.Go(t.term.RaiseVersion)
+		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
+			"%s is older or does not answer: it could lead, and would serve expired members", t.term.OlderMaster()).
+			WithRemedy("upgrade and start all masters")
+	}
+	if next.Closed() && version < state.WithSnapshots && !repeated {
 		// ask the other masters, so that the next try can succeed
 		t.term.Go(t.term.RaiseVersion)
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,

@@ -35,7 +35,7 @@ func (t *mountStream) recordLastMount() {
 	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
 		At: own.Began}
 	t.term.Go(func() {
-		if !t.term.ClusterAtLeast(state.WithSnapshots) {
+		if !t.term.ClusterReaches(state.WithSnapshots) {
 			return
 		}
 		if _, err := t.term.Propose(v); err != nil {
@@ -69,10 +69,10 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 // that are not connected. It spares the machines in shared: current members use them too, and the
 // sessions may be theirs.
 func (all *Mounts) shutOutAbsentRemovedMembers(shared map[string]bool) {
-	k := all.ring.Load()
 	var lastMounts []state.LastMount
 	var known []state.Session
 	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
+	k := all.ring.Load() // after the rows: an earlier keyring may lack their newest member
 	for _, v := range lastMounts {
 		if checkMember(k, v.Client, &v.MemberKey) == nil {
 			continue

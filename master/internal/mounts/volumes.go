@@ -157,6 +157,7 @@ func (vs *Volumes) TellMasters() {
 func (vs *Volumes) watchTimeouts() {
 	tick := time.NewTicker(decideEvery)
 	defer tick.Stop()
+	var before, now time.Time
 	for {
 		select {
 		case <-vs.term.Done():
@@ -165,7 +166,9 @@ func (vs *Volumes) watchTimeouts() {
 		}
 		notes := false
 		vs.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.WithSnapshots })
+		before, now = now, time.Now()
 		for _, all := range vs.list() {
+			all.evictExpiredMembers(before, now)
 			all.updateSessions(func(t *sessions.Table) {
 				t.Notes = notes
 				all.dropLateLockHolders(time.Now())

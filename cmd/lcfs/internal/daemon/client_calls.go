@@ -3,8 +3,10 @@ package daemon
 import (
 	"context"
 	"strings"
+	"time"
 
 	"lcfs/fs"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -178,6 +180,21 @@ const (
 func (c *Client) AddKey(ctx context.Context, q Request, right KeyRight, label, recipient, member string) error {
 	q.Path = strings.Join([]string{label, recipient, member}, " ")
 	return c.call(ctx, string(right), q, nil)
+}
+
+// AddKeyUntil is AddKey for a key that expires. For an existing member it changes only the time.
+func (c *Client) AddKeyUntil(ctx context.Context, q Request, until time.Time, right KeyRight,
+	label, recipient, member string) error {
+	q.Until, q.Rights = until, keys.RightRead|keys.RightWrite
+	switch right {
+	case OnlyReads:
+		q.Rights = keys.RightRead
+	case ManagesProjects:
+		q.Rights |= keys.RightProjects
+	case ManagesOwnProjects:
+		q.Rights |= keys.RightOwnProjects
+	}
+	return c.AddKey(ctx, q, "key-add-until", label, recipient, member)
 }
 
 // changesKeys reports whether a request is one that only a person may repeat.

@@ -72,6 +72,9 @@ type Request struct {
 	From       string         `json:"from,omitempty"` // From and To name snapshots
 	To         string         `json:"to,omitempty"`
 
+	Until  time.Time `json:"until,omitzero"`   // for key-add-until
+	Rights uint8     `json:"rights,omitempty"` // likewise
+
 	Project ProjectRequest `json:"project,omitzero"`
 }
 
@@ -214,6 +217,13 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	string(ManagesProjects):    managerRightHandler(true),
 	string(ManagesNoProjects):  managerRightHandler(false),
 	string(ManagesOwnProjects): keyAddHandler((*fs.Volume).SetOwnManager),
+	"key-add-until":            addKeyUntil,
+}
+
+func addKeyUntil(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+	return keyAddHandler(func(v *fs.Volume, ctx context.Context, label, recipient, member string) error {
+		return v.AdmitUntil(ctx, q.Until, q.Rights, label, recipient, member)
+	})(ctx, v, q)
 }
 
 func keyAddHandler(add func(v *fs.Volume, ctx context.Context, label, recipient,

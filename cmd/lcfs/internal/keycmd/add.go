@@ -31,9 +31,14 @@ invite' is shorter, if that machine can answer while you wait.
 With --projects, the machine may also create, change and delete projects. The same command gives that right to a machine
 that can open the volume already, and --projects=false takes it away; 'lcfs key show' on that machine prints the two
 arguments. The machine that made the volume always has the right. With --projects=own, the machine may create projects,
-and change or delete only those that its key has created.`,
+and change or delete only those that its key has created.
+
+With --until, the key expires: the masters refuse the machine, and the next mount on this machine removes the key as
+'lcfs key remove' does. A day counts to its end, in this machine's time zone. Until then, the same command changes the
+time, and --until never lifts it.`,
 		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…\n" +
-			"  lcfs key add --projects age1… 5b3f…\n  lcfs key add --projects=own --label csi age1… 5b3f…",
+			"  lcfs key add --projects age1… 5b3f…\n  lcfs key add --projects=own --label csi age1… 5b3f…\n" +
+			"  lcfs key add --until 30d age1… 5b3f…",
 		Args: cli.ExactArgs(2, "RECIPIENT and MEMBERKEY ('lcfs key invite' needs neither)"),
 		RunE: func(cmd *cobra.Command, args []string) error { return n.addTypedKey(cmd, args[0], args[1]) },
 	}
@@ -49,6 +54,7 @@ type newMember struct {
 	label    string
 	reads    bool
 	projects projectRight
+	until    expiry
 }
 
 func (n *newMember) declareFlags(cmd *cobra.Command, label, labelUsage string) {
@@ -56,6 +62,7 @@ func (n *newMember) declareFlags(cmd *cobra.Command, label, labelUsage string) {
 	cmd.Flags().BoolVar(&n.reads, "read-only", false, "the machine may read everything, and change nothing")
 	cmd.Flags().VarPF(&n.projects, "projects", "",
 		"the machine may create, change and delete projects; own: only those that it creates").NoOptDefVal = "true"
+	cmd.Flags().Var(&n.until, "until", "when the key expires: YYYY-MM-DD, 'YYYY-MM-DD HH:MM', a duration such as 30d, or never")
 	n.mount.DeclareFlags(cmd)
 }
 
@@ -95,6 +102,13 @@ func (n *newMember) addTypedKey(cmd *cobra.Command, recipient, member string) er
 	if known && (!mistyped || !cmd.Flags().Changed("label")) {
 		n.label = old.Label
 	}
+	if mistyped && !n.until.given {
+		n.until = expiry{given: !old.Until.IsZero(), at: old.Until}
+	}
+	if known && !mistyped && n.until.given && n.changesRightsOf(old) {
+		return cli.Fail(adding, fmt.Errorf("%q has other rights, and --until changes only its time", old.Label),
+			"leave out --read-only and --projects, or --until")
+	}
 	if mistyped {
 		n.reads = n.reads || old.ReadOnly && n.projects == "" && !cmd.Flags().Changed("read-only")
 		if err := removeMistypedKey(ctx, p, q, old); err != nil {
@@ -104,12 +118,21 @@ func (n *newMember) addTypedKey(cmd *cobra.Command, recipient, member string) er
 	if err := n.addKey(ctx, p, q, recipient, member); err != nil {
 		return err
 	}
-	if known && !mistyped {
+	switch until := describeUntil(n.until.at); {
+	case !known || mistyped:
+		cli.PrintSuccess(cmd, "The key %q opens the volume now%s; mount on that machine", n.label, until)
+	case n.until.given:
+		cli.PrintSuccess(cmd, "The key %q opens the volume%s", n.label, cmp.Or(until, " without a time limit"))
+	default:
 		cli.PrintSuccess(cmd, "The key %q has the right --projects=%s now", n.label, n.projects)
-	} else {
-		cli.PrintSuccess(cmd, "The key %q opens the volume now; mount on that machine", n.label)
 	}
 	return nil
+}
+
+// changesRightsOf reports whether the flags ask for other rights than a slot has.
+func (n *newMember) changesRightsOf(s fs.Slot) bool {
+	return n.reads && !s.ReadOnly ||
+		n.projects != "" && (s.Projects != (n.projects == "true") || s.OwnProjects != (n.projects == "own"))
 }
 
 const copyWholeLine = "copy the whole line that the other machine has printed"
@@ -135,7 +158,11 @@ func (n *newMember) chooseRight(ctx context.Context, p *daemon.Client, q daemon.
 	if n.reads {
 		return daemon.OnlyReads, refuseFirstReleaseMounts(ctx, p, q, adding)
 	}
-	return cmp.Or(projectRights[n.projects], daemon.ReadsAndWrites), nil
+	right := cmp.Or(projectRights[n.projects], daemon.ReadsAndWrites)
+	if !n.until.at.IsZero() {
+		return right, refuseFirstReleaseMounts(ctx, p, q, adding)
+	}
+	return right, nil
 }
 
 func (n *newMember) addKey(ctx context.Context, p *daemon.Client, q daemon.Request, recipient, member string) error {
@@ -143,8 +170,12 @@ func (n *newMember) addKey(ctx context.Context, p *daemon.Client, q daemon.Reque
 	if err != nil {
 		return err
 	}
-	err = changeKeyring(ctx, adding,
-		func(ctx context.Context) error { return p.AddKey(ctx, q, right, n.label, recipient, member) })
+	err = changeKeyring(ctx, adding, func(ctx context.Context) error {
+		if n.until.given {
+			return p.AddKeyUntil(ctx, q, n.until.at, right, n.label, recipient, member)
+		}
+		return p.AddKey(ctx, q, right, n.label, recipient, member)
+	})
 	switch kind := lcfs.KindOf(err); {
 	case kind == lcfs.Invalid:
 		return cli.Fail(adding, err, copyWholeLine)

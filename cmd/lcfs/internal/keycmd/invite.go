@@ -49,7 +49,7 @@ the volume mounted.
 
 The invitation is a secret while this command waits: its holder gets all files. It holds no key, and is worthless
 afterwards. Ctrl-C withdraws it.`,
-		Example: "  lcfs key invite\n  lcfs key invite --label backup --read-only\n" +
+		Example: "  lcfs key invite\n  lcfs key invite --label backup --read-only\n  lcfs key invite --until 30d\n" +
 			"  lcfs key invite | ssh laptop lcfs mount --join - /mnt/team",
 		Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return v.inviteGuest(cmd) },
@@ -211,18 +211,29 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
 			return err
 		}
-		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q", host, v.label)
+		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q%s", host, v.label,
+			describeUntil(v.until.at))
 	case hasOtherMemberKey(old, g.Member) || old.ReadOnly != v.reads || v.projects != "":
 		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which stays as it is", host, old.Label),
 			"run "+cli.QuoteCommand("lcfs key remove", old.Label)+", and invite the machine again")
 	default:
 		v.label = old.Label
-		cli.PrintSuccess(cmd, "The machine %s has a key already, with the label %q", host, v.label)
+		if !v.until.given {
+			v.until.at = old.Until
+		} else if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
+			return err
+		}
+		cli.PrintSuccess(cmd, "The machine %s has a key already, with the label %q%s", host, v.label,
+			describeUntil(v.until.at))
 	}
 	if !v.asJSON {
 		return nil
 	}
-	return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"label": v.label, "host": host, "recipient": g.Recipient})
+	line := map[string]any{"label": v.label, "host": host, "recipient": g.Recipient}
+	if !v.until.at.IsZero() {
+		line["until"] = v.until.at
+	}
+	return json.NewEncoder(cmd.OutOrStdout()).Encode(line)
 }
 
 // chooseFreeLabel returns the first of LABEL, LABEL-2 … that no slot has.

@@ -55,7 +55,7 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 					notes = append(notes, "(may only read)")
 				}
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cli.Escape(s.Label), s.Kind, s.Recipient, since, describeMountsOf(s),
-					strings.Join(notes, " "))
+					strings.TrimSpace(strings.Join(notes, " ")+describeUntil(s.Until)))
 			}
 			return w.Flush()
 		},

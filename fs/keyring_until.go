@@ -1,0 +1,52 @@
+package fs
+
+import (
+	"context"
+	"time"
+
+	"lcfs/internal/wait"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// expireEvery is the pause between two looks for expired slots. A timer for the next expiry would
+// stand still while the machine sleeps.
+const expireEvery = 2 * time.Second
+
+// AdmitUntil adds a member whose key expires, or changes the time of a member; see
+// keys.Keyring.AdmitUntil. From that time on the masters refuse the member, and the next writing
+// mount with the root key removes it as Rotate does. Kind Unsupported if a master is too old.
+func (v *Volume) AdmitUntil(ctx context.Context, until time.Time, rights uint8, label, recipient, member string) error {
+	if !until.IsZero() && !v.session.Welcome().TimeLimits {
+		return lcfs.Errorf("limit the key's time", lcfs.Unsupported, "the master that leads would ignore the time").
+			WithRemedy("upgrade and restart the masters")
+	}
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+		return k.AdmitUntil(v.cfg.Keys, until, rights, label, recipient, member)
+	})
+}
+
+// removeExpiredSlots removes each member whose time is over, until ctx ends. It goes by this
+// machine's clock, which hostile masters cannot hold back.
+func (v *Volume) removeExpiredSlots(ctx context.Context) {
+	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
+		return
+	}
+	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; {
+		pause = expireEvery
+		if v.old.Load() != nil || len(v.Keyring().ListExpired(time.Time{}, time.Now())) == 0 {
+			continue
+		}
+		err := v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+			expired := k.ListExpired(time.Time{}, time.Now())
+			if len(expired) == 0 {
+				return nil, lcfs.NotFound // another mount was faster
+			}
+			return k.Rotate(v.cfg.Keys, expired...)
+		})
+		if err != nil && lcfs.KindOf(err) != lcfs.NotFound && ctx.Err() == nil {
+			v.cfg.Log.Warn("an expired key is not removed yet", "err", err)
+			pause = time.Minute
+		}
+	}
+}
