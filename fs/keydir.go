@@ -3,6 +3,7 @@ package fs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"time"
@@ -25,9 +26,12 @@ import (
 // the last keyring there, so that the masters cannot go back to an older one. OpenKeyDir also
 // records the masters' addresses, unless cfg names masters.
 //
-// cfg may be empty. Identity, Keys and LastKeyring always come from the directory. The defaults of
+// cfg may be empty. Identity, Keys and LastKeyring come from the directory. The defaults of
 // Masters, Host, LookFor and Remains are those of a mount, and that of Name is the program's name.
 // ctx bounds only this call.
+//
+// If the key has a passphrase, open it with [keys.ReadFile] and [keys.File.Open], and give it as
+// cfg.Keys. Otherwise the error is [keys.ErrProtected].
 func OpenKeyDir(ctx context.Context, dir string, cfg Config) (*Volume, error) {
 	dir, err := filepath.Abs(dir) // the program may change its working directory
 	if err != nil {
@@ -75,7 +79,9 @@ func (c *Config) loadKeyDir(dir string) (err error) {
 	if err := c.Identity.Usable(time.Now()); err != nil {
 		return err
 	}
-	if c.Keys, err = keys.LoadIdentity(filepath.Join(dir, keydir.KeyFile)); err != nil {
+	if key, err := keys.LoadIdentity(filepath.Join(dir, keydir.KeyFile)); err == nil {
+		c.Keys = key
+	} else if !errors.Is(err, keys.ErrProtected) || c.Keys == nil {
 		return err
 	}
 	if err := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK, unix.AT_EACCESS); err != nil {

@@ -1,6 +1,6 @@
 // Package keys controls access to a volume's keys. The keyring lists the members; the masters store
 // it and cannot forge it. An identity holds a mount's secret keys, and leaves its machine only as a
-// recovery copy under a passphrase.
+// recovery copy under a passphrase. Its File may have a passphrase, too.
 //
 // The volume's root key signs the keyring. The volume id is the hash of that key, and mounts pin
 // it. Each key domain and epoch has an independent random key K[d,e]. Each slot of the keyring

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/rand"
@@ -10,15 +11,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"filippo.io/age"
 
-	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
 
@@ -31,6 +28,7 @@ type Identity struct {
 	slot   *age.X25519Identity
 	member ed25519.PrivateKey
 	root   ed25519.PrivateKey // the volume's root key; nil except for the volume's creator
+	origin *File              // the protected file that the identity came from, or nil
 }
 
 // NewIdentity generates an identity without a root key.
@@ -143,32 +141,18 @@ func parseSeed(s string) (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// LoadIdentity reads a file that Save wrote. Kinds: NotFound, Invalid, and AccessDenied, also if
-// users other than the owner have access to the file.
+// LoadIdentity reads a key file without a passphrase. The kinds are those of ReadFile; a file with
+// a passphrase gives ErrProtected, with kind AccessDenied.
 func LoadIdentity(path string) (*Identity, error) {
-	const op = "load identity"
-	f, err := os.Open(path)
+	f, err := ReadFile(path)
 	if err != nil {
-		return nil, lcfs.E(op, ioKind(err), err)
+		return nil, err
 	}
-	defer f.Close()
-	st, err := f.Stat()
-	if err != nil {
-		return nil, lcfs.E(op, lcfs.IO, err)
+	if f.IsProtected() {
+		return nil, lcfs.Errorf("load identity", lcfs.AccessDenied, "%s: %w", path, ErrProtected).
+			WithRemedy("open it with keys.ReadFile and File.Open, or run 'lcfs key protect --remove'")
 	}
-	b, err := io.ReadAll(io.LimitReader(f, 64<<10))
-	if err != nil {
-		return nil, lcfs.E(op, ioKind(err), err)
-	}
-	id, err := parseIdentity(string(b))
-	if err != nil {
-		return nil, lcfs.E(op, lcfs.Invalid, fmt.Errorf("%s: %w", path, err))
-	}
-	if st.Mode().Perm()&0o077 != 0 {
-		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
-			WithRemedy("run 'chmod 600 %s'", path)
-	}
-	return id, nil
+	return f.Open("")
 }
 
 func ioKind(err error) lcfs.Kind {
@@ -184,24 +168,17 @@ func ioKind(err error) lcfs.Kind {
 // Save writes the identity to path atomically and durably, with mode 0600. It creates a missing
 // directory with mode 0700. Kind Exist if the file holds another identity, or a root key that id
 // lacks.
+//
+// Save never drops a passphrase, neither that of the file at path, nor that of the file which the
+// identity came from. If the identity differs from that file, the error is ErrProtected.
 func (id *Identity) Save(path string) error {
-	const op = "save identity"
-	old, err := LoadIdentity(path)
-	if err == nil && (old.Recipient() != id.Recipient() || old.HasRoot() && !old.root.Equal(id.root)) {
-		return lcfs.Errorf(op, lcfs.Exist, "%s holds other keys", path)
+	f, protected := id.plainFile(), id.origin
+	if old, err := ReadFile(path); err == nil && old.IsProtected() && f.canReplace(old) {
+		protected = old
 	}
-	if err != nil && !errors.Is(err, lcfs.NotFound) {
-		return err
+	if protected != nil && !protected.hasSameKeys(f) {
+		return lcfs.Errorf("save identity", lcfs.AccessDenied, "%s: %w", path, ErrProtected).
+			WithRemedy("run 'lcfs key protect --remove' first")
 	}
-	if err := id.write(path); err != nil {
-		return lcfs.E(op, ioKind(err), err)
-	}
-	return nil
-}
-
-func (id *Identity) write(path string) error {
-	if err := disk.MkdirAll(filepath.Dir(path)); err != nil {
-		return err
-	}
-	return disk.Replace(path, []byte(id.text()))
+	return cmp.Or(protected, f).Save(path)
 }

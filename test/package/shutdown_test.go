@@ -110,6 +110,7 @@ systemctl daemon-reload
 	wantFiles(t, m, "/mnt/hand", "hand")
 	pausedForSleep(t, m, "/mnt/hand")
 	m.Run(t, "lcfs umount /mnt/hand; umount /mnt/data")
+	passphraseThroughSystemd(t, m)
 	twoServices(t, m)
 }
 

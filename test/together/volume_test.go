@@ -250,7 +250,8 @@ func (r *rig) rotateKey() { r.lcfs("key", "rotate", "--mount", r.anyMount()) }
 func (r *rig) lendKey() {
 	guest, err := keys.NewIdentity()
 	r.Must(err)
-	r.lcfs("key", "add", "--mount", r.anyMount(), "--label", "guest", guest.Recipient(), guest.MemberKey())
+	r.lcfs("key", "add", "--mount", r.anyMount(), "--label", "guest", "--until", "30d",
+		guest.Recipient(), guest.MemberKey())
 	r.rest()
 	r.lcfs("key", "remove", "--mount", r.anyMount(), "guest")
 }

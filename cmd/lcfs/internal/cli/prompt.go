@@ -15,8 +15,10 @@ import (
 )
 
 // ReadHidden reads a line from the terminal without showing it.
-func ReadHidden(ctx context.Context) (string, error) {
-	fd := int(os.Stdin.Fd())
+func ReadHidden(ctx context.Context) (string, error) { return readHidden(ctx, os.Stdin) }
+
+func readHidden(ctx context.Context, terminal *os.File) (string, error) {
+	fd := int(terminal.Fd())
 	before, err := term.GetState(fd)
 	if err != nil {
 		return "", err
@@ -113,10 +115,14 @@ func AskPassphrase(ctx context.Context, prompts ...string) (string, error) {
 		}
 		return line, nil
 	}
+	return askHidden(ctx, os.Stdin, prompts)
+}
+
+func askHidden(ctx context.Context, terminal *os.File, prompts []string) (string, error) {
 	var first string
 	for i, prompt := range prompts {
 		fmt.Fprint(os.Stderr, prompt)
-		b, err := ReadHidden(ctx)
+		b, err := readHidden(ctx, terminal)
 		fmt.Fprintln(os.Stderr)
 		switch {
 		case err != nil:

@@ -197,6 +197,12 @@ func (c *Client) AddKeyUntil(ctx context.Context, q Request, until time.Time, ri
 	return c.AddKey(ctx, q, "key-add-until", label, recipient, member)
 }
 
+// ProveKey returns the signature with which an inviter shows that a machine has the mounts' key.
+func (c *Client) ProveKey(ctx context.Context, machine string) (proof []byte, err error) {
+	err = c.call(ctx, "key-prove", Request{From: machine}, &proof)
+	return proof, err
+}
+
 // changesKeys reports whether a request is one that only a person may repeat.
 func changesKeys(name string) bool {
 	return name == "key-rotate" || strings.HasPrefix(name, string(ReadsAndWrites))

@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/internal/rundir"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -49,6 +50,8 @@ type State struct {
 	PID       int    `json:"pid,omitempty"`
 	HolderPID int    `json:"holder_pid,omitempty"` // 0 while a holder that has died is not replaced yet
 	Version   string `json:"version,omitempty"`
+	// KeepsKey says that a successor needs no passphrase. Older processes do not send it.
+	KeepsKey bool `json:"keeps_key,omitempty"`
 	// IsCopy says that the mounts show an offsite copy.
 	IsCopy bool `json:"is_copy,omitempty"`
 }
@@ -118,6 +121,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.holdMount(ctx, q) })
 	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.releaseMount(q.Mount) })
+	on("key-prove", s.proveKey)
 	on("warm", s.warmPaths)
 	on("warm-progress", s.reportWarming)
 	for name, call := range calls {
@@ -220,6 +224,12 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-add-until":            addKeyUntil,
 }
 
+// proveKey signs the claim of an inviter, whose machine is q.From. The claim is of no session.
+func (s *Server) proveKey(_ context.Context, q Request) (any, error) {
+	_, proof := s.cfg.Volume.Keys.Sign(keys.Claim{CID: s.cfg.Volume.Identity.CID, Machine: q.From})
+	return proof, nil
+}
+
 func addKeyUntil(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 	return keyAddHandler(func(v *fs.Volume, ctx context.Context, label, recipient, member string) error {
 		return v.AdmitUntil(ctx, q.Until, q.Rights, label, recipient, member)
@@ -279,7 +289,8 @@ func (s *Server) state() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters,
-		Lineage: s.lineage, PID: os.Getpid(), HolderPID: s.cfg.Holder.HolderPID(), Version: s.cfg.Version}
+		Lineage: s.lineage, PID: os.Getpid(), HolderPID: s.cfg.Holder.HolderPID(), Version: s.cfg.Version,
+		KeepsKey: true}
 	if s.cfg.Cluster != nil {
 		is.DataDir, is.IsCopy = s.cfg.DataDir, s.cfg.DiscardCopy != nil
 	}

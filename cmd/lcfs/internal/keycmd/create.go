@@ -58,7 +58,7 @@ func createKeyDir(ctx context.Context, dir string, t pki.Token) (*membership.Mem
 		return nil, cli.Fail(what, errors.New("the token is older than the volume's first mount"),
 			"mount the volume once, then make a new token")
 	}
-	if old, err := keys.LoadIdentity(filepath.Join(dir, membership.KeyFile)); err == nil && old.Volume != t.VID {
+	if old, err := keys.ReadFile(filepath.Join(dir, membership.KeyFile)); err == nil && old.Volume != t.VID {
 		return nil, cli.Fail(what, errors.New("it has the key of another volume"), "choose another directory")
 	}
 	return membership.Enrol(ctx, dir, t)

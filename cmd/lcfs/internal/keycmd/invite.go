@@ -36,6 +36,7 @@ type inviter struct {
 	process    *daemon.Client
 	request    daemon.Request
 	own        *membership.Membership
+	proof      []byte // that this machine has its key
 	invitation pki.Invitation
 }
 
@@ -95,15 +96,31 @@ func (v *inviter) findMount(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own.Masters = p.Masters
+	proof, err := proveKey(ctx, p, own)
+	if err != nil {
+		return cli.Fail(inviting, err, "")
+	}
+	own.Masters, v.proof = p.Masters, proof
 	v.process, v.request, v.own, v.mount.Point = p, q, own, q.Mount
 	return nil
 }
 
+// proveKey signs this machine's name. The mount signs for a protected key, which it has opened.
+func proveKey(ctx context.Context, p *daemon.Client, own *membership.Membership) ([]byte, error) {
+	if own.Keys.IsProtected() {
+		return p.ProveKey(ctx, own.Identity.ID)
+	}
+	key, err := own.Keys.Open("")
+	if err != nil {
+		return nil, err
+	}
+	_, proof := key.Sign(keys.Claim{CID: own.Identity.CID, Machine: own.Identity.ID})
+	return proof, nil
+}
+
 func (v *inviter) callLeader(ctx context.Context,
 	call client.AdminCall[wire.InviterRequest, wire.InviterReply]) (*wire.InviterReply, error) {
-	q := &wire.InviterRequest{Ttl: int64(v.ttl), Secret: v.invitation.Token.Secret[:]}
-	_, q.Proof = v.own.Keys.Sign(keys.Claim{CID: v.own.Identity.CID, Machine: v.own.Identity.ID})
+	q := &wire.InviterRequest{Ttl: int64(v.ttl), Secret: v.invitation.Token.Secret[:], Proof: v.proof}
 	return membership.CallLeader(ctx, v.own, call, q)
 }
 

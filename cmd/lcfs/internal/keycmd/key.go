@@ -26,9 +26,9 @@ func keyCommand() *cobra.Command {
 	var stateDir string
 	cmd.AddCommand(keyShowCommand(&stateDir), keyRecoveryCommand(&stateDir), keyRestoreCommand(&stateDir),
 		keyInviteCommand(), keyAddCommand(), keyListCommand(), keyRenameCommand(), keyRemoveCommand(),
-		keyRotateCommand(), keyPublishCommand(), keyCreateCommand())
+		keyRotateCommand(), keyPublishCommand(), keyCreateCommand(), keyProtectCommand(&stateDir))
 	for _, c := range cmd.Commands() {
-		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
+		if slices.Contains([]string{"show", "recovery", "restore", "protect"}, c.Name()) {
 			// the other subcommands ask a mount
 			settings.DeclareStateDir(c, &stateDir)
 			settings.DeclareVolume(c, new(string))
@@ -55,7 +55,7 @@ public half. The holder of the volume's root key needs the public half to let th
 				for _, m := range all {
 					list = append(list, map[string]any{"cluster": m.Identity.CID.String(), "volume": m.Keys.Volume.String(),
 						"file": filepath.Join(m.Dir, membership.KeyFile), "recipient": m.Keys.Recipient(),
-						"member": m.Keys.MemberKey(), "root_key": m.Keys.HasRoot()})
+						"member": m.Keys.MemberKey(), "root_key": m.Keys.HasRoot(), "protected": m.Keys.IsProtected()})
 				}
 				return cli.PrintJSON(cmd.OutOrStdout(), list)
 			}
@@ -72,6 +72,9 @@ public half. The holder of the volume's root key needs the public half to let th
 					m.Identity.CID, m.Keys.Volume, filepath.Join(m.Dir, membership.KeyFile), m.Keys.Recipient(),
 					m.Keys.MemberKey(), root, m.DescribeStorage()); err != nil {
 					return err
+				}
+				if m.Keys.IsProtected() {
+					fmt.Fprintln(cmd.OutOrStdout(), "protected  with a passphrase")
 				}
 			}
 			return nil
@@ -141,10 +144,17 @@ func keepOneForEachVolume(all []*membership.Membership) (kept []*membership.Memb
 	return kept
 }
 
-const goodPassphrase = 12 // characters
+func warnOfShortPassphrase(cmd *cobra.Command, passphrase, of string) {
+	const good = 12 // characters
+	if utf8.RuneCountInString(passphrase) < good {
+		cmd.PrintErrf("lcfs: warning: the passphrase has fewer than %d characters, so a thief of the %s may guess it; "+
+			"five random words are safe\n", good, of)
+	}
+}
 
 func keyRecoveryCommand(stateDir *string) *cobra.Command {
 	var bare bool
+	var passphrase membership.Passphrase
 	cmd := &cobra.Command{
 		Use: "recovery [VOLUME]", Short: "Print a copy of the key, locked with a passphrase",
 		Long: `Prints a copy of this machine's key, to keep on paper or elsewhere. The copy is locked with a
@@ -165,15 +175,16 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 				cmd.PrintErrln("lcfs: warning: this key did not make the volume, so its copy can neither let machines in nor " +
 					"restore the masters; run 'lcfs key recovery' on the machine that made the volume")
 			}
+			key, err := passphrase.OpenKey(cmd.Context(), all[0].KeyPath())
+			if err != nil {
+				return err
+			}
 			pass, err := cli.AskPassphrase(cmd.Context(), "Passphrase for the copy: ", "The same again: ")
 			if err != nil {
 				return err
 			}
-			if utf8.RuneCountInString(pass) < goodPassphrase {
-				cmd.PrintErrf("lcfs: warning: the passphrase has fewer than %d characters, so a thief of the copy may guess it; "+
-					"five random words are safe\n", goodPassphrase)
-			}
-			text, err := keys.Recovery(all[0].Keys, pass)
+			warnOfShortPassphrase(cmd, pass, "copy")
+			text, err := keys.Recovery(key, pass)
 			if err != nil {
 				return cli.Fail("make a recovery copy", err, "")
 			}
@@ -187,6 +198,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			return err
 		},
 	}
+	passphrase.Declare(cmd)
 	cmd.Flags().BoolVar(&bare, "bare", false, "leave out the note, so that 'age -d' reads the copy as it is")
 	return cmd
 }
@@ -202,7 +214,8 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return cli.Fail("read "+args[0], cli.WithoutPath(err), "give the file with the recovery copy")
 			}
-			id, err := membership.OpenRecovery(cmd.Context(), text)
+			var passphrase membership.Passphrase
+			id, err := passphrase.OpenRecovery(cmd.Context(), text)
 			if err != nil {
 				return err
 			}
@@ -210,8 +223,12 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return err
 			}
+			key, err := passphrase.MakeKeyFile(*stateDir, id)
+			if err != nil {
+				return cli.Fail("save the key", err, "")
+			}
 			for _, path := range paths {
-				aside, err := membership.ReplaceKey(path, id)
+				aside, err := membership.ReplaceKey(path, key)
 				if aside != "" {
 					cmd.PrintErrln("The key that was there is now in " + aside)
 				}
@@ -219,6 +236,9 @@ has to join with a token first. If a key is there already, the command keeps it 
 					return cli.Fail("save the key", err, "")
 				}
 				cli.PrintSuccess(cmd, "The key is back in %s", path)
+			}
+			if key.IsProtected() {
+				cmd.PrintErrln("The key has the passphrase of the copy now; 'lcfs key protect' changes it.")
 			}
 			if len(daemon.Mounting(cmd.Context())) > 0 {
 				cmd.PrintErrln("A mount that runs keeps its old key: unmount, and mount again.")
@@ -234,7 +254,7 @@ func findKeyFiles(stateDir string, id *keys.Identity) ([]string, error) {
 	var same, unknown []string
 	for _, dir := range settings.ListMembershipDirs(stateDir) {
 		path := filepath.Join(dir, membership.KeyFile)
-		old, err := keys.LoadIdentity(path)
+		old, err := keys.ReadFile(path)
 		seen, _ := keys.LastSeen(filepath.Join(dir, membership.KeyringFile), id.Volume)
 		switch isLost := err != nil || old.Volume == (lcfs.VolumeID{}); {
 		case isLost && seen == nil:

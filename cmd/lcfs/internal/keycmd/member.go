@@ -16,12 +16,14 @@ import (
 type memberFlags struct {
 	stateDir, volume string
 	masters          []string
+	passphrase       membership.Passphrase
 }
 
 func (f *memberFlags) declare(cmd *cobra.Command) {
 	settings.DeclareStateDir(cmd, &f.stateDir)
 	settings.DeclareVolume(cmd, &f.volume)
 	settings.DeclareMasters(cmd, &f.masters)
+	f.passphrase.Declare(cmd)
 }
 
 // loadConfig returns the membership that the flags choose, and the settings for its session.
@@ -35,6 +37,7 @@ func (f *memberFlags) loadConfig(cmd *cobra.Command) (*membership.Membership, fs
 	if len(f.masters) == 0 {
 		f.masters = m.Masters
 	}
-	return m, fs.Config{Masters: f.masters, Identity: m.Identity, Keys: m.Keys, Name: cli.NameOf(cmd),
-		LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Log: process.NewLog(cmd)}, nil
+	key, err := f.passphrase.OpenKey(cmd.Context(), m.KeyPath())
+	return m, fs.Config{Masters: f.masters, Identity: m.Identity, Keys: key, Name: cli.NameOf(cmd),
+		LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Log: process.NewLog(cmd)}, err
 }

@@ -41,8 +41,12 @@ func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invita
 		return nil, err
 	}
 	if m.Keys.Volume == (lcfs.VolumeID{}) { // the machine has joined before there was a volume
-		m.Keys.Volume = i.Token.VID
-		if err := m.SaveKeys(m.Keys); err != nil {
+		key, err := keys.LoadIdentity(m.KeyPath()) // such a key cannot get a passphrase
+		if err == nil {
+			key.Volume = i.Token.VID
+			err = m.SaveKeys(key)
+		}
+		if err != nil {
 			return nil, cli.Fail("save the key", err, "")
 		}
 	}
@@ -60,7 +64,7 @@ func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invita
 }
 
 func joinAsGuest(ctx context.Context, dir, volume string, t pki.Token) (*Membership, error) {
-	old, _ := keys.LoadIdentity(filepath.Join(dir, KeyFile)) // Load and Enrol report a damaged file
+	old, _ := keys.ReadFile(filepath.Join(dir, KeyFile)) // Load and Enrol report a damaged file
 	isOther := old != nil && old.Volume != t.VID && old.Volume != (lcfs.VolumeID{})
 	if isOther && volume == "" {
 		return nil, cli.Fail(accepting, fmt.Errorf("%s has the key of another volume", dir), "choose another --state-dir")
@@ -94,22 +98,24 @@ func (m *Membership) replaceRemovedKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fresh.Volume, m.Keys = m.Keys.Volume, fresh
-	_, err = ReplaceKey(filepath.Join(m.Dir, KeyFile), fresh)
+	fresh.Volume = m.Keys.Volume
+	if m.Keys, err = keys.NewFile(fresh, ""); err == nil {
+		_, err = ReplaceKey(m.KeyPath(), m.Keys)
+	}
 	return err
 }
 
 // ReplaceKey saves a key at path. If another key is there, ReplaceKey puts it aside, and says
 // where.
-func ReplaceKey(path string, id *keys.Identity) (aside string, err error) {
-	if err = id.Save(path); lcfs.KindOf(err) != lcfs.Exist {
+func ReplaceKey(path string, key *keys.File) (aside string, err error) {
+	if err = key.Save(path); lcfs.KindOf(err) != lcfs.Exist {
 		return "", err
 	}
 	aside = fmt.Sprintf("%s.%d", path, time.Now().Unix())
 	if err := os.Rename(path, aside); err != nil {
 		return "", err
 	}
-	return aside, id.Save(path)
+	return aside, key.Save(path)
 }
 
 // HasSeenOwnSlot reports whether the last keyring that this machine saw has its key.

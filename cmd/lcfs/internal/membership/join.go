@@ -65,12 +65,13 @@ func Enrol(ctx context.Context, dir string, t pki.Token) (*Membership, error) {
 }
 
 // makeKey gives m a new key.
-func (m *Membership) makeKey(volume lcfs.VolumeID) (err error) {
-	if m.Keys, err = keys.NewIdentity(); err != nil {
+func (m *Membership) makeKey(volume lcfs.VolumeID) error {
+	key, err := keys.NewIdentity()
+	if err != nil {
 		return err
 	}
-	m.Keys.Volume = volume
-	return m.SaveKeys(m.Keys)
+	key.Volume = volume
+	return m.SaveKeys(key)
 }
 
 // anyVolume stands for the name of a volume, and lets the token decide.
@@ -96,7 +97,7 @@ func enrol(ctx context.Context, dir, volume string, t pki.Token,
 		m.Masters = reply.Masters
 	}
 	path := filepath.Join(m.Dir, KeyFile)
-	if m.Keys, err = keys.LoadIdentity(path); errors.Is(err, lcfs.NotFound) {
+	if m.Keys, err = keys.ReadFile(path); errors.Is(err, lcfs.NotFound) {
 		err = getKey(m, t.VID)
 	}
 	if err == nil {

@@ -38,7 +38,7 @@ const KeyRemedy = "put the right file back, or run 'lcfs key restore' with a rec
 type Membership struct {
 	Dir      string
 	Identity *pki.Identity
-	Keys     *keys.Identity
+	Keys     *keys.File // Passphrase.OpenKey returns its secrets
 	Masters  []string
 
 	replaced []string // the directories of the clusters whose place this one has just taken
@@ -109,7 +109,7 @@ func Load(dir string) (*Membership, error) {
 		return nil, cli.Fail("read this machine's identity", err,
 			"restore the file, or remove it and join again with a new token")
 	}
-	if m.Keys, err = keys.LoadIdentity(filepath.Join(dir, KeyFile)); err != nil {
+	if m.Keys, err = keys.ReadFile(filepath.Join(dir, KeyFile)); err != nil {
 		return nil, cli.Fail("read the volume's key", err, KeyRemedy)
 	}
 	if m.Masters, err = keydir.ReadMasters(dir); err != nil {
@@ -133,8 +133,18 @@ func (m *Membership) MarkJoined() error {
 	return cli.Fail("keep identity", disk.Replace(filepath.Join(m.Dir, JoinedFile), nil), "make the directory writable")
 }
 
-// SaveKeys writes k to the KeyFile.
-func (m *Membership) SaveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.Dir, KeyFile)) }
+// KeyPath returns the path of the KeyFile.
+func (m *Membership) KeyPath() string { return filepath.Join(m.Dir, KeyFile) }
+
+// SaveKeys writes k to the KeyFile, and updates m.Keys.
+func (m *Membership) SaveKeys(k *keys.Identity) error {
+	if err := k.Save(m.KeyPath()); err != nil {
+		return err
+	}
+	saved, err := keys.ReadFile(m.KeyPath())
+	m.Keys = cmp.Or(saved, m.Keys)
+	return err
+}
 
 // KeepDataDir records the data directory of a mount's own cluster. Only FindPredecessor and hints
 // for the user read the record, so errors are ignored.

@@ -17,13 +17,16 @@ import (
 const remedyGiveKey = "give --key with the recovery copy, or the volume.key of the machine that made the volume"
 
 // loadOwnerKey reads a volume.key, or opens a recovery copy.
-func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
+func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
 	const limit = 1 << 20 // far more than a copy with a letter around it
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
 		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
 		text, _ := os.ReadFile(path)
 		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
-			return OpenRecovery(ctx, text)
+			if _, err := keys.ReadFile(path); err == nil {
+				return p.OpenKey(ctx, path)
+			}
+			return p.OpenRecovery(ctx, text)
 		}
 	}
 	id, err := keys.LoadIdentity(path)
@@ -40,14 +43,20 @@ func loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
 
 // LoadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
 // keyring that this machine saw, or nil.
-func LoadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
+func (p *Passphrase) LoadOwnerKeys(ctx context.Context,
+	stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
 	paths := []string{key}
 	if key == "" {
 		// the pattern is well-formed
 		paths, _ = filepath.Glob(filepath.Join(stateDir, "*", KeyFile))
 	}
 	for _, path := range paths {
-		id, err := loadOwnerKey(ctx, path)
+		id, err := p.loadOwnerKey(ctx, path)
+		if f, _ := keys.ReadFile(path); err != nil && f != nil && len(paths) > 1 && ctx.Err() == nil {
+			// the passphrase is missing, but the key may be that of another volume
+			fmt.Fprintln(os.Stderr, "lcfs: warning: "+cli.OneLine(err))
+			continue
+		}
 		if err != nil {
 			return nil, nil, cli.Fail("read the volume's key", err, "")
 		}
@@ -57,6 +66,9 @@ func LoadOwnerKeys(ctx context.Context, stateDir, key string) (all []*keys.Ident
 				"remove the file if it is damaged: then check who can open the volume")
 		}
 		all, seen = append(all, id), append(seen, last)
+	}
+	if len(all) == 0 && len(paths) > 0 {
+		return nil, nil, cli.Fail("read the volume's key", keys.ErrProtected, "give the right one")
 	}
 	if len(all) == 0 {
 		return nil, nil, &cli.Failure{What: "find the volume's key", Why: "there is no key in " + stateDir,

@@ -74,15 +74,31 @@ func joinedWithToken(dir string) bool {
 	return err == nil
 }
 
-// OpenRecovery asks for the passphrase of a recovery copy, and returns its key.
-func OpenRecovery(ctx context.Context, text []byte) (*keys.Identity, error) {
-	pass, err := cli.AskPassphrase(ctx, "Passphrase of the copy: ")
+// OpenRecovery returns the key of a recovery copy. Without a terminal and without p.File, it reads
+// the passphrase from stdin.
+func (p *Passphrase) OpenRecovery(ctx context.Context, text []byte) (id *keys.Identity, err error) {
+	if p.File == "" {
+		p.last, err = cli.AskPassphrase(ctx, "Passphrase of the copy: ")
+	} else if p.last == "" {
+		p.last, err = cli.ReadPassphraseFile(ctx, p.File)
+	}
 	if err != nil {
 		return nil, err
 	}
-	id, err := keys.Restore(string(text), pass)
+	id, err = keys.Restore(string(text), p.last)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		err = errors.New("the passphrase is wrong")
 	}
 	return id, cli.Fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
+}
+
+// MakeKeyFile returns the file for a key from OpenRecovery. If stateDir has a protected key of
+// the volume, the file gets the passphrase of the copy: that of the old key may be forgotten.
+func (p *Passphrase) MakeKeyFile(stateDir string, id *keys.Identity) (*keys.File, error) {
+	for _, old := range ListKeyFiles(stateDir) {
+		if old.IsProtected() && old.Volume == id.Volume {
+			return keys.NewFile(id, p.last)
+		}
+	}
+	return keys.NewFile(id, "")
 }

@@ -72,7 +72,7 @@ func (m *Membership) inheritKey(volume lcfs.VolumeID) error {
 			}
 		}
 		m.Keys = old.Keys
-		return m.SaveKeys(m.Keys)
+		return m.Keys.Save(m.KeyPath())
 	}
 	return m.makeKey(volume)
 }
@@ -99,6 +99,7 @@ func (m *Membership) replaceLostClusters(ctx context.Context) error {
 
 // WarnOfReplaced tells a person who has just joined which memberships m has replaced.
 func (m *Membership) WarnOfReplaced(w io.Writer) {
+	WarnOfUnprotected(w, m.Dir)
 	if m.aside != "" {
 		fmt.Fprintf(w, "lcfs: warning: this is not the volume %s that this machine had before. The old key, "+
 			"which backups may need, is now in %s\n", m.VolumeName(), m.aside)

@@ -120,7 +120,7 @@ func (m *Membership) enterVolume(offered, wanted string, id lcfs.VolumeID) error
 }
 
 func readVolumeID(dir string) (id lcfs.VolumeID, known bool) {
-	key, err := keys.LoadIdentity(filepath.Join(dir, KeyFile))
+	key, err := keys.ReadFile(filepath.Join(dir, KeyFile))
 	if err != nil {
 		return id, false
 	}

@@ -2,9 +2,9 @@ package mountcmd
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +28,9 @@ const (
 	readyLine  = "\x00ready"
 	failedMark = "\x00failed " // followed by the reason, on the same line
 )
+
+// keyMark begins a line of that report which asks for a protected key; see askStarter.
+const keyMark = "\x00key "
 
 // mountAndReport mounts in the background, and says which kind of volume that was.
 func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
@@ -82,12 +85,18 @@ func (o *mountOptions) mountInBackground(cmd *cobra.Command) error {
 	scope, mounted := o.orderShutdown(cmd)
 	args := slices.Concat(scope, []string{self}, withFlags(os.Args, "--foreground", "--ready-fd", "3")[1:])
 	child := exec.Command(args[0], args[1:]...)
-	child.ExtraFiles, child.Stdin, child.Stderr = []*os.File{w}, bytes.NewReader(checked), log
-	if err := child.Start(); err != nil {
+	child.ExtraFiles, child.Stderr = []*os.File{w}, log
+	input, err := child.StdinPipe()
+	if err == nil {
+		err = child.Start()
+	}
+	if err != nil {
 		return cli.Fail("start in the background", err, "")
 	}
+	defer input.Close()
 	w.Close()
-	if err := o.awaitReady(cmd, child, r, log.Name()); err != nil {
+	_, _ = input.Write(checked) // awaitReady reports a process that has ended
+	if err := o.awaitReady(cmd, child, input, r, log.Name()); err != nil {
 		return err
 	}
 	mounted()
@@ -110,7 +119,8 @@ func closeCallersFilesOnExec() error {
 
 // awaitReady prints the messages of the background process until that process is ready or has
 // failed.
-func (o *mountOptions) awaitReady(cmd *cobra.Command, child *exec.Cmd, r *os.File, log string) error {
+func (o *mountOptions) awaitReady(cmd *cobra.Command, child *exec.Cmd, input io.WriteCloser, r *os.File,
+	log string) error {
 	// a signal to this process must end the child, too; only Ctrl-C reaches both by itself
 	defer context.AfterFunc(cmd.Context(), func() { _ = child.Process.Signal(syscall.SIGTERM) })()
 	lines := bufio.NewScanner(r)
@@ -121,7 +131,12 @@ func (o *mountOptions) awaitReady(cmd *cobra.Command, child *exec.Cmd, r *os.Fil
 		if why, ok := strings.CutPrefix(lines.Text(), failedMark); ok {
 			return &cli.Failure{What: why, Status: cli.ExitFailure, Cause: child.Wait()}
 		}
-		cmd.PrintErrln(lines.Text())
+		if path, ok := strings.CutPrefix(lines.Text(), keyMark); !ok {
+			cmd.PrintErrln(lines.Text())
+		} else if err := o.sendKey(cmd.Context(), input, path); err != nil {
+			_ = child.Wait() // it fails without the key
+			return err
+		}
 	}
 	return cli.Fail("mount at "+o.point, fmt.Errorf("the background process has ended: %w", child.Wait()), "see "+log)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/membership"
 )
 
 // Commands returns the commands that mount and unmount.
@@ -25,6 +26,8 @@ type mountOptions struct {
 	cacheSize string
 	snapshots string // on or off; see parseSnapshots
 	blank     string // "--join" or "--master" if that flag was empty, as with an unset shell variable
+
+	passphrase membership.Passphrase
 
 	// These come from mount(8).
 	sloppy  bool // ignore unknown options
@@ -78,7 +81,7 @@ way, with the settings that the mount has. If the new worker fails, the old prog
 volume is only named, as its data cannot go back to an older version.`
 
 func mountCommand() *cobra.Command {
-	o := &mountOptions{}
+	o := &mountOptions{passphrase: membership.Passphrase{AskElsewhere: askSystemd}}
 	cmd := &cobra.Command{
 		Use:   "mount MOUNTPOINT",
 		Short: "Mount the filesystem",
@@ -140,7 +143,9 @@ func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 	case o.readyFD > 0:
 		err = serveForStarter(cmd, link, o.readyFD)
 	default:
-		err = o.checkAndMount(cmd, point, func() error { return serveFirstMount(cmd, link, o.mountSettings, nil) })
+		err = o.checkAndMount(cmd, point, func() error {
+			return serveFirstMount(cmd, link, o.mountSettings, o.passphrase.OpenKey, nil)
+		})
 	}
 	link.End() // not deferred: after a panic the mount needs a successor
 	return err

@@ -31,6 +31,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	membership.DeclareJoin(cmd, &o.Join, lcfs.RoleClient)
 	settings.DeclareIfNew(cmd, &o.ifNew, "--join")
 	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
+	o.passphrase.Declare(cmd)
 	f.StringVar(&o.offsite.arg, "offsite", "", "mount an offsite copy from this bucket or directory, read-only")
 	f.StringVar(&o.offsite.key, "key", "", "with --offsite: the recovery copy or volume.key; empty: the keys in --state-dir")
 	f.StringVar(&o.offsite.volumeKey, "volume-key", "", "with --offsite and --volume: like --key, for that volume")

@@ -107,7 +107,7 @@ func (o *mountOptions) mountCopy(cmd *cobra.Command, mount func() error) error {
 		}
 		o.stateDir, _ = settings.SplitVolumeDir(o.stateDir) // the first volume's key opens the copy
 	}
-	owners, _, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, o.offsite.key)
+	owners, _, err := o.passphrase.LoadOwnerKeys(cmd.Context(), o.stateDir, o.offsite.key)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (o *mountOptions) loadVolumeKey(cmd *cobra.Command) (*keys.Identity, error)
 		path = filepath.Join(dirs[0], membership.KeyFile)
 	}
 	cmd.PrintErrf("Reading the key of %s, and then that of the first volume.\n", o.Volume)
-	all, _, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, path)
+	all, _, err := o.passphrase.LoadOwnerKeys(cmd.Context(), o.stateDir, path)
 	if f, is := errors.AsType[*cli.Failure](err); is {
 		f.Remedy = strings.Replace(f.Remedy, "--key", "--volume-key", 1)
 	}

@@ -56,6 +56,8 @@ type worker struct {
 	messages io.Writer      // for the person who has mounted
 	fallback fs.Fallback    // nil without --offsite
 	copyKey  *keys.Identity // opens a mounted copy
+	key      *keys.Identity // of the membership; see loadKey
+	openKey  keyOpener
 
 	inFurtherVolume bool // also with --keys-from, which needs no --volume
 }
@@ -86,7 +88,7 @@ func serveForStarter(cmd *cobra.Command, link *holder.Link, readyFD int) error {
 	starter := os.NewFile(uintptr(readyFD), "ready")
 	s, err := decodeSettings(cmd.InOrStdin())
 	if err == nil {
-		err = serveFirstMount(cmd, link, s, starter)
+		err = serveFirstMount(cmd, link, s, askStarter(starter, cmd.InOrStdin()), starter)
 	}
 	if err != nil {
 		fmt.Fprintln(starter, failedMark+cli.NameVolume(cli.OneLine(err), s.Volume))
@@ -96,7 +98,8 @@ func serveForStarter(cmd *cobra.Command, link *holder.Link, readyFD int) error {
 
 // serveFirstMount mounts, and returns when the last mount of this process has ended. starter is the
 // pipe to the typed command, or nil in the foreground.
-func serveFirstMount(cmd *cobra.Command, link *holder.Link, checked mountSettings, starter *os.File) error {
+func serveFirstMount(cmd *cobra.Command, link *holder.Link, checked mountSettings, openKey keyOpener,
+	starter *os.File) error {
 	if checked.MemoryLimit == 0 { // only here: the typed command may be in another control group
 		checked.MemoryLimit = process.LimitForSmallCgroup(process.CgroupLimit())
 	}
@@ -107,7 +110,7 @@ func serveFirstMount(cmd *cobra.Command, link *holder.Link, checked mountSetting
 	if err != nil {
 		return err
 	}
-	if starter != nil {
+	if w.openKey = openKey; starter != nil {
 		w.messages = starter
 	}
 	s, err := w.startOrHold(cmd.Context())
@@ -170,7 +173,11 @@ func takeOverMounts(cmd *cobra.Command, link *holder.Link) (*daemon.Server, erro
 	if err != nil {
 		return nil, err
 	}
+	w.openKey = w.inheritKey
 	m, err := w.loadMembership()
+	if err == nil {
+		err = w.loadKey(cmd.Context(), m)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -260,6 +267,9 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 	note, err := w.forSuccessors(m).encode()
 	if err == nil {
 		err = w.link.Process().KeepNote(settingsNote, note)
+	}
+	if err == nil {
+		err = w.loadKey(ctx, m)
 	}
 	if err != nil {
 		if cluster != nil {
@@ -376,13 +386,17 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membership) daemon.Config {
 	host, _ := os.Hostname()
 	w.inFurtherVolume = m.IsFurther()
-	c := daemon.Config{IdentityDir: m.Dir, SaveKeys: m.SaveKeys, Cluster: cluster, DataDir: w.dataDir,
+	c := daemon.Config{IdentityDir: m.Dir, Cluster: cluster, DataDir: w.dataDir,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
-		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: m.Keys,
+		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: w.key,
 			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
 			Host: host, Zone: w.Zone, MemoryLimit: w.MemoryLimit / 2, LookFor: cli.Patience,
 			Cache:   fs.CacheConfig{Dir: w.cacheDir, Size: w.CacheSize, Helper: makeCacheHelperCommand},
 			Metrics: w.counters, Log: w.log, Fault: w.faults},
+		SaveKeys: func(key *keys.Identity) error {
+			w.keepKey(key)
+			return m.SaveKeys(key)
+		},
 		Made: func() {
 			w.say("This volume is new. Its key is in %s\nWithout that file nobody can read the data: keep it, and keep a copy elsewhere,\nwhich 'lcfs key recovery' prints.", m.Dir)
 			if cluster != nil && !cli.IsRoot() && settings.HasServices() {

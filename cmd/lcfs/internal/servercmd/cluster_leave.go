@@ -168,7 +168,7 @@ func (d *departure) confirmPlan(context.Context) error {
 }
 
 func hasRootKey(dir string) bool {
-	k, err := keys.LoadIdentity(filepath.Join(dir, membership.KeyFile))
+	k, err := keys.ReadFile(filepath.Join(dir, membership.KeyFile))
 	return err == nil && k.HasRoot()
 }
 

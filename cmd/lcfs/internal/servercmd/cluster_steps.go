@@ -24,6 +24,7 @@ import (
 	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -165,10 +166,14 @@ func (p *machinePlan) makeVolume(ctx context.Context, t pki.Token) error {
 	if err != nil || m.Keys.Volume != (lcfs.VolumeID{}) || t.VID != (lcfs.VolumeID{}) && !m.Keys.HasRoot() {
 		return err
 	}
+	key, err := keys.LoadIdentity(m.KeyPath()) // without a volume, it cannot get a passphrase
+	if err != nil {
+		return cli.Fail("make the volume", err, "")
+	}
 	p.say("Making the volume. Its key is in %s.", m.Dir)
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
-	return cli.Fail("make the volume", fs.Format(ctx, fs.Config{Masters: t.Masters, Identity: m.Identity, Keys: m.Keys,
+	return cli.Fail("make the volume", fs.Format(ctx, fs.Config{Masters: t.Masters, Identity: m.Identity, Keys: key,
 		LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Name: "format", Log: slog.New(slog.DiscardHandler)},
 		m.SaveKeys), "")
 }

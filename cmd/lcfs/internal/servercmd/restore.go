@@ -31,6 +31,7 @@ Delete that line once the chunkserver is alive. Then mount again, with --master 
 
 // restoreOptions holds the flags of 'lcfs restore'.
 type restoreOptions struct {
+	passphrase          membership.Passphrase
 	master              master.Config
 	stateDir, key, from string
 	mastersOnly, asJSON bool
@@ -105,6 +106,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 	f := cmd.Flags()
 	f.StringVar(&o.key, "key", "",
 		"the recovery copy or volume.key to use; empty: the keys in --state-dir")
+	o.passphrase.Declare(cmd)
 	f.StringVar(&o.from, "from", "", destination.FromUsage)
 	f.BoolVar(&o.mastersOnly, "masters-only", false, "use an offsite copy like a FILE, for chunkservers that have survived")
 	f.BoolVar(&o.asJSON, "json", false, "print JSON")
@@ -130,7 +132,7 @@ func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
 			"give a file of 'lcfs backup', or an offsite destination; your own files come back with 'lcfs restore-files PATH --from WHEN', a key with 'lcfs key restore'")
 	}
 	defer f.Close()
-	owners, seen, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
+	owners, seen, err := o.passphrase.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
 	if err != nil {
 		return err
 	}

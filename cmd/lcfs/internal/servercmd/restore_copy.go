@@ -37,7 +37,7 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 	if o.master.Fault, err = process.ReadFaults(); err != nil {
 		return err
 	}
-	owners, seen, err := membership.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
+	owners, seen, err := o.passphrase.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
 	if err != nil {
 		return err
 	}
@@ -67,6 +67,7 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 		"If chunks are missing then, run: lcfs offsite fetch " + cli.QuoteForShell(arg) + "\n"
 	switch data := filepath.Dir(o.master.Dir); {
 	case !o.mastersOnly:
+		membership.WarnOfUnprotected(cmd.ErrOrStderr(), keyDir)
 		next = "The key is in " + r.KeyDir + ". The files have no content yet.\n" +
 			o.describeNextSteps(cmd, arg, r.MinReplicas)
 	case embedded.Exists(data):

@@ -20,6 +20,7 @@ import (
 var pathFlags = []struct{ name, prefix string }{
 	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
 	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""}, {"cache-dir", ""}, {"volume-key", ""},
+	{"passphrase-file", ""}, {"new-passphrase-file", ""},
 }
 
 // ResolvePaths expands ~ in the command's path flags: no shell does that for --flag=~/dir, a
