@@ -23,7 +23,7 @@ func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Ident
 		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
 		text, _ := os.ReadFile(path)
 		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
-			if _, err := keys.ReadFile(path); err == nil {
+			if isProtected(path) {
 				return p.OpenKey(ctx, path)
 			}
 			return p.OpenRecovery(ctx, text)
@@ -41,6 +41,11 @@ func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Ident
 	return id, err
 }
 
+func isProtected(path string) bool {
+	f, err := keys.ReadFile(path)
+	return err == nil && f.IsProtected()
+}
+
 // LoadOwnerKeys reads the keys that may open a backup. For each key it also returns the last
 // keyring that this machine saw, or nil.
 func (p *Passphrase) LoadOwnerKeys(ctx context.Context,
@@ -52,7 +57,7 @@ func (p *Passphrase) LoadOwnerKeys(ctx context.Context,
 	}
 	for _, path := range paths {
 		id, err := p.loadOwnerKey(ctx, path)
-		if f, _ := keys.ReadFile(path); err != nil && f != nil && len(paths) > 1 && ctx.Err() == nil {
+		if err != nil && len(paths) > 1 && ctx.Err() == nil && isProtected(path) {
 			// the passphrase is missing, but the key may be that of another volume
 			fmt.Fprintln(os.Stderr, "lcfs: warning: "+cli.OneLine(err))
 			continue

@@ -67,7 +67,7 @@ func (o *restoreOptions) restoreCopy(cmd *cobra.Command, arg string) error {
 		"If chunks are missing then, run: lcfs offsite fetch " + cli.QuoteForShell(arg) + "\n"
 	switch data := filepath.Dir(o.master.Dir); {
 	case !o.mastersOnly:
-		membership.WarnOfUnprotected(cmd.ErrOrStderr(), keyDir)
+		membership.WarnOfUnprotected(cmd.ErrOrStderr(), r.KeyDir)
 		next = "The key is in " + r.KeyDir + ". The files have no content yet.\n" +
 			o.describeNextSteps(cmd, arg, r.MinReplicas)
 	case embedded.Exists(data):
