@@ -10,6 +10,7 @@ import (
 
 	"lcfs/fs"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // TestFeaturesInFurtherVolume uses the features that depend on the volume's root.
@@ -85,4 +86,31 @@ func useKeyDirOfVolume(t *testing.T, h *home, owner string) {
 		must(t, err)
 		must(t, errors.Join(fstest.TestFS(v.Root(t.Context()).FS(), file), v.Close(t.Context())))
 	}
+}
+
+// TestMoveToNewVolume loses the owner's key. A member copies and moves the files into a new volume,
+// where they must outlive the old one.
+func TestMoveToNewVolume(t *testing.T) {
+	t.Parallel()
+	h := newHome(t)
+	h.mount(t, "first")
+	owner := h.mountGuest(t, "owner", "--state-dir", "@/lost", "--volume", "old", "--join", h.createVolume(t, "old"))
+	content := strings.Repeat("content", 100_000)
+	h.write(t, "owner/copied", content)
+	h.write(t, "owner/moved", content)
+	invitation, wait := harness.StartInviter(t, h.command("key", "invite", "--mount", owner))
+	old := h.mountGuest(t, "old", "--volume", "old", "--join", invitation)
+	_, err := wait()
+	must(t, err)
+	h.run(t, "umount", owner)
+	must(t, os.RemoveAll(h.path("@/lost")))
+
+	next := h.mountNewVolume(t, "next")
+	h.shell(t, `cp --reflink=auto "$1/copied" "$2" && mv "$1/moved" "$2"`, old, next)
+	h.run(t, "umount", old)
+	h.run(t, "umount", next)
+	h.run(t, "volume", "destroy", "old", "--yes")
+	h.run(t, "mount", "--volume", "next", next)
+	wantContent(t, next+"/copied", content)
+	wantContent(t, next+"/moved", content)
 }
