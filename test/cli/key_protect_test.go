@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -42,9 +43,7 @@ func TestProtect(t *testing.T) {
 	_, err := wait()
 	must(t, err)
 	dir := filepath.Dir(onlyMatch(t, h.path("@/keys/*/volume.key")))
-	if _, err := fs.OpenKeyDir(t.Context(), dir, fs.Config{}); !errors.Is(err, keys.ErrProtected) {
-		t.Errorf("a Go program gets %v", err)
-	}
+	openProtectedInGo(t, dir)
 	h.run(t, "umount", point)
 
 	h.says(t, h.command("mount", point), 1, "no terminal", "--passphrase-file")
@@ -56,12 +55,26 @@ func TestProtect(t *testing.T) {
 	must(t, errors.Join(err, typed.Run()))
 	wantContent(t, point+"/file", "content")
 
+	must(t, os.Link(dir+"/volume.key", dir+"/volume.key.1"))
 	withCopyWords("key", "restore", "@/copy")
 	if found, _ := exec.Command("grep", "-rlE", "AGE-SECRET|"+passphrase, dir, h.path("@/data"),
 		h.log).Output(); len(found) > 0 {
 		t.Errorf("a secret is in %s", found)
 	}
-	h.run(t, "key", "protect", "--remove", "--passphrase-file", "@/other")
+	h.says(t, h.command("key", "protect", "--remove", "--passphrase-file", "@/other"), 0, "key.1 was not opened")
 	_, err = keys.LoadIdentity(dir + "/volume.key")
 	must(t, err)
+}
+
+func openProtectedInGo(t *testing.T, dir string) {
+	if _, err := fs.OpenKeyDir(t.Context(), dir, fs.Config{}); !errors.Is(err, keys.ErrProtected) {
+		t.Errorf("without the passphrase, a Go program gets %v", err)
+	}
+	file, err := keys.ReadFile(dir + "/volume.key")
+	must(t, err)
+	key, err := file.Open(passphrase)
+	must(t, err)
+	volume, err := fs.OpenKeyDir(t.Context(), dir, fs.Config{Keys: key})
+	must(t, err)
+	must(t, volume.Close(t.Context()))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -45,23 +47,7 @@ of 'lcfs key create', give it as --state-dir.`,
 			"  lcfs key protect --remove",
 		Args: cli.ArgsBetween(0, 1, "at most one VOLUME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if p.remove && p.newFile != "" {
-				return cli.UsageError(cmd, "--remove takes no --new-passphrase-file")
-			}
-			paths, volume, err := findKeysOfVolume(*stateDir, append(args, "")[0])
-			if err == nil && !p.remove {
-				err = refuseOlderMounts(cmd.Context(), volume)
-			}
-			if err == nil {
-				err = p.rewriteKeys(cmd, paths)
-			}
-			if err != nil {
-				return err
-			}
-			if mentionOtherVolumes(cmd, *stateDir); !p.asJSON {
-				return nil
-			}
-			return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"files": paths, "protected": !p.remove})
+			return p.protectKeys(cmd, *stateDir, append(args, "")[0])
 		},
 	}
 	p.present.Declare(cmd)
@@ -69,6 +55,30 @@ of 'lcfs key create', give it as --state-dir.`,
 	cmd.Flags().BoolVar(&p.remove, "remove", false, "store the key without a passphrase")
 	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+func (p *protector) protectKeys(cmd *cobra.Command, stateDir, prefix string) error {
+	if p.remove && p.newFile != "" {
+		return cli.UsageError(cmd, "--remove takes no --new-passphrase-file")
+	}
+	paths, volume, err := findKeysOfVolume(stateDir, prefix)
+	if err == nil && !p.remove {
+		err = refuseOlderMounts(cmd.Context(), volume)
+	}
+	if err != nil {
+		return err
+	}
+	paths, opened, err := p.openKeys(cmd, stateDir, paths)
+	if err != nil {
+		return err
+	}
+	if err := p.rewriteKeys(cmd, paths, opened); err != nil {
+		return err
+	}
+	if mentionOtherVolumes(cmd, stateDir); !p.asJSON {
+		return nil
+	}
+	return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"files": paths, "protected": !p.remove})
 }
 
 // findKeysOfVolume returns all key files of the one volume whose id begins with prefix. Restores
@@ -127,14 +137,28 @@ func refuseOlderMounts(ctx context.Context, volume lcfs.VolumeID) error {
 	return nil
 }
 
-// rewriteKeys opens all files and locks them anew, before it replaces the first one.
-func (p *protector) rewriteKeys(cmd *cobra.Command, paths []string) (err error) {
-	opened, files := make([]*keys.Identity, len(paths)), make([]*keys.File, len(paths))
-	for i, path := range paths {
-		if opened[i], err = p.present.OpenKey(cmd.Context(), path); err != nil {
-			return err
+// openKeys opens key files. It leaves out an earlier key that does not open: the machine may have
+// got a new one because that passphrase is lost.
+func (p *protector) openKeys(cmd *cobra.Command, stateDir string,
+	all []string) (paths []string, opened []*keys.Identity, err error) {
+	inUse := append(settings.ListMembershipDirs(stateDir), filepath.Clean(stateDir))
+	for i, path := range all {
+		isEarlier := filepath.Base(path) != membership.KeyFile || !slices.Contains(inUse, filepath.Dir(path))
+		hasOthers := len(opened) > 0 || i+1 < len(all)
+		switch key, err := p.present.OpenKey(cmd.Context(), path); {
+		case err == nil:
+			paths, opened = append(paths, path), append(opened, key)
+		case isEarlier && hasOthers && cmd.Context().Err() == nil:
+			cmd.PrintErrf("lcfs: warning: the earlier key in %s was not opened, and keeps its passphrase\n", path)
+		default:
+			return nil, nil, err
 		}
 	}
+	return paths, opened, nil
+}
+
+// rewriteKeys locks all keys anew, before it replaces the first file.
+func (p *protector) rewriteKeys(cmd *cobra.Command, paths []string, opened []*keys.Identity) (err error) {
 	passphrase, outcome := "", "no passphrase"
 	if !p.remove {
 		if passphrase, err = p.readNewPassphrase(cmd.Context()); err != nil {
@@ -143,6 +167,7 @@ func (p *protector) rewriteKeys(cmd *cobra.Command, paths []string) (err error) 
 		warnOfShortPassphrase(cmd, passphrase, "key")
 		outcome = "the new passphrase"
 	}
+	files := make([]*keys.File, len(opened))
 	for i, key := range opened {
 		if files[i], err = keys.NewFile(key, passphrase); err != nil || cmd.Context().Err() != nil {
 			return cli.Fail(protecting, cmp.Or(err, cmd.Context().Err()), "")
