@@ -81,10 +81,6 @@ func ReadFile(path string) (*File, error) {
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.IO, err)
 	}
-	if st.Mode().Perm()&0o077 != 0 {
-		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
-			WithRemedy("run 'chmod 600 %s'", path)
-	}
 	b, err := io.ReadAll(io.LimitReader(r, maxAgeFile))
 	if err != nil {
 		return nil, lcfs.E(op, ioKind(err), err)
@@ -92,6 +88,10 @@ func ReadFile(path string) (*File, error) {
 	f, err := parseFile(string(b))
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.Invalid, fmt.Errorf("%s: %w", path, err))
+	}
+	if st.Mode().Perm()&0o077 != 0 {
+		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
+			WithRemedy("run 'chmod 600 %s'", path)
 	}
 	return f, nil
 }

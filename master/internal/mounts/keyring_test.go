@@ -23,7 +23,7 @@ func TestExpiredMember(t *testing.T) {
 		if err := checkMember(k, "client-1", &key); err != nil {
 			t.Errorf("before its time: %v", err)
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if err := checkMember(k, "client-1", &key); !errors.Is(err, lcfs.Unauthenticated) {
 			t.Errorf("at its time: %v", err)
 		}

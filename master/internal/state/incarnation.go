@@ -24,8 +24,8 @@ func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	t.m.totals.NextChunk += skipped
 	t.m.totals.NextRange += skipped / RangeUnit
 	if t.clusterVersion() >= WithVolumes {
-		// A backup may be restored twice. The clients of the volumes that were created after the first
-		// restore must not fit those after the second.
+		// A backup may be restored twice. The clients of the volumes that were created after the
+		// first restore must not fit those after the second.
 		t.m.totals.NextRange += uint64(t.now) % scattered
 	}
 	for _, e := range readAllRows(&t.reader, tableKey(tErase), parseRecord[EraseOrder]) {
