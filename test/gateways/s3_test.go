@@ -28,13 +28,14 @@ import (
 const s3Address = "127.0.0.1:7070"
 
 // TestS3 follows docs/gateways/s3.md on two machines, and checks what the page promises. The
-// servers are on a, which also has an ordinary mount.
+// gateways have a volume of their own. The servers are on a, which also has an ordinary mount.
 func TestS3(t *testing.T) {
 	machines := startMachines(t, "a", "b")
 	program := buildVersitygw(t)
-	createCluster(t, machines...)
 	a, b := machines[0], machines[1]
-	a.Run(t, "systemctl start lcfs@mnt-team")
+	createCluster(t, a)
+	joinS3Volume(t, a, b)
+	a.Run(t, "lcfs mount --volume s3 /mnt/team")
 	for _, m := range machines {
 		copyFile(t, m, program, "/usr/local/bin/versitygw")
 		m.Run(t, "chmod 755 /usr/local/bin/versitygw; ln -s /usr/local/bin/versitygw /usr/bin") // Run's PATH
@@ -57,6 +58,15 @@ rclone sync --s3-upload-cutoff 5M tree lcfs:first/tree; rclone check --download 
 	t.Run("interrupted join", func(t *testing.T) { s3InterruptedJoin(t, one) })
 	t.Run("service", func(t *testing.T) { s3Service(t, two) })
 	t.Run("TLS and power cut", func(t *testing.T) { s3PowerCut(t, one, s3OpenWithTLS(t, two, a)) })
+}
+
+// joinS3Volume makes the volume s3 for two gateways, as docs/16-volumes.md says.
+func joinS3Volume(t *testing.T, creator, other *machine.Machine) {
+	const join = " | lcfs mount --volume s3 --join - /mnt/lcfs-s3"
+	creator.Run(t, "lcfs volume create s3"+join)
+	token := creator.Run(t, "lcfs token create --volume s3")
+	creator.Run(t, other.Run(t, "echo "+token+join+` 2>&1 | grep -o "lcfs key add [^']*"`))
+	creator.Run(t, "lcfs umount /mnt/lcfs-s3")
 }
 
 // buildVersitygw returns the path of the versitygw that the page installs. The machines have no
