@@ -184,6 +184,20 @@ func TestInvitationsStayInTheirVolume(t *testing.T) {
 	}
 }
 
+func TestOldClientLeavesTokenOfVolume(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	made := mustGet(dialOperator(t, m).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: "payroll"}))
+	token, issuer := mustGet(pki.ParseToken(made.Token)), m.leading.Load().issuer
+	_, csr, _ := pki.NewKeyAndCSR()
+	q := &wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr}
+	if _, err := issuer.Enrol(q); !errors.Is(err, lcfs.VersionMismatch) {
+		t.Fatalf("an old client joins with %v", err)
+	}
+	q.Volumes = true
+	mustGet(issuer.Enrol(q))
+}
+
 func TestOldMasterIsRefusedBesideVolumes(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))

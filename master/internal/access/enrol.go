@@ -54,7 +54,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	defer i.enrolling.Unlock()
 	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
 	if err == nil {
-		err = cmp.Or(t.checkRole(role), i.RefuseOlderMaster(r))
+		err = cmp.Or(t.checkRole(role), t.refuseOlderClient(r), i.RefuseOlderMaster(r))
 	}
 	if err != nil {
 		return nil, err

@@ -41,6 +41,17 @@ func (g *Gate) checkVolume(client string) error {
 		WithRemedy("ask the cluster's operator")
 }
 
+// refuseOlderClient keeps a further volume's token from a program that would use it up, and store
+// the certificate in the place of the first volume's. Kind VersionMismatch.
+func (a *admission) refuseOlderClient(r *wire.EnrolRequest) error {
+	if a.volumeName == "" || r.Volumes {
+		return nil
+	}
+	return lcfs.Errorf("enrol", lcfs.VersionMismatch,
+		"the token is for a further volume, and this lcfs is too old for that").
+		WithRemedy("upgrade lcfs on this machine; the token is still valid")
+}
+
 // RefuseOlderMaster refuses a master that could not read the state, as it knows only one volume.
 // Kind VersionMismatch.
 func (i *Issuer) RefuseOlderMaster(r *wire.EnrolRequest) (err error) {
