@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"path/filepath"
 	"slices"
@@ -42,7 +43,8 @@ var ErrMountedCopy = lcfs.WithRemedy(errors.New("the mount is an offsite copy, a
 //     that changes something refuses to choose.
 //  4. The machine has a usual cluster: a master in the default place, or a cluster that it has
 //     joined.
-//  5. All mounts of this user belong to one cluster. Mounted offsite copies do not count.
+//  5. All mounts of this user belong to one cluster. Mounted offsite copies do not count. Unless
+//     one of the mounts runs that cluster, they must also show one volume.
 func (a *Master) chooseCluster(cmd *cobra.Command) error {
 	ctx, looks := cmd.Context(), slices.Contains(onlyLook, cmd.CommandPath())
 	if a.Mount != "" {
@@ -135,16 +137,20 @@ func (a *Master) useWorkingDir(p *daemon.Client, point string, looks bool) error
 
 // useOnlyMount chooses the cluster of this user's mounts, if there are any.
 func (a *Master) useOnlyMount(ctx context.Context) error {
+	all := slices.DeleteFunc(daemon.Mounting(ctx), func(p *daemon.Client) bool { return p.IsCopy || clusterID(p) == "" })
 	clusters := map[string]*daemon.Client{}
-	for _, p := range daemon.Mounting(ctx) {
+	for _, p := range all {
 		// the process that runs a cluster offers all commands
-		if id := clusterID(p); id != "" && !p.IsCopy && (clusters[id] == nil || p.DataDir != "") {
+		if id := clusterID(p); clusters[id] == nil || p.DataDir != "" {
 			clusters[id] = p
 		}
 	}
 	var choices []string
 	for _, p := range clusters {
 		if len(clusters) == 1 {
+			if err := a.refuseSeveralVolumes(all); err != nil && p.DataDir == "" {
+				return err
+			}
 			return a.useMount(p)
 		}
 		choices = append(choices, cli.QuoteCommand("--mount", p.Mounts[0]))
@@ -155,6 +161,20 @@ func (a *Master) useOnlyMount(ctx context.Context) error {
 	slices.Sort(choices)
 	return cli.Fail("choose a cluster", fmt.Errorf("this user has mounts of %d clusters", len(choices)),
 		"add "+strings.Join(choices, " or "))
+}
+
+// refuseSeveralVolumes fails if the mounts show several volumes. A command that asks as a member
+// must not guess: "snapshot create" would take a snapshot of the wrong volume.
+func (a *Master) refuseSeveralVolumes(all []*daemon.Client) error {
+	choices := map[string]string{}
+	for _, p := range all {
+		choices[p.Volume] = cli.QuoteCommand("--mount", p.Mounts[0])
+	}
+	if len(choices) == 1 || a.stateDir == "" { // a command without --state-dir never asks as a member
+		return nil
+	}
+	return cli.Fail("choose a volume", fmt.Errorf("this user has mounts of %d volumes", len(choices)),
+		"add "+strings.Join(slices.Sorted(maps.Values(choices)), " or "))
 }
 
 // useMount points a at the cluster of a mount's process.

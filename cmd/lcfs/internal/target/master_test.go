@@ -1,13 +1,16 @@
 package target
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/settings"
 )
 
@@ -29,5 +32,19 @@ func TestMasterElsewhere(t *testing.T) {
 	a.dataDir = "/given"
 	if got := a.listMasterDirs(); !slices.Equal(got, []string{"/given", "/given/master"}) {
 		t.Errorf("with --data-dir it looks in %q", got)
+	}
+}
+
+func TestRefuseSeveralVolumes(t *testing.T) {
+	mount := func(volume, point string) *daemon.Client {
+		return &daemon.Client{State: daemon.State{Volume: volume, Mounts: []string{point}}}
+	}
+	all := []*daemon.Client{mount("1", "/part"), mount("1", "/hr"), mount("2", "/ci")}
+	member, operator := &Master{stateDir: "keys"}, &Master{}
+	if err := errors.Join(member.refuseSeveralVolumes(all[:2]), operator.refuseSeveralVolumes(all)); err != nil {
+		t.Error(err)
+	}
+	if err := member.refuseSeveralVolumes(all); err == nil || !strings.Contains(err.Error(), "--mount /ci") {
+		t.Errorf("two volumes give %v", err)
 	}
 }
