@@ -37,12 +37,17 @@ fails 'lcfs mount --volume hr' as bob lcfs mount new
 : the mount point remembers its volume
 lcfs mount --replace hr; lcfs umount hr; lcfs mount hr; grep secret hr/pay; lcfs umount hr
 
+: a user mounts a part of a volume
+mkdir -p 'ci/a b/c'; lcfs mount --volume ci --subdir '/a b/' new; rmdir new/c; none ls 'ci/a b'; lcfs umount new
+
 : a new volume takes the name
+passphrase | lcfs key recovery --volume hr >recovery
 cp "$LCFS_STATE_DIR"/volumes/hr/*/volume.key first.key
 lcfs backup file; lcfs volume destroy hr --yes
 fails destroyed lcfs mount hr
 lcfs volume create hr | says 'old key' lcfs mount --volume hr --join - hr
 none ls hr; cmp first.key "$LCFS_STATE_DIR"/volumes/hr/earlier-*/*/volume.key
+passphrase | fails 'not of this machine' lcfs key restore --volume hr recovery
 invite bob
 lcfs umount hr; lcfs umount ci; lcfs umount real
 

@@ -252,7 +252,8 @@ has to join with a token first. If a key is there already, the command keeps it 
 // volume or, failing that, of the cluster whose volume is unknown because its key is lost.
 func findKeyFiles(stateDir string, id *keys.Identity) ([]string, error) {
 	var same, unknown []string
-	for _, dir := range settings.ListMembershipDirs(stateDir) {
+	dirs := settings.ListMembershipDirs(stateDir)
+	for _, dir := range dirs {
 		path := filepath.Join(dir, membership.KeyFile)
 		old, err := keys.ReadFile(path)
 		seen, _ := keys.LastSeen(filepath.Join(dir, membership.KeyringFile), id.Volume)
@@ -265,6 +266,10 @@ func findKeyFiles(stateDir string, id *keys.Identity) ([]string, error) {
 	}
 	if len(same) == 0 && len(unknown) == 1 {
 		same = unknown
+	}
+	if _, name := settings.SplitVolumeDir(stateDir); name != "" && len(dirs) > 0 && len(same)+len(unknown) == 0 {
+		return nil, cli.Fail("restore the key", errors.New("the copy is not of this machine's volume "+name),
+			"check the file and the name; a new volume that has taken an old name needs a new copy")
 	}
 	if len(same) == 0 {
 		return nil, cli.Fail("find the cluster of volume "+id.Volume.String()[:12],
