@@ -406,6 +406,10 @@ func (v *Volume) CutOff() error {
 	return nil
 }
 
+// Refusal returns the reason why the masters refuse this machine now, or nil. For example, its key
+// was removed, or the volume was destroyed.
+func (v *Volume) Refusal() error { return v.session.EarlyRefusal() }
+
 // runSalvager saves undone changes in lost+found until ctx ends. Volume.shutDown stops any work
 // that remains.
 func (v *Volume) runSalvager(ctx context.Context) error {

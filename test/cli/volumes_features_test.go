@@ -60,6 +60,7 @@ func TestFeaturesInFurtherVolume(t *testing.T) {
 		if err := os.WriteFile(hr+"/new", nil, 0o600); err == nil {
 			t.Error("the mount still creates files")
 		}
+		h.says(t, h.command("umount", hr), 0, "the volume is destroyed")
 	})
 }
 

@@ -52,6 +52,7 @@ type calls struct {
 	asked      map[uint64]*call       // sent on the present stream and not answered, by id
 	lastID     uint64                 // of the last message
 	barred     error                  // why the masters no longer serve this mount; nil: they do
+	refused    error                  // the last permanent error since the welcome
 	fenced     bool                   // the session is over, the next has not begun
 	closed     bool
 	prefetches bool            // the leader of the present stream knows Get.if_free

@@ -65,6 +65,8 @@ type Request struct {
 	// Again says that the previous worker has died over this request, and may have done it. For
 	// umount, the caller may also have unmounted by itself.
 	Again bool `json:"again,omitempty"`
+	// WantsRefusal makes umount answer with an Unmounted, in place of the bare list of copies.
+	WantsRefusal bool `json:"wants_refusal,omitempty"`
 
 	ID     string   `json:"id,omitempty"`     // for replace and warm
 	Binary *Binary  `json:"binary,omitempty"` // for replace
@@ -117,7 +119,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	on("mount-without-snapshots", s.attachWithOptions)
 	on("mount-with-owners", s.attachWithOptions)
 	on("mount-subdir", s.attachWithOptions)
-	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
+	on("umount", s.answerUnmount)
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.holdMount(ctx, q) })
 	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.releaseMount(q.Mount) })

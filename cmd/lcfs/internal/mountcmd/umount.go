@@ -38,7 +38,7 @@ until they are gone.`,
 			if q.Path != "" {
 				return cli.Fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
-			copies, err := p.Unmount(cmd.Context(), q.Mount)
+			u, err := p.Unmount(cmd.Context(), q.Mount)
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return cli.Fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
 					"find it with "+cli.QuoteCommand("fuser -vm", args[0]))
@@ -49,10 +49,14 @@ until they are gone.`,
 			if err != nil {
 				return cli.Fail("unmount "+args[0], err, "")
 			}
-			reportCopies(cmd.ErrOrStderr(), args[0], copies)
+			outcome := "all data is saved"
+			if u.Refusal != "" {
+				outcome = "the masters had ended the mount (" + cli.EscapeMessage(u.Refusal) + ")"
+			}
+			reportCopies(cmd.ErrOrStderr(), args[0], outcome, u.Copies)
 			p.WaitIfEnding(cmd.Context())
-			if len(copies) == 0 && helpers[filepath.Base(os.Args[0])] == nil { // umount(8) is silent
-				cli.PrintSuccess(cmd, "Unmounted %s; all data is saved", q.Mount)
+			if len(u.Copies) == 0 && helpers[filepath.Base(os.Args[0])] == nil { // umount(8) is silent
+				cli.PrintSuccess(cmd, "Unmounted %s; %s", q.Mount, outcome)
 			}
 			return nil
 		},
@@ -60,12 +64,12 @@ until they are gone.`,
 }
 
 // reportCopies names the copies that keep a mount's process alive after the unmount at path.
-func reportCopies(w io.Writer, path string, copies []daemon.Copy) {
+func reportCopies(w io.Writer, path, outcome string, copies []daemon.Copy) {
 	if len(copies) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "lcfs: %s is unmounted, and the servers have all data. The files stay in use elsewhere, "+
-		"and the mount's process runs until these copies of the mount are gone:\n", path)
+	fmt.Fprintf(w, "lcfs: %s is unmounted, and %s. The files stay in use elsewhere, "+
+		"and the mount's process runs until these copies of the mount are gone:\n", path, outcome)
 	for _, c := range copies {
 		if c.PID == 0 {
 			fmt.Fprintf(w, "  %q, a bind mount: unmount it, too\n", c.Point)
