@@ -54,7 +54,7 @@ is deleted or overwritten keeps using space. On a master, the snapshot includes 
 				}
 			}
 			var r *wire.TakeSnapshotReply
-			err := a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+			err := a.CallPreferringOwnMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 				r, err = c.TakeSnapshot(ctx, q)
 				return err
 			})
@@ -103,7 +103,7 @@ func snapshotOf(s *wire.Snapshot) snapshot {
 
 // fetchSnapshots asks a master for the list of snapshots and their schedule.
 func fetchSnapshots(ctx context.Context, a *target.Master) (r *wire.ListSnapshotsReply, err error) {
-	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+	err = a.CallPreferringOwnMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
 		return err
 	})

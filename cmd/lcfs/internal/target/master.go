@@ -196,6 +196,23 @@ func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, w
 	return m.CallMasters(ctx, masters, call)
 }
 
+// CallPreferringOwnMaster is CallAnyMaster for a call that covers all volumes only if the operator
+// makes it. A setting that lists the masters of this machine's own cluster, as for its mounts, does
+// not turn the operator into a client.
+func (a *Master) CallPreferringOwnMaster(ctx context.Context,
+	call func(context.Context, wire.AdminClient) error) error {
+	chosen := *a
+	if len(a.masters) > 0 && a.notLocal == nil && !settings.OnCommandLine(a.cmd, "master") {
+		if own, runs := a.localCluster(); runs {
+			m, err := membership.Find(ctx, a.identitiesDir(), membership.ReachableMasters(ctx, a.masters))
+			if err == nil && m.Identity.CID.String() == own {
+				chosen.masters = nil
+			}
+		}
+	}
+	return chosen.CallAnyMaster(ctx, call)
+}
+
 // callAsChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
 // that has no identity for mounts. It returns otherwise if there is no chunkserver, or if the
 // machine has a stopped master and no other answers.
@@ -260,7 +277,7 @@ func (a *Master) ListSnapshotNames(ctx context.Context) (names []string, err err
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
 	var r *wire.ListSnapshotsReply
-	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
+	err = a.CallPreferringOwnMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
 		return err
 	})
