@@ -27,7 +27,7 @@ const (
 
 // An excuse lets new bytes have fewer copies than they want, for a while.
 type excuse struct {
-	area   string // "": all
+	area   string // "": all; it holds in all volumes
 	copies int
 	until  time.Time // zero while the cause lasts
 }

@@ -80,7 +80,7 @@ func (r *rig) changePrefetchedTree() {
 		r.Must(os.MkdirAll(filepath.Dir(filepath.Join(near, path)), 0o755))
 		r.Must(r.appendToFile(near, path, strings.Repeat(path, 1+r.Rand.IntN(1000))))
 	}
-	r.settle(func() { r.Remount(0) }) // a prefetch would leave out the directories that it has leased
+	r.settle(func() { r.remount(0) }) // a prefetch would leave out the directories that it has leased
 	_, err := os.ReadDir(filepath.Join(far, top))
 	r.Must(errors.Join(err, compareTree(far, top+"/0", r.now().files)))
 	r.disturb()

@@ -3,6 +3,10 @@
 // too: it lies behind a delay line, has no local chunkserver, and so prefetches and keeps a disk
 // cache (distance_test.go).
 //
+// A further volume has two such mounts, programs and a model of its own, and most actions choose
+// between the two volumes. A third volume is created and destroyed meanwhile, and fills the disks
+// once (further_test.go).
+//
 // Programs write, sync, rename, copy, remove and read files in and outside projects
 // (programs_test.go). A model has the exact content of each file and snapshot (model_test.go). Most
 // of the time each program has bytes that it has not synced yet, so that every event meets some.

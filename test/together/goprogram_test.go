@@ -16,7 +16,7 @@ func (r *rig) runGoProgram() {
 	r.storeFile(from, 1+r.Rand.IntN(2<<20))
 	ctx, cancel := context.WithTimeout(r.Context(), hangsAfter)
 	defer cancel()
-	volume, err := fs.OpenKeyDir(ctx, r.KeyDir(), fs.Config{})
+	volume, err := fs.OpenKeyDir(ctx, filepath.Dir(r.keyFile()), fs.Config{})
 	r.Must(err)
 	defer func() { r.Must(volume.Close(ctx)) }()
 	root := volume.Root(ctx)

@@ -19,7 +19,7 @@ func (r *rig) inviteMachine() {
 	if isSoak() {
 		chooseOne(r, r.restartLeader, r.rotateKey, r.killWorker)()
 	}
-	r.lcfs("mount", "--join", invitation, "--state-dir", filepath.Join(home, "keys"), point)
+	r.lcfs(r.withVolume("mount", "--join", invitation, "--state-dir", filepath.Join(home, "keys"), point)...)
 	if said, err := wait(); err != nil {
 		r.Fatalf("lcfs key invite: %v\n%s", err, said)
 	}

@@ -1,6 +1,7 @@
 package together
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -47,28 +48,27 @@ type project struct {
 }
 
 type snapshot struct {
+	owner    string // the further volume that has taken it, or ""
 	files    tree
 	projects map[string]project
 }
 
-// model is what the masters have to know. A restore takes all of it back to the backup.
+// model is what the masters have to know of a volume. A restore takes it back to the backup.
 type model struct {
-	files     tree
-	replicas  int
-	projects  map[string]project
-	snapshots map[string]snapshot // without the scheduled ones
+	files          tree
+	replicas       int // of the cluster
+	volumeReplicas int // 0: as the cluster
+	projects       map[string]project
+	snapshots      map[string]snapshot // without the scheduled ones
 }
 
 func (m *model) clone() model {
-	return model{maps.Clone(m.files), m.replicas, maps.Clone(m.projects), maps.Clone(m.snapshots)}
+	return model{maps.Clone(m.files), m.replicas, m.volumeReplicas, maps.Clone(m.projects), maps.Clone(m.snapshots)}
 }
 
 // wanted returns the number of replicas that the files of an area ask for.
 func (m *model) wanted(area string) int {
-	if n := m.projects[area].replicas; n > 0 {
-		return n
-	}
-	return m.replicas
+	return cmp.Or(m.projects[area].replicas, m.volumeReplicas, m.replicas)
 }
 
 // now returns a copy of the model.
@@ -83,6 +83,13 @@ func (r *rig) update(change func(*model)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.model)
+}
+
+// updateAll changes the models of all volumes.
+func (r *rig) updateAll(change func(*model)) {
+	for _, v := range r.volumes {
+		v.update(change)
+	}
 }
 
 // readTree returns the sums of the regular files in a directory, by their paths below top.
@@ -137,6 +144,9 @@ func (r *rig) checkFiles(mount string) {
 	}
 	for name := range m.snapshots {
 		r.checkSnapshot(mount, name)
+	}
+	if shown, _ := filepath.Glob(mount + "/.snapshots/snapshot-*"); len(shown) != len(m.snapshots) { // a valid pattern
+		r.Fatalf("the volume has the snapshots %v, but shows %v", slices.Sorted(maps.Keys(m.snapshots)), shown)
 	}
 }
 

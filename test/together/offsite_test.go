@@ -2,7 +2,9 @@ package together
 
 import (
 	"bytes"
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -52,7 +54,7 @@ func (r *rig) sendCopy() {
 
 // sendKnownCopy makes a copy that matches the model. The programs have to be settled.
 func (r *rig) sendKnownCopy() {
-	for _, mount := range r.Mounts {
+	for _, mount := range r.listAllMounts() {
 		r.lcfs("sync", mount)
 	}
 	r.lcfs(r.offsiteRun()...)
@@ -63,30 +65,43 @@ func (r *rig) sendKnownCopy() {
 func (r *rig) restoreCopy() {
 	home, err := os.MkdirTemp(r.Dir, "laptop-")
 	r.Must(err)
-	keys, err := filepath.Glob(filepath.Join(r.Dir, "state", "*", "volume.key"))
-	r.Must(err)
-	point := filepath.Join(home, "mnt")
-	r.Must(os.Mkdir(point, 0o755))
-	onLaptop := func(args ...string) {
+	lasting, point, beside := r.volumes[1], filepath.Join(home, "mnt"), filepath.Join(home, lastingVolume)
+	r.Must(errors.Join(os.Mkdir(point, 0o755), os.Mkdir(beside, 0o755)))
+	onLaptop := func(args ...string) string {
 		r.note("  on a laptop: lcfs %s", strings.Join(args, " "))
 		cmd := r.Command(args...)
 		cmd.Env = append(harness.EnvWithoutSettings(), "LCFS_CONFIG="+os.DevNull, "TMPDIR="+home,
 			"LCFS_STATE_DIR="+home+"/keys")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			r.Fatalf("%v: %s", err, out)
+		var said bytes.Buffer
+		cmd.Stderr = &said
+		out, err := cmd.Output()
+		if err != nil {
+			r.Fatalf("%v: %s%s", err, out, &said)
 		}
+		return strings.TrimSpace(string(out))
 	}
 	r.settle(func() {
 		r.sendKnownCopy()
-		onLaptop("mount", "--offsite", r.destination(), "--key", keys[0], point)
-		r.checkFiles(point)
+		v, mount := chooseOne(r, r.volumes...), []string{"mount", "--offsite", r.destination(), "--key", r.keyFile(), point}
+		if v == lasting {
+			mount = append(v.withVolume(mount...), "--volume-key", v.keyFile())
+		}
+		onLaptop(mount...)
+		v.checkFiles(point)
 		onLaptop("umount", point)
 
 		data := "--data-dir=" + filepath.Join(home, "data")
-		onLaptop("restore", data, r.destination(), "--key", keys[0])
+		onLaptop("restore", data, r.destination(), "--key", r.keyFile())
 		onLaptop("mount", data, point)
 		onLaptop("offsite", "fetch", data, r.destination())
 		r.checkVolume(point)
+		if isSoak() { // the owner tries the restore with a copy of its keys
+			r.Must(exec.Command("cp", "-aT", r.Dir+"/state/volumes", home+"/keys/volumes").Run())
+			token := onLaptop(lasting.withVolume("token", "create", data)...)
+			onLaptop(lasting.withVolume("mount", "--join", token, beside)...)
+			lasting.checkVolume(beside)
+			onLaptop("umount", beside)
+		}
 		onLaptop("umount", point)
 	})
 	r.Must(os.RemoveAll(home))
@@ -97,8 +112,7 @@ func (r *rig) loseDisks() {
 	r.awaitSpare()
 	defer r.excuse("", 1)()
 	r.settle(func() {
-		r.End("mount-1") // or compaction could move bytes into a chunk that the copy lacks
-		r.End("mount-2")
+		r.endMounts()  // or compaction could move bytes into a chunk that the copy lacks
 		r.backup = nil // no copy may have the chunks that only the backup needs
 		r.lcfs(r.offsiteRun()...)
 		victims := r.listServers("chunkserver")
@@ -115,7 +129,9 @@ func (r *rig) loseDisks() {
 		r.Up(r)
 		r.killEarly(300*time.Millisecond, "offsite", "fetch", r.destination())
 		r.note("  %s", bytes.TrimSpace(r.lcfs("offsite", "fetch", r.destination())))
-		r.checkVolume(r.anyMount())
+		for _, v := range r.volumes {
+			v.checkVolume(v.anyMount())
+		}
 	})
 	r.awaitSpare()
 }

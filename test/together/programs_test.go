@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	programs     = 4
+	programs     = 4         // in each volume; the brief test shares them out
 	namesPerArea = 5         // of one program
 	longestWrite = 400 << 10 // bytes
 	longestRest  = 1500 * time.Millisecond
@@ -38,17 +38,27 @@ type write struct {
 func (r *rig) startPrograms() (stop func()) {
 	var running sync.WaitGroup
 	over := make(chan struct{})
-	for i := range programs {
-		home, other := r.Mounts[i%2], r.Mounts[1-i%2] // so the first gets leases, and loses them
-		p := &program{r: r, number: i, random: rand.New(rand.NewPCG(r.seed, uint64(1+i))),
-			mounts: []string{home, home, home, home, other}}
-		r.programs = append(r.programs, p)
-		for _, area := range areas {
-			r.Must(os.Mkdir(filepath.Join(r.Mounts[0], p.dir(area)), 0o755))
+	count := programs
+	if !isSoak() {
+		count /= len(r.volumes)
+	}
+	for _, v := range r.volumes {
+		for i := range count {
+			home, other := v.Mounts[i%2], v.Mounts[1-i%2] // so the first gets leases, and loses them
+			p := v.newProgram(i, home, home, home, home, other)
+			v.programs = append(v.programs, p)
+			for _, area := range areas {
+				r.Must(os.Mkdir(filepath.Join(v.Mounts[0], p.dir(area)), 0o755))
+			}
+			running.Go(func() { p.work(over) })
 		}
-		running.Go(func() { p.work(over) })
 	}
 	return sync.OnceFunc(func() { close(over); running.Wait() })
+}
+
+func (r *rig) newProgram(number int, mounts ...string) *program {
+	stream := uint64(r.firstMount<<8 + number + 1)
+	return &program{r: r, number: number, random: rand.New(rand.NewPCG(r.seed, stream)), mounts: mounts}
 }
 
 // pause runs f between the steps of the programs. These keep their unsynced bytes.
@@ -62,8 +72,10 @@ func (r *rig) pause(f func()) {
 // settle runs f between the steps of the programs, when these have synced and closed their files.
 func (r *rig) settle(f func()) {
 	r.pause(func() {
-		for _, p := range r.programs {
-			r.Must(p.sync())
+		for _, v := range r.volumes {
+			for _, p := range v.programs {
+				r.Must(p.sync())
+			}
 		}
 		f()
 	})

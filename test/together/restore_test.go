@@ -19,11 +19,14 @@ func (r *rig) backupFile() string { return filepath.Join(r.Dir, "backup") }
 // recordBackup holds the programs while save fills backupFile, so that the model knows the content.
 func (r *rig) recordBackup(save func()) {
 	r.settle(func() {
-		for _, mount := range r.Mounts {
+		for _, mount := range r.listAllMounts() {
 			r.lcfs("sync", mount)
 		}
 		save()
-		r.backup = new(r.now())
+		r.backup = map[*rig]model{}
+		for _, v := range r.volumes {
+			r.backup[v] = v.now()
+		}
 	})
 }
 
@@ -79,35 +82,49 @@ func (r *rig) awaitCompaction() {
 	})
 }
 
-// restoreMasters loses all masters, and follows the recipe of docs/12-repair.md. One mount stays.
+// restoreMasters loses all masters, and follows the recipe of docs/12-repair.md. One mount of the
+// first volume stays, and both of the lasting one.
 func (r *rig) restoreMasters() {
 	if r.backup == nil {
 		r.backUp()
 		r.rest()
 	}
+	lasting := r.volumes[1]
+	if r.Rand.IntN(2) == 0 { // so that the backup has an old keyring
+		lasting.rotateKey()
+	}
 	r.awaitSpare()
 	defer r.excuse("", 1)()
 	r.settle(func() {
-		later := filepath.Join(r.Mounts[0], "after-the-backup")
-		r.Must(os.Mkdir(later, 0o755))
-		r.lcfs("sync", r.Mounts[0])
+		const later = "/after-the-backup"
+		for _, v := range r.volumes {
+			r.Must(os.Mkdir(v.Mounts[0]+later, 0o755))
+			r.lcfs("sync", v.Mounts[0])
+		}
 		r.End("mount-2")
-		r.ExpectUndo(r, "mount-1")
+		r.ExpectUndo(r, "mount-1", lasting.mountName(0), lasting.mountName(1))
 		if r.restored { // masters that begin twice from one backup end the new sessions, too
 			r.ExpectUndo(r, "mount-2")
 		}
 		r.replaceMasters()
-		cluster.Wait(r, "mount-1 to go back", func() error {
-			if _, err := os.Stat(later); !errors.Is(err, fs.ErrNotExist) {
-				return errors.Join(err, errors.New("it has "+later))
-			}
-			return nil
-		})
+		r.lcfs("key", "publish", "--volume", lasting.volume)
+		for _, mount := range r.listAllMounts() {
+			cluster.Wait(r, mount+" to go back", func() error {
+				if _, err := os.Stat(mount + later); !errors.Is(err, fs.ErrNotExist) {
+					return errors.Join(err, errors.New("it has "+later))
+				}
+				return nil
+			})
+		}
 		r.lcfs("set", "backup-every=24h") // as before fetchBackup
+		r.destroyPassingVolume()
 		r.removeDamaged()
+		lasting.removeDamaged()
 		r.followAdvice()
 		r.deleteOtherSnapshots()
 		r.checkVolume(r.Mounts[1])
+		lasting.remount(1)
+		lasting.checkVolume(lasting.Mounts[1])
 		for _, c := range r.awaitLeader().Chunkservers {
 			if c.State != status.Left {
 				r.takeOutDead(string(c.ID), "drain")
@@ -136,16 +153,16 @@ func (r *rig) replaceMasters() {
 // deleted since, as their chunks may be gone, and forgets the deleted snapshots. All others have to
 // be whole.
 func (r *rig) removeDamaged() {
-	lost := r.now()
+	lost, backup := r.now(), r.backup[r]
 	r.update(func(m *model) {
-		*m = r.backup.clone()
+		*m = backup.clone()
 		maps.DeleteFunc(m.snapshots, func(name string, _ snapshot) bool { return lost.snapshots[name].files == nil })
 	})
 	unchanged := slices.Collect(maps.Values(lost.files))
-	for path, v := range r.backup.files {
+	for path, v := range backup.files {
 		if !slices.Contains(unchanged, v) {
 			r.Must(r.owner.remove(path))
 		}
 	}
-	r.note("  %d of %d files are unchanged", len(r.now().files), len(r.backup.files))
+	r.note("  %d of %d files are unchanged", len(r.now().files), len(backup.files))
 }

@@ -97,7 +97,7 @@ func (r *rig) checkHealth(paths []string) {
 
 // closeChunks makes the mounts close the chunks in which they have written files.
 func (r *rig) closeChunks() {
-	for _, mount := range r.Mounts {
+	for _, mount := range r.listAllMounts() {
 		r.verify(mount)
 	}
 }
@@ -179,10 +179,12 @@ func (r *rig) acceptTwoMasters() {
 }
 
 func (r *rig) limitProjects(replicas int) {
-	for _, area := range areas[1:] {
-		if p := r.now().projects[area]; p.replicas > replicas {
-			p.replicas = replicas
-			r.setProject(area, p)
+	for _, v := range r.volumes {
+		for _, area := range areas[1:] {
+			if p := v.now().projects[area]; p.replicas > replicas {
+				p.replicas = replicas
+				v.setProject(area, p)
+			}
 		}
 	}
 }
@@ -197,8 +199,8 @@ func (r *rig) takeOutDead(name string, command ...string) {
 // deleteDamaged deletes snapshots that the status calls damaged. A restore may bring back such
 // snapshots, but the model has none of them.
 func (r *rig) deleteDamaged(names string) {
-	for name := range r.now().snapshots {
-		if slices.Contains(strings.Fields(names), name) {
+	for name := range strings.FieldsSeq(names) {
+		if r.hasSnapshot(name) {
 			r.Fatalf("the status calls snapshot %s damaged", name)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/rpc"
 	"os"
 	"os/exec"
@@ -23,7 +22,8 @@ import (
 
 const (
 	masters, chunkservers = 3, 4
-	leastReplicas         = 2 // so that any one server may be away
+	leastReplicas         = 2     // so that any one server may be away
+	diskSize              = "16g" // mostly for what open chunks reserve
 )
 
 // isSoak reports whether scripts/soak runs the test.
@@ -38,15 +38,20 @@ func TestTogether(t *testing.T) {
 		r.note("%s", a.name)
 		a.take(r)
 	}
-	snapshot := r.chooseSnapshot()
+	snapshots := map[*rig]string{}
+	for _, v := range r.volumes {
+		snapshots[v] = v.chooseSnapshot()
+	}
 	stop()
-	r.note("check everything through a new mount")
+	r.note("check everything through new mounts")
 	r.settle(func() {
-		r.Remount(0)
-		r.checkVolume(r.Mounts[0])
-		r.checkHealth(r.now().files.below(""))
-		r.lcfs("verify", r.Mounts[0])
-		r.lcfs("verify", filepath.Join(r.Mounts[0], ".snapshots", snapshot))
+		for _, v := range r.volumes {
+			v.remount(0)
+			v.checkVolume(v.Mounts[0])
+			v.checkHealth(v.now().files.below(""))
+			v.lcfs("verify", v.Mounts[0])
+			v.lcfs("verify", filepath.Join(v.Mounts[0], ".snapshots", snapshots[v]))
+		}
 	})
 	r.note("delete everything")
 	r.deleteEverything()
@@ -54,56 +59,78 @@ func TestTogether(t *testing.T) {
 	r.note("the disks are empty")
 }
 
-// rig is the cluster, with all that the test knows of it.
+// rig is one volume in the cluster, with all that the test knows of it.
 type rig struct {
+	*commons
+	volume     string   // its name; "" for the first one
+	Mounts     []string // a near or far one, and a far one
+	firstMount int      // the index of Mounts[0] among the mounts of all volumes
+	programs   []*program
+	owner      *program // writes the administrator's files
+	model      model    // guarded by mu
+}
+
+// commons is the cluster, which the volumes share.
+type commons struct {
 	*heal.CheckedCluster
+	volumes  []*rig // the first and the lasting one
 	seed     uint64
 	began    time.Time
+	disk     string // has the data of all servers
 	cacheDir string
 	calls    *rpc.Client
 	line     *line.Line // to the far machine
 
-	steps    sync.RWMutex // a program reads during each step; taken before mu
-	programs []*program
+	steps sync.RWMutex // a program reads during each step; taken before mu
 
 	// Only the administrator uses these.
-	owner     *program // writes the administrator's files
-	away      string   // the server that does not run, or ""
+	away      string // the server that does not run, or ""
 	awaySince time.Time
-	taken     int    // snapshots
-	backup    *model // as of the newest backup; nil if there is none
+	taken     int            // snapshots
+	backup    map[*rig]model // as of the newest backup; nil if there is none
 	restored  bool
+	passing   tree // the files of the passing volume; nil if there is none
 
 	mu      sync.Mutex
-	model   model
 	excuses []*excuse
 	stalled time.Time // the end of the last stall
 	notes   []string
 }
 
+// newRig starts the cluster, and returns its first volume.
 func newRig(t *testing.T) *rig {
-	// A slow disk would make servers fall silent. The room is mostly for what open chunks reserve.
 	data := t.TempDir()
-	heal.SmallDisk(t, data, "16g")
-	r := &rig{seed: harness.Seed(t), began: time.Now(), calls: startCalls(t)}
+	heal.SmallDisk(t, data, diskSize) // a slow disk would make servers fall silent
+	r := &rig{commons: &commons{seed: harness.Seed(t), began: time.Now(), disk: data, calls: startCalls(t)}}
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
+	far := r.makeFarMachine(t, data)
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
-		Replicas: leastReplicas,
-		Data:     data, Address: site.Address, Programs: r.makeFarMachine(t, data)})
-	r.owner = &program{r: r, random: rand.New(rand.NewPCG(r.seed, programs+1)), mounts: r.Mounts[:1]}
-	r.model = model{files: tree{}, replicas: leastReplicas, snapshots: map[string]snapshot{},
-		projects: map[string]project{areas[1]: {replicas: chunkservers}, areas[2]: {unsnapped: true}}}
+		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far})
+	r.Mounts = r.Cluster.Mounts
 	var watching sync.WaitGroup
 	watching.Go(func() { r.watchStalls(t.Context()) })
 	t.Cleanup(watching.Wait)
 
 	r.lcfs("set", "erase-after=1s", "coding=on", "coding-after=0s")
+	lasting := &rig{commons: r.commons, volume: lastingVolume, firstMount: len(r.Mounts)}
+	lasting.mountLastingVolume(r.Command().Path, far["mount-2"])
+	r.volumes = []*rig{r, lasting}
+	for _, v := range r.volumes {
+		v.makeAreas()
+	}
+	return r
+}
+
+// makeAreas begins the volume's model.
+func (r *rig) makeAreas() {
+	r.owner = r.newProgram(programs, r.Mounts[0])
+	r.model = model{files: tree{}, replicas: leastReplicas, snapshots: map[string]snapshot{},
+		projects: map[string]project{areas[1]: {replicas: chunkservers}, areas[2]: {unsnapped: true}}}
 	r.Must(os.Mkdir(filepath.Join(r.Mounts[0], areas[0]), 0o755))
 	for _, area := range areas[1:] {
 		r.lcfs(append([]string{"project", "create", filepath.Join(r.Mounts[0], area)}, r.model.projects[area].flags()...)...)
 	}
 	r.storeParts(areas[0], 1)
-	return r
 }
 
 // note adds a line to the list of actions.
@@ -149,6 +176,9 @@ func (r *rig) run(args ...string) ([]byte, error) {
 	if i := slices.IndexFunc(all, r.Running); i >= 0 {
 		cmd.Env = append(cmd.Env, "LCFS_DATA_DIR="+r.dataDir(all[i]))
 	}
+	if args[0] == "status" { // as a client, it would show only the first volume
+		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "LCFS_MASTER=") })
+	}
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &said
 	err := cmd.Start()
@@ -185,15 +215,17 @@ func (r *rig) lcfs(args ...string) []byte {
 }
 
 // deleteEverything deletes all files and snapshots, and ends the mounts, whose chunks then close.
+// It destroys the further volumes with their files.
 func (r *rig) deleteEverything() {
 	r.lcfs("snapshot", "schedule", "off")
-	r.update(func(m *model) { clear(m.snapshots) })
-	r.deleteOtherSnapshots()
 	for _, area := range areas {
 		r.removeAll(area)
 	}
-	r.End("mount-1")
-	r.End("mount-2")
+	r.endMounts()
+	r.destroyPassingVolume()
+	r.lcfs("volume", "destroy", lastingVolume, "--yes")
+	r.updateAll(func(m *model) { clear(m.snapshots) })
+	r.deleteOtherSnapshots()
 }
 
 // awaitEmptyDisks waits until no chunkserver has a replica. Only a restore may leave some in

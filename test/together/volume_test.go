@@ -24,8 +24,8 @@ func (r *rig) anyMount() string { return chooseOne(r, r.Mounts...) }
 
 func (r *rig) killWorker() {
 	i := r.Rand.IntN(len(r.Mounts))
-	r.note("  mount-%d", i+1)
-	cluster.KillProcess(r.Worker(r, fmt.Sprint("mount-", i+1)))(r)
+	r.note("  %s", r.mountName(i))
+	cluster.KillProcess(r.Worker(r, r.mountName(i)))(r)
 	r.Must(syscall.Statfs(r.Mounts[i], new(syscall.Statfs_t))) // the next worker answers
 }
 
@@ -34,9 +34,9 @@ func (r *rig) replaceWorker() { r.lcfs("mount", "--replace", r.anyMount()) }
 // mountAgain reads everything through a new mount.
 func (r *rig) mountAgain() {
 	i := r.Rand.IntN(len(r.Mounts))
-	r.note("  mount-%d", i+1)
+	r.note("  %s", r.mountName(i))
 	r.settle(func() {
-		r.Remount(i)
+		r.remount(i)
 		r.checkVolume(r.Mounts[i])
 	})
 }
@@ -89,6 +89,11 @@ func (r *rig) storeParts(area string, parts int) {
 // awaitShards makes sure that the next actions meet shards.
 func (r *rig) awaitShards() {
 	r.setReplicas(leastReplicas)
+	if r.now().volumeReplicas != 0 {
+		r.changeRules(func(m *model) { m.volumeReplicas = 0 }, func() {
+			r.lcfs("volume", "set", r.volume, "--replicas", "default")
+		})
+	}
 	r.lcfs("set", "coding=on")
 	r.storeParts(areas[0], 1)
 	archive := areas[0] + "/archive-0"
@@ -117,7 +122,10 @@ func (r *rig) switchCoding() {
 func (r *rig) changeReplicas() { r.setReplicas(5 - r.now().replicas) } // 2 or 3
 
 func (r *rig) setReplicas(n int) {
-	r.changeRules(func(m *model) { m.replicas = n }, func() { r.lcfs("set", fmt.Sprint("replicas=", n)) })
+	inModel := func(m *model) { m.replicas = n }
+	r.volumes[0].changeRules(inModel, func() {
+		r.volumes[1].changeRules(inModel, func() { r.lcfs("set", fmt.Sprint("replicas=", n)) })
+	})
 }
 
 // changeSettings changes the settings that no program may notice.
@@ -125,7 +133,7 @@ func (r *rig) changeSettings() {
 	r.lcfs("set", "balance="+chooseOne(r, "off", "gentle", "fast"), "min-replicas="+chooseOne(r, "1", "2"))
 }
 
-// flags returns the options of `lcfs project`. The programs never reach the quota.
+// flags returns the options of `lcfs project` or `lcfs volume`. No program reaches the quota.
 func (p project) flags() []string {
 	replicas, snapshots := "default", "on"
 	if p.replicas > 0 {
@@ -174,21 +182,32 @@ func (r *rig) recordCopy(from tree, dir, to string) {
 	})
 }
 
-// takeSnapshot expects the snapshot to have the programs' unsynced bytes, too.
+// takeSnapshot takes a snapshot as the operator, or as a member.
 func (r *rig) takeSnapshot() {
+	if r.Rand.IntN(2) == 0 {
+		r.volumes[0].takeSnapshotOf(r.volumes)
+	} else {
+		r.takeSnapshotOf([]*rig{r}, r.withVolume("--master", chooseOne(r, r.awaitLeader().Masters...).Addr)...)
+	}
+}
+
+// takeSnapshotOf expects the snapshot to have these volumes, also the programs' unsynced bytes.
+func (r *rig) takeSnapshotOf(volumes []*rig, flags ...string) {
 	r.taken++
 	name := fmt.Sprint("snapshot-", r.taken)
 	r.pause(func() {
 		for {
 			var answer struct{ Without []string }
-			r.Must(json.Unmarshal(r.lcfs("snapshot", "create", "--json", name), &answer))
+			r.Must(json.Unmarshal(r.lcfs(append([]string{"snapshot", "create", "--json", name}, flags...)...), &answer))
 			if len(answer.Without) == 0 {
 				break
 			}
-			r.lcfs("snapshot", "delete", name) // a mount was too slow
+			r.lcfs("snapshot", "delete", filepath.Join(r.volume, name)) // a mount was too slow
 			name += "-again"
 		}
-		r.update(func(m *model) { m.snapshots[name] = snapshot{maps.Clone(m.files), maps.Clone(m.projects)} })
+		for _, v := range volumes {
+			v.update(func(m *model) { m.snapshots[name] = snapshot{r.volume, maps.Clone(m.files), maps.Clone(m.projects)} })
+		}
 	})
 }
 
@@ -204,21 +223,26 @@ func (r *rig) chooseSnapshot() string {
 func (r *rig) dropSnapshot() {
 	name := r.chooseSnapshot()
 	r.checkSnapshot(r.anyMount(), name)
-	r.deleteSnapshot(name)
+	r.deleteSnapshot(filepath.Join(r.now().snapshots[name].owner, name))
+}
+
+// hasSnapshot reports whether any model has the snapshot that the operator knows by this name.
+func (r *rig) hasSnapshot(name string) bool {
+	return slices.ContainsFunc(r.volumes, func(v *rig) bool { return v.now().snapshots[filepath.Base(name)].files != nil })
 }
 
 func (r *rig) deleteSnapshot(name string) {
-	r.update(func(m *model) { delete(m.snapshots, name) })
+	r.updateAll(func(m *model) { delete(m.snapshots, filepath.Base(name)) })
 	r.lcfs("snapshot", "delete", name)
 }
 
 // deleteOtherSnapshots deletes the snapshots that the model lacks, such as the scheduled ones.
 func (r *rig) deleteOtherSnapshots() {
 	var all []struct{ Name string }
-	out, err := r.run("snapshot", "list", "--json")
+	out, err := r.run("snapshot", "list", "--json", "--all")
 	r.Must(errors.Join(err, json.Unmarshal(out, &all)))
 	for _, s := range all {
-		if _, known := r.now().snapshots[s.Name]; !known {
+		if !r.hasSnapshot(s.Name) {
 			r.deleteSnapshot(s.Name)
 		}
 	}
@@ -254,4 +278,20 @@ func (r *rig) lendKey() {
 		guest.Recipient(), guest.MemberKey())
 	r.rest()
 	r.lcfs("key", "remove", "--mount", r.anyMount(), "guest")
+}
+
+// awaitExpiry admits a machine for a moment, and waits until the owner's mount has removed it.
+func (r *rig) awaitExpiry() {
+	guest, err := keys.NewIdentity()
+	r.Must(err)
+	r.lcfs("key", "add", "--mount", r.anyMount(), "--label", "expiring", "--until", "5s", guest.Recipient(), guest.MemberKey())
+	r.disturb()
+	cluster.Wait(r, "the key to go", func() error {
+		r.rest()
+		list, err := r.run("key", "list", "--json", "--mount", r.Mounts[0])
+		if bytes.Contains(list, []byte(`"expiring"`)) {
+			return fmt.Errorf("the keys are %s", list)
+		}
+		return err
+	})
 }
