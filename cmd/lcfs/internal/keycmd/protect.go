@@ -89,6 +89,13 @@ func findKeysOfVolume(stateDir, prefix string) (paths []string, volume lcfs.Volu
 		_, err := listMemberships(stateDir, "") // knows the reason
 		return nil, volume, err
 	}
+	if dirs := settings.ListMembershipDirs(stateDir); prefix == "" && len(dirs) == 1 {
+		for path, f := range all { // the key of an earlier volume with this name needs its id
+			if filepath.Dir(path) == dirs[0] && f.Volume != (lcfs.VolumeID{}) {
+				prefix = f.Volume.String()
+			}
+		}
+	}
 	for path, f := range all {
 		// a key without a volume is yet to be rewritten, perhaps by a process that cannot ask
 		if id := f.Volume.String(); f.Volume != (lcfs.VolumeID{}) && strings.HasPrefix(id, strings.ToLower(prefix)) {
