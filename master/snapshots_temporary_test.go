@@ -189,7 +189,8 @@ func TestTemporaryWaitsForFlush(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	end()
 	manager := m.leading.Load().snapshots
-	if _, err := manager.TakeTemporary(ended, state.AllVolumes, f.sid, 1); err == nil || manager.DropTemporary(ended, f.sid, 1) == nil {
+	if _, err := manager.TakeTemporary(ended, state.AllVolumes, f.sid, 1); err == nil ||
+		manager.DropTemporary(ended, f.sid, 1) == nil {
 		t.Error("a request of an ended stream takes effect")
 	}
 	wantSnapshots(t, m, name)

@@ -309,7 +309,8 @@ func (in *intrusion) run(t *testing.T) {
 		t.Errorf("the rows were\n%s\nand are\n%s", before, after)
 	}
 	for _, d := range victim.unaskedSoFar() {
-		if d.GetRecall() != nil || d.GetRecallRoom() != nil || d.GetCompact() != nil || d.GetFlush() != nil || d.Kind != 0 {
+		if d.GetRecall() != nil || d.GetRecallRoom() != nil || d.GetCompact() != nil || d.GetFlush() != nil ||
+			d.Kind != 0 {
 			t.Errorf("the victim gets %v", d)
 		}
 	}

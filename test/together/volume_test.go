@@ -206,7 +206,9 @@ func (r *rig) takeSnapshotOf(volumes []*rig, flags ...string) {
 			name += "-again"
 		}
 		for _, v := range volumes {
-			v.update(func(m *model) { m.snapshots[name] = snapshot{r.volume, maps.Clone(m.files), maps.Clone(m.projects)} })
+			v.update(func(m *model) {
+				m.snapshots[name] = snapshot{r.volume, maps.Clone(m.files), maps.Clone(m.projects)}
+			})
 		}
 	})
 }
@@ -228,7 +230,9 @@ func (r *rig) dropSnapshot() {
 
 // hasSnapshot reports whether any model has the snapshot that the operator knows by this name.
 func (r *rig) hasSnapshot(name string) bool {
-	return slices.ContainsFunc(r.volumes, func(v *rig) bool { return v.now().snapshots[filepath.Base(name)].files != nil })
+	return slices.ContainsFunc(r.volumes, func(v *rig) bool {
+		return v.now().snapshots[filepath.Base(name)].files != nil
+	})
 }
 
 func (r *rig) deleteSnapshot(name string) {
