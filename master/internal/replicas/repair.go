@@ -231,8 +231,9 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 		}
 	}
 	lost := !r.canRead(c)
-	if w.lost && !lost {
-		w.retry = time.Time{} // the earlier copies had no source
+	if w.lost && !lost { // the earlier copies had no source
+		clear(w.tried)
+		w.grown = 0
 	}
 	w.met, w.lost = r.number, lost
 	if r.needsRedo(c) && (!r.retryFinalize(c) || r.m.term.Now().Sub(w.since) < RepairDelay) {

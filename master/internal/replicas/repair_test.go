@@ -45,6 +45,24 @@ func TestSlowCopiesFail(t *testing.T) {
 	}
 }
 
+// TestRefillEndsPause: the copies that failed while a chunk was lost delay none after its refill,
+// also if repair needs several rounds to start them.
+func TestRefillEndsPause(t *testing.T) {
+	r := newRepairer(&Manager{term: &term.Term{}, Refiller: &Refiller{}})
+	r.survey = surveyOf(3, "abc")
+	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Live: 1, Length: 100, Synced: 100, Replicas: []state.Replica{
+		{Server: "a", State: state.ReplicaGood}, {Server: "b", State: state.ReplicaStale},
+		{Server: "c", State: state.ReplicaStale}}}
+	w := &shortage{lost: true, tried: map[lcfs.ServerID]int{"b": 4, "c": 4}}
+	r.short[c.ID] = w
+	for round := range 2 {
+		w.retry = time.Now().Add(time.Hour) // as after the start of any copy
+		if r.examineChunk(c) == Retry {
+			t.Errorf("repair pauses in round %d", round)
+		}
+	}
+}
+
 // TestOutgrown: a chunk stays open with few replicas for a while if its mount wanted no more, but
 // not if there could not be more when it was opened.
 func TestOutgrown(t *testing.T) {
