@@ -45,7 +45,9 @@ func (k *keeping) look(now time.Time) (took bool) {
 		k.list = append(k.list, state.Snapshot{Number: uint64(now.Unix()), Taken: now.UnixNano()})
 	}
 	old := expiredSnapshots(k.Schedule, k.list, now.Location())
-	k.list = slices.DeleteFunc(k.list, func(s state.Snapshot) bool { return slices.Contains(old, s) })
+	k.list = slices.DeleteFunc(k.list, func(s state.Snapshot) bool {
+		return slices.ContainsFunc(old, func(o state.Snapshot) bool { return o.Number == s.Number })
+	})
 	return took
 }
 
