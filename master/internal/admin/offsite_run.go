@@ -25,11 +25,14 @@ const (
 	flushTimeout = 45 * time.Second
 )
 
-// IdentifyCluster returns the ids of the cluster and its volume.
-func (s *Service) IdentifyCluster(context.Context, *wire.IdentifyClusterRequest) (*wire.IdentifyClusterReply, error) {
+// IdentifyCluster returns the ids of the cluster and its volume. A master that has just joined does
+// not have them yet, and asks the leader.
+func (s *Service) IdentifyCluster(ctx context.Context,
+	r *wire.IdentifyClusterRequest) (*wire.IdentifyClusterReply, error) {
 	k, err := readKeyring(s.Self)
 	if err != nil {
-		return nil, wire.ToStatus(err)
+		return askLeader(ctx, s, wire.AdminClient.IdentifyCluster, r,
+			func(*Leader) (*wire.IdentifyClusterReply, error) { return nil, err })
 	}
 	var cluster state.Cluster
 	s.Self.State.View(func(v *state.View) { cluster, _ = v.Cluster() })
