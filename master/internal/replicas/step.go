@@ -141,7 +141,7 @@ func (m *Manager) proposeReplica(c *state.Chunk, step placement.Step, code state
 	if step.Shard != erasure.Whole {
 		place := &state.PlaceReplica{Chunk: c.ID, Server: step.Server, Shard: step.Shard, Code: code}
 		if step.Action == placement.Replace {
-			proven, err := m.proveOtherReplicas(c, step.Server, &now.Cluster)
+			proven, err := m.proveOtherReplicas(c, step.Server, now)
 			if err != nil {
 				return err
 			}

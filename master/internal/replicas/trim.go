@@ -62,7 +62,7 @@ func (m *Manager) moveSource(id lcfs.ChunkID) lcfs.ServerID {
 
 // eraseSurplus erases a chunk's replica on a server, once the other replicas are proven.
 func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) error {
-	proven, err := m.proveOtherReplicas(c, id, &now.Cluster)
+	proven, err := m.proveOtherReplicas(c, id, now)
 	if err != nil {
 		return err
 	}
@@ -83,16 +83,16 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 // proveOtherReplicas has servers other than id prove that their disks hold a chunk, until the
 // proven replicas have the full margin. Without those proofs the state lets no replica go. If the
 // last whole replica is to go, the leader also decodes leaves from the shards.
-func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, cl *placement.Cluster) ([]state.Replica, error) {
+func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *survey) ([]state.Replica, error) {
 	const op = "prove replicas"
 	var proven []state.Replica
 	enough := func() bool {
 		leaving := m.Draining() // the drain may have begun meanwhile
 		return c.Margin(func(p *state.Replica) bool { return p.Server != leaving && slices.Contains(proven, *p) }) >=
-			cl.Asks(c.Rule())-1
+			now.Asks(c.Rule())-1
 	}
 	for _, p := range c.Replicas {
-		if p.Server == id || p.State != state.ReplicaGood || !cl.Counts(&p) || enough() {
+		if p.Server == id || p.State != state.ReplicaGood || !now.Counts(&p) || enough() {
 			continue
 		}
 		if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
@@ -107,6 +107,9 @@ func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, cl *place
 	isWhole := func(p state.Replica) bool { return p.Shard == erasure.Whole }
 	if p := c.Replica(id); isWhole(*p) && p.State == state.ReplicaGood && !slices.ContainsFunc(proven, isWhole) {
 		if err := m.servers.CheckDecoding(c, proven); err != nil {
+			if now.unsettled != "" {
+				return nil, err // c may be outdated: after a restore, a shard may be a whole replica
+			}
 			return nil, m.converter.noteParityFault(c.ID, err)
 		}
 	}

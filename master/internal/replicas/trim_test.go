@@ -82,13 +82,24 @@ func TestProveOthers(t *testing.T) {
 	} {
 		m, now := managerOf(c.servers), surveyOf(2, "abcd")
 		m.draining = c.draining
-		proven, err := m.proveOtherReplicas(c.chunk, "a", &now.Cluster)
+		proven, err := m.proveOtherReplicas(c.chunk, "a", &now)
 		got := ""
 		for _, p := range proven {
 			got += fmt.Sprint(p.Server)
 		}
 		if got != c.proven || (err == nil) != (got != "") {
 			t.Errorf("%s: proven on %q, want %q: %v", c.what, got, c.proven, err)
+		}
+	}
+}
+
+// TestParityFaultNeedsInventories: the row may be wrong until all servers have told their replicas.
+func TestParityFaultNeedsInventories(t *testing.T) {
+	m, now, c := managerOf(witnesses{undecodable: true}), surveyOf(2, "abcd"), chunkOf(0, 1, 2, 3)
+	for _, now.unsettled = range []lcfs.ServerID{"d", ""} {
+		_, err := m.proveOtherReplicas(c, "a", &now)
+		if blamed := m.converter.faults.has(c.ID); err == nil || blamed != (now.unsettled == "") {
+			t.Errorf("while %q is unsettled: the parity is blamed: %v; %v", now.unsettled, blamed, err)
 		}
 	}
 }
