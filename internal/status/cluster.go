@@ -47,6 +47,8 @@ type Cluster struct {
 	// OnlyVolume names the further volume whose member has asked. Of the rest of the cluster, such
 	// a status has only Health.
 	OnlyVolume string `json:"only_volume,omitempty"`
+	// Partial says that a client of the first volume has asked, and further volumes are left out.
+	Partial bool `json:"partial,omitempty"`
 	// VolumesHidden tells a member of the first volume that the status leaves further volumes out.
 	VolumesHidden bool `json:"volumes_hidden,omitempty"`
 

@@ -8022,6 +8022,7 @@ type ListSnapshotsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshots     *Snapshots             `protobuf:"bytes,1,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	Schedule      map[string]string      `protobuf:"bytes,2,rep,name=schedule,proto3" json:"schedule,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Partial       bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8068,6 +8069,13 @@ func (x *ListSnapshotsReply) GetSchedule() map[string]string {
 		return x.Schedule
 	}
 	return nil
+}
+
+func (x *ListSnapshotsReply) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
 }
 
 type TakeSnapshotRequest struct {
@@ -11977,7 +11985,8 @@ func (x *EventsRequest) GetLast() uint32 {
 type EventsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"` // the oldest first; next: go on with after = next, 0 = that was all
+	Partial       bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12024,6 +12033,13 @@ func (x *EventsReply) GetNext() uint64 {
 		return x.Next
 	}
 	return 0
+}
+
+func (x *EventsReply) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
 }
 
 type Event struct {
@@ -12853,10 +12869,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04grow\x18\t \x01(\bR\x04grow\">\n" +
 	"\x14ListSnapshotsRequest\x12\x1b\n" +
 	"\x06volume\x18\x01 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
-	"\a_volume\"\xca\x01\n" +
+	"\a_volume\"\xe4\x01\n" +
 	"\x12ListSnapshotsReply\x120\n" +
 	"\tsnapshots\x18\x01 \x01(\v2\x12.lcfs.v1.SnapshotsR\tsnapshots\x12E\n" +
-	"\bschedule\x18\x02 \x03(\v2).lcfs.v1.ListSnapshotsReply.ScheduleEntryR\bschedule\x1a;\n" +
+	"\bschedule\x18\x02 \x03(\v2).lcfs.v1.ListSnapshotsReply.ScheduleEntryR\bschedule\x12\x18\n" +
+	"\apartial\x18\x03 \x01(\bR\apartial\x1a;\n" +
 	"\rScheduleEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
@@ -13119,10 +13136,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rEventsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x12\n" +
-	"\x04last\x18\x03 \x01(\rR\x04last\"I\n" +
+	"\x04last\x18\x03 \x01(\rR\x04last\"c\n" +
 	"\vEventsReply\x12&\n" +
 	"\x06events\x18\x01 \x03(\v2\x0e.lcfs.v1.EventR\x06events\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"\x87\x01\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x18\n" +
+	"\apartial\x18\x03 \x01(\bR\apartial\"\x87\x01\n" +
 	"\x05Event\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x12\n" +

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"lcfs/internal/status"
+	"lcfs/test/cluster"
 )
 
 // TestOperatorManagesVolume follows a further volume from its creation to its end.
@@ -38,6 +39,19 @@ func TestOperatorManagesVolume(t *testing.T) {
 		t.Errorf("a write beyond the lowered quota: %v", err)
 	}
 	shows("status", "HEALTHY", "volume hr: 2 MiB of 1 MiB", "1 member, 1 mount", "'lcfs volume set hr --quota SIZE'")
+
+	address, err := os.ReadFile(h.path("@/data/address"))
+	must(t, err)
+	for _, name := range []string{"status", "events"} {
+		cluster.Wait(t, name+" to show the volume, although a setting lists the masters", func() error {
+			cmd := h.command(name)
+			cmd.Env = append(cmd.Env, "LCFS_MASTER="+strings.TrimSpace(string(address)))
+			if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), "volume hr") {
+				return errors.New(string(out))
+			}
+			return nil
+		})
+	}
 
 	h.run(t, "backup", h.path("@/backup"))
 	h.run(t, "offsite", "run", h.path("@/usb"))

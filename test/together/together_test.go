@@ -176,9 +176,6 @@ func (r *rig) run(args ...string) ([]byte, error) {
 	if i := slices.IndexFunc(all, r.Running); i >= 0 {
 		cmd.Env = append(cmd.Env, "LCFS_DATA_DIR="+r.dataDir(all[i]))
 	}
-	if args[0] == "status" { // as a client, it would show only the first volume
-		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "LCFS_MASTER=") })
-	}
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &said
 	err := cmd.Start()

@@ -85,6 +85,7 @@ func (s *Service) Events(ctx context.Context, r *wire.EventsRequest) (*wire.Even
 	_, confined := s.findCallersVolume(ctx)
 	hides := func(e state.Event) bool { return confined && events.IsAboutFurtherVolume(&e) }
 	s.Self.State.View(func(v *state.View) {
+		reply.Partial = confined && v.HasHadVolumes()
 		newest := v.LastEvent()
 		if r.Last > 0 {
 			r.After = max(r.After, findLastEvents(v, uint64(r.Last), hides))
@@ -269,7 +270,9 @@ func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsReques
 	r.Volume = s.confineToCaller(ctx, r.Volume)
 	scope := scopeOf(r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.ListSnapshots, r, func(l *Leader) (*wire.ListSnapshotsReply, error) {
-		return &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule()}, nil
+		reply := &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule()}
+		l.Term.View(func(v *state.View) { reply.Partial = scope != state.AllVolumes && v.HasHadVolumes() })
+		return reply, nil
 	})
 }
 

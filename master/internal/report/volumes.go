@@ -99,6 +99,7 @@ func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status
 	var row state.Volume
 	self.State.View(func(v *state.View) { row, _ = v.Volume(n) })
 	out := *s
+	out.Partial = len(s.Volumes) > 0
 	out.VolumesHidden = len(s.Volumes) > 0
 	if n != lcfs.FirstVolume {
 		out = *status.New()

@@ -99,14 +99,10 @@ func printEvents(cmd *cobra.Command, a *target.Master, q *wire.EventsRequest, fo
 	}
 }
 
-func fetchEvents(ctx context.Context, a *target.Master, q *wire.EventsRequest) (r *wire.EventsReply, err error) {
+func fetchEvents(ctx context.Context, a *target.Master, q *wire.EventsRequest) (*wire.EventsReply, error) {
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
-	err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
-		r, err = c.Events(ctx, q)
-		return err
-	})
-	return r, err
+	return a.FetchEvents(ctx, q)
 }
 
 func showEvent(w io.Writer, e event) error {

@@ -196,23 +196,6 @@ func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, w
 	return m.CallMasters(ctx, masters, call)
 }
 
-// CallPreferringOwnMaster is CallAnyMaster for a call that covers all volumes only if the operator
-// makes it. A setting that lists the masters of this machine's own cluster, as for its mounts, does
-// not turn the operator into a client.
-func (a *Master) CallPreferringOwnMaster(ctx context.Context,
-	call func(context.Context, wire.AdminClient) error) error {
-	chosen := *a
-	if len(a.masters) > 0 && a.notLocal == nil && !settings.OnCommandLine(a.cmd, "master") {
-		if own, runs := a.localCluster(); runs {
-			m, err := membership.Find(ctx, a.identitiesDir(), membership.ReachableMasters(ctx, a.masters))
-			if err == nil && m.Identity.CID.String() == own {
-				chosen.masters = nil
-			}
-		}
-	}
-	return chosen.CallAnyMaster(ctx, call)
-}
-
 // callAsChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
 // that has no identity for mounts. It returns otherwise if there is no chunkserver, or if the
 // machine has a stopped master and no other answers.
@@ -247,8 +230,8 @@ func (a *Master) isOtherCluster(joined lcfs.ClusterID) bool {
 	return false
 }
 
-// Status returns the status, as JSON, from the first master that answers.
-func (a *Master) Status(ctx context.Context) (b []byte, err error) {
+// askStatus returns the status, as JSON, from the first master that answers.
+func (a *Master) askStatus(ctx context.Context) (b []byte, err error) {
 	for _, alone := range []bool{false, true} { // without a leader, any master reports its own view
 		err = a.CallAnyMaster(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 			b, err = membership.FetchStatus(ctx, c, alone)
