@@ -1,6 +1,7 @@
 package mountcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -49,14 +50,14 @@ until they are gone.`,
 			if err != nil {
 				return cli.Fail("unmount "+args[0], err, "")
 			}
-			outcome := "all data is saved"
+			var ended string
 			if u.Refusal != "" {
-				outcome = "the masters had ended the mount (" + cli.EscapeMessage(u.Refusal) + ")"
+				ended = "the masters had ended the mount (" + cli.EscapeMessage(u.Refusal) + ")"
 			}
-			reportCopies(cmd.ErrOrStderr(), args[0], outcome, u.Copies)
+			reportCopies(cmd.ErrOrStderr(), args[0], cmp.Or(ended, "the servers have all data"), u.Copies)
 			p.WaitIfEnding(cmd.Context())
 			if len(u.Copies) == 0 && helpers[filepath.Base(os.Args[0])] == nil { // umount(8) is silent
-				cli.PrintSuccess(cmd, "Unmounted %s; %s", q.Mount, outcome)
+				cli.PrintSuccess(cmd, "Unmounted %s; %s", q.Mount, cmp.Or(ended, "all data is saved"))
 			}
 			return nil
 		},
