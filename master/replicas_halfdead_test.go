@@ -62,15 +62,15 @@ func (w *checkedCluster) chooseHalf() (victims []int, two int) {
 		}
 		readable, missed := len(victims) == 3, map[string]bool{}
 		for _, row := range rows {
-			live := 3
+			live, lacks := 3, ""
 			for _, r := range row.Replicas {
 				if gone(r.Server) {
-					live--
-					missed[r.Server] = true
+					live, lacks = live-1, r.Server
 				}
 			}
 			readable = readable && live > 0
-			if live == 2 {
+			if live == 2 { // a chunk with one copy is repaired, and then blames only one server
+				missed[lacks] = true
 				two++
 			}
 		}

@@ -367,8 +367,9 @@ func TestStatusNamesHarmedVolume(t *testing.T) {
 	leader := m.leading.Load()
 	for _, id := range []string{"a", "b"} {
 		mustGet(m.newAdminService(true).Remove(t.Context(), &wire.RemoveRequest{Name: id, Force: true}))
-		newServer(t, m, "new-"+id, 1)
 	}
+	newServer(t, m, "c", 1)
+	newServer(t, m, "d", 1)
 	newHousehold(t, m, "sales")
 	eventually(t, "the status does not name just the harmed volume", func() bool {
 		text := fmt.Sprint(leader.reporter.Status().Reasons)
