@@ -52,7 +52,8 @@ func (a *Master) Status(ctx context.Context) ([]byte, error) {
 	if operator := a.findOperator(ctx); operator != nil {
 		ctx, cancel := context.WithTimeout(ctx, ownPatience)
 		defer cancel()
-		if whole, err := operator.askStatus(ctx); err == nil && json.Unmarshal(whole, &s) == nil && s.Leaderless == nil {
+		whole, err := operator.askStatus(ctx)
+		if err == nil && json.Unmarshal(whole, &s) == nil && s.Leaderless == nil {
 			return whole, nil
 		}
 	}
