@@ -46,6 +46,9 @@ func RestoreCopy(ctx context.Context, c Config, owner *keys.Identity, from Offsi
 			m.FreezeSnapshots()
 		}
 		if from.SameCluster {
+			if err := m.FinishSweeps(ctx); err != nil {
+				return err
+			}
 			return r.dismissOtherMasters(m)
 		}
 		s, err := secrets.New(cid)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -42,6 +43,7 @@ func mustRestore(t *testing.T, err error) {
 }
 
 // makeLostCluster returns the rows of a cluster with three chunkservers and a scheduled snapshot.
+// Two servers are in a transition.
 func makeLostCluster(t *testing.T, chunks int) (copiedRows, *keys.Identity) {
 	c := testConfig(t)
 	c.Replicas, c.MinReplicas = 3, 2
@@ -49,6 +51,10 @@ func makeLostCluster(t *testing.T, chunks int) (copiedRows, *keys.Identity) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	owner := f.format()
+	waitFor(t, "the newest version and its indexes", func() (done bool) {
+		m.self.State.View(func(v *state.View) { done = v.ClusterVersion() == state.NewestVersion && !v.NeedsSweep() })
+		return done
+	})
 	stop()
 	s, err := state.Open(state.Config{Dir: c.Dir, Log: c.logger()})
 	mustRestore(t, err)
@@ -118,7 +124,7 @@ func TestRestoreCopy(t *testing.T) {
 }
 
 // TestRestoreForgedRows drops, cuts and renames the first row of each table. A restore may accept
-// that, but must not panic, and must leave nothing if it fails.
+// that, but must not panic or hang, and must leave nothing if it fails.
 func TestRestoreForgedRows(t *testing.T) {
 	t.Parallel()
 	rows, owner := makeLostCluster(t, 2)
@@ -126,7 +132,9 @@ func TestRestoreForgedRows(t *testing.T) {
 		forged, c := maps.Clone(rows), testConfig(t)
 		forge(forged)
 		c.Dir = filepath.Join(c.Dir, "new")
-		err := RestoreCopy(t.Context(), c, owner, OffsiteCopy{WriteRows: forged.write})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := RestoreCopy(ctx, c, owner, OffsiteCopy{WriteRows: forged.write})
 		if _, missing := os.Stat(c.Dir); err != nil && (missing == nil || lcfs.KindOf(err) != lcfs.Corrupt) {
 			t.Errorf("row %q: %v; the directory: %v", key, err, missing)
 		}

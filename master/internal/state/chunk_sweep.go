@@ -1,7 +1,9 @@
 package state
 
 import (
+	"fmt"
 	"math"
+	"slices"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -63,6 +65,17 @@ func (r *reader) hasSweepWork() bool {
 	totals := &r.m.totals
 	return totals.format < indexedFormat || totals.Indexed != math.MaxUint64 || totals.UsesTo != allExtents ||
 		totals.Transitions > 0 || r.isRuleChangePending()
+}
+
+// sweepPosition describes how far all tasks are. Each step leads to a new position.
+func (r *reader) sweepPosition() string {
+	at := fmt.Append(nil, r.m.totals.format, r.m.totals.Indexed, r.m.totals.UsesTo)
+	for _, tasks := range []table{tTransition, tRuleChange} {
+		for _, k := range r.keysWithPrefix(tableKey(tasks), 1) {
+			at = slices.Concat(at, k, r.get(k))
+		}
+	}
+	return string(at)
 }
 
 // allExtents is greater than the key of any extent.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"math/bits"
 	"path/filepath"
 	"slices"
 	"time"
@@ -164,14 +165,8 @@ func (m *Machine) MoveToCluster(ctx context.Context, cid lcfs.ClusterID, secrets
 			l.Do(&PutServer{Server: s}) // refuses only a server that has left before
 		}
 	})
-	for more := true; more; {
-		m.Load(now, func(l *Loader) { more = l.Do(&Sweep{}).More })
-		m.writing.Lock()
-		err := m.writeFrozen() // Load would wait for ever for a full disk
-		m.writing.Unlock()
-		if err = errors.Join(err, ctx.Err()); err != nil {
-			return err
-		}
+	if err := m.FinishSweeps(ctx); err != nil {
+		return err
 	}
 	m.Load(now, func(l *Loader) {
 		c, _ := l.t.cluster()
@@ -184,6 +179,28 @@ func (m *Machine) MoveToCluster(ctx context.Context, cid lcfs.ClusterID, secrets
 			l.t.deleteWithPrefix(tableKey(tOption, []byte(prefix)))
 		}
 	})
+	return nil
+}
+
+// FinishSweeps applies Sweep to an imported state until no work remains. Like Load, it bypasses the
+// log. Kind Corrupt if the rows lead Sweep round in a circle.
+func (m *Machine) FinishSweeps(ctx context.Context) error {
+	var at, marked string
+	for step, more := uint(1), true; more; step++ {
+		m.Load(time.Now().UnixNano(), func(l *Loader) { more, at = l.Do(&Sweep{}).More, l.t.sweepPosition() })
+		m.writing.Lock()
+		err := m.writeFrozen() // Load would wait for ever for a full disk
+		m.writing.Unlock()
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		if more && at == marked {
+			return lcfs.Errorf("index rows", lcfs.Corrupt, "the rows contradict one another")
+		}
+		if bits.OnesCount(step) == 1 { // Brent's method finds a circle of any length
+			marked = at
+		}
+	}
 	return nil
 }
 
