@@ -374,7 +374,7 @@ func (q *commandPipeline) followUpResult(p *proposal, r *state.Result) {
 	case *wire.Command_EndSession:
 		q.t.all.noteDisconnect(q.t) // the mount ended the session itself and needs no notice
 		q.t.all.ForgetSession(q.t.sid)
-		q.t.cancel()
+		q.t.out.end() // the result may still be in the queue
 	case *wire.Command_CloseChunk:
 		q.term.Wake()
 	}

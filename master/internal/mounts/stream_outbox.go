@@ -82,6 +82,9 @@ func (o *outbox) pushLast(m *wire.Down) {
 	o.enqueueAndFlush(queuedMessage{Down: m, of: &o.pushes, last: true})
 }
 
+// end ends the stream behind the queued messages, or after endLimit if the mount does not read.
+func (o *outbox) end() { o.pushLast(nil) }
+
 func (o *outbox) enqueueAndFlush(u queuedMessage) {
 	u.size = sizeInMemory(u.Down)
 	if !u.of.tryReserve(u.size) {
@@ -132,7 +135,7 @@ func (o *outbox) flush() {
 // an error.
 func (o *outbox) sendBatch(batch []queuedMessage) (err error) {
 	for _, u := range batch {
-		if err == nil {
+		if err == nil && u.Down != nil {
 			err = o.send(u.Down)
 		}
 		u.of.release(u.size)

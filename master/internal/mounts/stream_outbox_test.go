@@ -37,6 +37,25 @@ func TestOutboxOrder(t *testing.T) {
 	})
 }
 
+// TestOutboxEndsBehindAnswer ends the stream while another goroutine is sending, so that the last
+// answer is still in the queue.
+func TestOutboxEndsBehindAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reads := make(chan bool)
+		sent, ended := 0, 0
+		o := newOutbox(func(*wire.Down) error { <-reads; sent++; return nil }, func() { ended = sent },
+			func(f func()) { go f() })
+		go o.open(&wire.Down{})
+		synctest.Wait()
+		o.put(&wire.Down{})
+		o.end()
+		close(reads)
+		if synctest.Wait(); sent != 2 || ended != 2 {
+			t.Errorf("sent %d, ended after %d", sent, ended)
+		}
+	})
+}
+
 // TestLocksHaveRoom gives a mount that reads slowly as many locks as it may wait for, while nothing
 // else has room any more.
 func TestLocksHaveRoom(t *testing.T) {
