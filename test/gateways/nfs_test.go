@@ -135,10 +135,12 @@ func nfsCompareServers(t *testing.T, a *machine.Machine) {
 // nfsBreakMount checks that the server stops with the mount and does not start without it, even if
 // the bare directory has the exported path.
 func nfsBreakMount(t *testing.T, m *machine.Machine) {
+	const isRunning = "pgrep -x ganesha.nfsd" // not the script of nfs-ganesha-config.service
+	m.Run(t, isRunning)
 	m.Run(t, "systemctl stop lcfs@mnt-nfs; mkdir "+nfsDir)
-	failsWith(t, m, "pgrep ganesha")
+	failsWith(t, m, isRunning)
 	m.Run(t, `printf '[Service]\nExecStartPre=false\nRestart=no\n' >/etc/systemd/system/lcfs@mnt-nfs.service.d/fail.conf
 		systemctl daemon-reload`)
 	failsWith(t, m, "systemctl start nfs-ganesha", "dependency")
-	failsWith(t, m, "pgrep ganesha")
+	failsWith(t, m, isRunning)
 }

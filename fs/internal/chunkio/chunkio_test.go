@@ -65,18 +65,18 @@ func newJob(ino lcfs.Ino, off int64, n int, done chan error) *chunkio.Job {
 func TestLeft(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Trust = true
+	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
+		if op == chunktest.OpOpen && c.Count().Opened > 0 {
+			return lcfs.NoSpace
+		}
+		return nil
+	}
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
 	defer w.Close()
 	done := make(chan error, 1)
 	w.Write(newJob(1, 0, 1000, done))
 	if err := <-done; err != nil {
 		t.Fatal(err)
-	}
-	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
-		if op == chunktest.OpOpen {
-			return lcfs.NoSpace
-		}
-		return nil
 	}
 	const size, room = 4 << 20, lcfs.MaxChunkSize
 	for ino := lcfs.Ino(2); ino < 2+room/size-1; ino++ {

@@ -247,9 +247,6 @@ func TestRedoIsRead(t *testing.T) {
 // yet to hear of that and get tickets of the next one.
 func TestNewSession(t *testing.T) {
 	d, c := startData(t, 0)
-	m := newModel(t, d, c, 2, 1)
-	m.write(0, 100<<10)
-	m.flush()
 	var refusals atomic.Int32
 	c.Fail = func(op chunktest.Op, id lcfs.ChunkID) error {
 		if op == chunktest.OpRead && refusals.Add(1) <= 5 {
@@ -257,6 +254,9 @@ func TestNewSession(t *testing.T) {
 		}
 		return nil
 	}
+	m := newModel(t, d, c, 2, 1)
+	m.write(0, 100<<10)
+	m.flush()
 	m.check()
 }
 
@@ -383,23 +383,17 @@ func TestKeepUntold(t *testing.T) {
 // TestRedoAlone reads what was just synced while no server has the chunk any more: the masters
 // still have its last bytes.
 func TestRedoAlone(t *testing.T) {
-	d, c := startData(t, 16<<20)
+	c := chunktest.New(t.Errorf)
 	c.Lag = true
-	m := newModel(t, d, c, 2, 1)
-	m.write(0, 3000)
-	m.flush()
 	c.Fail = func(op chunktest.Op, id lcfs.ChunkID) error {
 		if op != chunktest.OpRead {
 			return nil
 		}
 		return &lcfs.Error{Op: "read", Kind: lcfs.IO, Chunk: id}
 	}
-	other := New(newConfig(c, 16<<20)) // has nothing in memory
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); other.Run(ctx) }()
-	m.d = other
-	m.read(0, 3000)
-	cancel()
-	<-done
+	d := New(newConfig(c, 0)) // without Run the masters keep the redo
+	defer d.Close()
+	m := newModel(t, d, c, 2, 1)
+	m.write(0, 3000)
+	m.check()
 }
