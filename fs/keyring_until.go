@@ -32,21 +32,35 @@ func (v *Volume) removeExpiredSlots(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
 	}
-	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; {
-		pause = expireEvery
-		if v.old.Load() != nil || len(v.Keyring().ListExpired(time.Time{}, time.Now())) == 0 {
-			continue
-		}
-		err := v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
-			expired := k.ListExpired(time.Time{}, time.Now())
-			if len(expired) == 0 {
-				return nil, lcfs.NotFound // another mount was faster
-			}
-			return k.Rotate(v.cfg.Keys, expired...)
-		})
-		if err != nil && lcfs.KindOf(err) != lcfs.NotFound && ctx.Err() == nil {
+	tick := wait.NewTicker(expireEvery)
+	defer tick.Stop()
+	for {
+		if err := v.rotateForExpiredSlots(ctx); err != nil && ctx.Err() == nil {
 			v.cfg.Log.Warn("an expired key is not removed yet", "err", err)
-			pause = time.Minute
+			_ = wait.Sleep(ctx, time.Minute) // the select notices the end
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
 		}
 	}
+}
+
+// rotateForExpiredSlots removes the members whose time is over now, if there are any.
+func (v *Volume) rotateForExpiredSlots(ctx context.Context) error {
+	if v.old.Load() != nil || len(v.Keyring().ListExpired(time.Time{}, time.Now())) == 0 {
+		return nil
+	}
+	err := v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+		expired := k.ListExpired(time.Time{}, time.Now())
+		if len(expired) == 0 {
+			return nil, lcfs.NotFound
+		}
+		return k.Rotate(v.cfg.Keys, expired...)
+	})
+	if lcfs.KindOf(err) == lcfs.NotFound { // another mount was faster
+		return nil
+	}
+	return err
 }

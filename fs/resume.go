@@ -14,6 +14,7 @@ import (
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -143,7 +144,7 @@ func (v *Volume) Persist(ctx context.Context) error { return v.ops.Persist(ctx) 
 
 // watchHandoverMemory logs an error if the next process could not take over.
 func (v *Volume) watchHandoverMemory(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
+	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()
 	for v.shared.Whole() {
 		select {

@@ -31,3 +31,25 @@ func TestWakeNeverBlocks(t *testing.T) {
 		t.Errorf("%d wake-ups are pending, want 1", len(c))
 	}
 }
+
+func TestTickersKeepOneBeat(t *testing.T) {
+	defer func(was time.Time) { began = was }(began)
+	synctest.Test(t, func(t *testing.T) {
+		began = time.Now()
+		for _, period := range []time.Duration{time.Second, 2 * time.Second} {
+			time.Sleep(300 * time.Millisecond)
+			last, tick := time.Now(), NewTicker(period)
+			for i := range 3 {
+				now := <-tick.C
+				if gap := now.Sub(last); gap > period || gap <= 0 || i > 0 && now.Sub(began)%period != 0 {
+					t.Errorf("tick %d of %v comes at %v, after %v", i, period, now.Sub(began), gap)
+				}
+				last = now
+			}
+			tick.Stop()
+			if time.Sleep(2 * period); len(tick.C) > 0 {
+				t.Error("a tick after Stop")
+			}
+		}
+	})
+}

@@ -110,7 +110,7 @@ func New(cfg Config) *Data {
 // remaining dirty data is lost, so call Flush first.
 func (d *Data) Run(ctx context.Context) error {
 	defer d.Close()
-	second := time.NewTicker(time.Second)
+	second := wait.NewTicker(time.Second)
 	defer second.Stop()
 	hurried := d.cfg.Now()
 	for {

@@ -16,6 +16,7 @@ import (
 	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
@@ -344,7 +345,7 @@ func (c *conn) cancelBriefCalls() {
 
 // tickEverySecond checks the waiting requests and calls everySecond, until the mount has gone.
 func (c *conn) tickEverySecond(everySecond func(context.Context)) {
-	tick := time.NewTicker(time.Second)
+	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	// locks that everySecond has not released by then end with the session

@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -69,7 +70,7 @@ func (v *Volume) Run(ctx context.Context) error {
 	var defragmenting sync.WaitGroup
 	defer defragmenting.Wait()
 	defragmenting.Go(func() { v.defragmentLoop(ctx) })
-	tick := time.NewTicker(time.Second)
+	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		v.space.updateNearlyFull(ctx)

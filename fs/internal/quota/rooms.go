@@ -138,7 +138,7 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 func (rs *Rooms) Run(ctx context.Context) error {
 	var returning sync.WaitGroup
 	defer returning.Wait()
-	tick := time.NewTicker(time.Second)
+	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {

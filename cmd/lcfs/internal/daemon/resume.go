@@ -14,6 +14,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 )
 
 // The names under which the holder keeps the items of this package.
@@ -83,7 +84,7 @@ func (s *Server) keepProcessNotes() error {
 // trackMasters keeps the holder's note up to date, until ctx ends: a mount may outlive all masters
 // that it has started with.
 func (s *Server) trackMasters(ctx context.Context) {
-	tick := time.NewTicker(mastersInterval)
+	tick := wait.NewTicker(mastersInterval)
 	defer tick.Stop()
 	var kept []string
 	for {
