@@ -27,7 +27,10 @@ type Client struct {
 	OnSlow func()
 }
 
-const slowAfter = 10 * time.Second
+const (
+	slowAfter = 10 * time.Second
+	headStart = time.Second // of the process that most likely serves a mount
+)
 
 var (
 	// ErrNotMounted means that a path is in no lcfs mount.
@@ -88,9 +91,16 @@ func Serving(ctx context.Context, path string) (*Client, Request, error) {
 }
 
 // findProcessServing returns the process that serves the mount at a place, or nil if no such
-// process answers.
+// process answers. It first asks the processes that were started for this mount point, and so
+// seldom wakes the others.
 func findProcessServing(ctx context.Context, at place) *Client {
-	return firstOrNil(findProcesses(ctx, "*", func(c *Client) bool { return c.servesPlace(at) }))
+	serves := func(c *Client) bool { return c.servesPlace(at) }
+	briefly, cancel := context.WithTimeout(ctx, headStart)
+	defer cancel()
+	if c := firstOrNil(findProcesses(briefly, pointKey(at.point), serves)); c != nil {
+		return c
+	}
+	return firstOrNil(findProcesses(ctx, "*", serves))
 }
 
 func firstOrNil(found []*Client) *Client {

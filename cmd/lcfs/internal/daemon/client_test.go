@@ -3,9 +3,12 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"sync/atomic"
 	"testing"
 
 	"lcfs/pkg/lcfs"
@@ -23,5 +26,46 @@ func TestOlderProcess(t *testing.T) {
 	}}}}
 	if err := c.call(t.Context(), "key-list", Request{}, nil); !errors.Is(err, ErrOlder) || lcfs.RemedyOf(err) == "" {
 		t.Errorf("got %v", err)
+	}
+}
+
+// poseAsProcess answers as a process with a mount at point, and counts the requests. It hangs up on
+// the commands of other tests, which share the run directory.
+func poseAsProcess(t *testing.T, key, point string) (asked *atomic.Int32) {
+	listeners, _, err := listenSockets(fmt.Sprintf("%d-%s.sock", os.Getpid(), key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	asked = new(atomic.Int32)
+	srv := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		asked.Add(1)
+		writeAnswer(w, State{Mounts: []string{point}}, nil)
+	})}
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if peer := readPeer(c); peer == nil || int(peer.Pid) != os.Getpid() {
+			c.Close()
+		}
+		return ctx
+	}
+	for _, l := range listeners {
+		go srv.Serve(l)
+	}
+	t.Cleanup(func() { srv.Close() })
+	return asked
+}
+
+func TestSearchSparesOtherProcesses(t *testing.T) {
+	poseAsProcess(t, pointKey("/new"), "/new")
+	asked := poseAsProcess(t, "remote", "/old")
+	for range 20 {
+		if findProcessServing(t.Context(), place{point: "/new"}) == nil {
+			t.Fatal("the process is not found")
+		}
+	}
+	if n := asked.Load(); n > 5 { // a stalled machine may use up the head start
+		t.Errorf("the other process was asked %d times", n)
+	}
+	if findProcessServing(t.Context(), place{point: "/old"}) == nil {
+		t.Error("the process of an older release is not found")
 	}
 }

@@ -86,9 +86,13 @@ type Request struct {
 // dataKey returns the key of a data directory.
 func dataKey(dir string) string { return fmt.Sprintf("%016x", sha256.Sum256([]byte(dir)))[:16] }
 
+// pointKey returns the key of a process that runs no cluster. It is no longer than that of earlier
+// releases, "remote", because the path of a socket is short. Two points may have the same key.
+func pointKey(point string) string { return dataKey(point)[:6] }
+
 // listen creates the control sockets and serves them until close.
 func (s *Server) listen(ctx context.Context) (*control, error) {
-	key := "remote"
+	key := pointKey(s.cfg.Point)
 	if s.cfg.Cluster != nil {
 		key = dataKey(s.cfg.DataDir)
 	}

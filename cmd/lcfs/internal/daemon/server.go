@@ -57,6 +57,7 @@ type Config struct {
 	Show  Showing           // for the first mount, and for mounts that older releases request
 	Given map[string]string // the settings among the first mount's -o options, for a remount
 
+	Point   string       // the mount point that the process was started for
 	Holder  *holder.Link // keeps the mounts for this process's successor
 	Version string       // of this program
 	// Probe checks that a binary could take this process's place, and returns its version.

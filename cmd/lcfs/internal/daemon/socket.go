@@ -136,18 +136,25 @@ func (l ownOnly) Accept() (net.Conn, error) {
 	}
 }
 
+// readPeer asks the kernel who is at the other end. It returns nil if that fails.
+func readPeer(c net.Conn) (peer *unix.Ucred) {
+	raw, err := c.(*net.UnixConn).SyscallConn()
+	if err != nil {
+		return nil
+	}
+	if controlErr := raw.Control(func(fd uintptr) {
+		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	}); controlErr != nil || err != nil {
+		return nil
+	}
+	return peer
+}
+
 // peerIsThisUser reports whether the peer runs as this user, according to the kernel.
 func peerIsThisUser(c net.Conn) bool {
 	const nobody = 65534
-	raw, err := c.(*net.UnixConn).SyscallConn()
-	if err != nil {
-		return false
-	}
-	var peer *unix.Ucred
-	if controlErr := raw.Control(func(fd uintptr) {
-		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET,
-			unix.SO_PEERCRED)
-	}); controlErr != nil || err != nil {
+	peer := readPeer(c)
+	if peer == nil {
 		return false
 	}
 	if peer.Uid == nobody { // in a user namespace, all unmapped users appear as nobody

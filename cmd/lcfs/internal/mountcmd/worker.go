@@ -386,7 +386,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membership) daemon.Config {
 	host, _ := os.Hostname()
 	w.inFurtherVolume = m.IsFurther()
-	c := daemon.Config{IdentityDir: m.Dir, Cluster: cluster, DataDir: w.dataDir,
+	c := daemon.Config{IdentityDir: m.Dir, Cluster: cluster, DataDir: w.dataDir, Point: w.point,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: w.key,
 			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
