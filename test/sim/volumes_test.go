@@ -14,8 +14,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// TestSalvageInFullVolume loses a write while another mount uses up the volume's quota, which also
-// holds for lost+found. The mount must keep the bytes until there is room.
+// TestSalvageInFullVolume loses a write while another mount uses up the volume's quota. The mount
+// must save the bytes beyond the quota, and programs must get none of that room.
 func TestSalvageInFullVolume(t *testing.T) {
 	disk := newDisk(t)
 	inVirtualTime(t, func(t *testing.T) {
@@ -24,20 +24,19 @@ func TestSalvageInFullVolume(t *testing.T) {
 		c.main = c.createVolume("small", 100_000)
 		s := newSimulation(c, 1, 2)
 		away, other := s.workers[0], s.workers[1]
-		write := func(w *worker, name string) {
+		write := func(w *worker, name string) error {
 			f, err := w.Open(name, true)
 			must(t, err)
 			_, err = f.WriteAt(content, 0)
-			must(t, err)
+			return err
 		}
-		write(away, "draft")
+		must(t, write(away, "draft"))
 		s.cutOff(away.ip)
 		_, err := other.Look(".") // ends the session
 		must(t, err)
-		write(other, "filler")
-		s.endFaults(false)
-		must(t, other.Remove("filler"))
+		must(t, write(other, "filler"))
 		must(t, other.mount.volume.Close(bg))
+		s.endFaults(false)
 		s.eventually("saved", func() error {
 			found, err := away.Look(lostFound)
 			for name, got := range found {
@@ -47,6 +46,9 @@ func TestSalvageInFullVolume(t *testing.T) {
 			}
 			return errors.Join(err, errors.New("lost+found lacks the file"))
 		})
+		if err := write(away, "more"); lcfs.KindOf(err) != lcfs.Quota {
+			t.Errorf("a write beyond the quota: %v", err)
+		}
 		away.mount.kill(false)
 		c.stop()
 	})

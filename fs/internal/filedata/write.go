@@ -196,7 +196,7 @@ func (f *file) dropAsLost(why error) {
 	for j := range f.jobs {
 		j.reported = true
 	}
-	if f.mapped && lacksRoom(why) {
+	if f.mapped && LacksRoom(why) {
 		f.d.cfg.LostPages()
 	}
 }

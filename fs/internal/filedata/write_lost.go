@@ -58,7 +58,7 @@ func (f *file) salvageUncommitted(why error) {
 	if f.d.cfg.Keep == nil || f.unmade {
 		return
 	}
-	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Full: lacksRoom(why)}
+	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Full: LacksRoom(why)}
 	for _, it := range f.dirty.All() {
 		l.Parts = append(l.Parts, Part{it.Off, bytesOf(it)})
 		l.Size += it.Len
@@ -90,7 +90,8 @@ func (f *file) salvageUncommitted(why error) {
 	f.d.cfg.Keep(l)
 }
 
-func lacksRoom(err error) bool {
+// LacksRoom reports whether err is about full disks or a quota.
+func LacksRoom(err error) bool {
 	return lcfs.KindOf(err) == lcfs.NoSpace || lcfs.KindOf(err) == lcfs.Quota
 }
 

@@ -1,6 +1,7 @@
 package ops_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lcfs/fs/internal/chunkio/chunktest"
@@ -529,5 +531,40 @@ func TestSalvageAttributes(t *testing.T) {
 	must(t, err)
 	if list, err := m.ListXattr(bg, a.Ino); err != nil || len(list) != many {
 		t.Errorf("%d attributes, %v, want %d", len(list), err, many)
+	}
+}
+
+// TestSalvageWaitsForRoom has no room for an hour. The mount must keep the bytes, name the remedy,
+// and seldom send the bytes in vain.
+func TestSalvageWaitsForRoom(t *testing.T) {
+	for _, kind := range []lcfs.Kind{lcfs.NoSpace, lcfs.Quota} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t).withData(t)
+			m := w.mount(t, false)
+			m.grantVolumeLease()
+			ino := m.create(t, root, "file", meta.TypeFile|0o644)
+			must(t, m.SyncAll(bg))
+			m.conn.Hold()
+			m.write(t, ino, 0, "text")
+			m.endSession()
+			var refused atomic.Int64
+			pass, until := w.Refuse, time.Now().Add(time.Hour)
+			w.Refuse = func(c *meta.Commit) lcfs.Kind {
+				if len(c.Extents) > 0 && time.Now().Before(until) {
+					refused.Add(1)
+					return kind
+				}
+				return pass(c)
+			}
+			if err := m.keeper.Save(bg); lcfs.KindOf(err) != kind || lcfs.RemedyOf(err) == "" {
+				t.Errorf("got %v, want %v with a remedy", err, kind)
+			}
+			ctx, cancel := context.WithDeadline(bg, until.Add(6*time.Minute))
+			defer cancel()
+			must(t, m.keeper.Run(ctx))
+			if files, _ := w.readLostFound(t); files["file"] != "100644 0 text" || refused.Load() > 100 {
+				t.Errorf("kept after %d refusals:\n%s", refused.Load(), formatLines(files))
+			}
+		})
 	}
 }

@@ -48,7 +48,11 @@
 //     saved. The saved file shares the old extents, so a large file with few new bytes takes space
 //     only for the new bytes. If the old bytes are gone, the file has zeros there, and missing.txt
 //     says where.
-//   - The cluster is full: Run retries for some minutes, then gives up and logs an error.
+//   - A further volume is full: the package reserves no room, and the masters take such commits up
+//     to a ceiling above the quota.
+//   - The disks are full, or the volume is at a ceiling: the data stays in memory, and Run retries
+//     until there is room. The log and Save name the remedy.
+//   - Any other error: Run retries for some minutes, then gives up and logs an error.
 //
 // # Access
 //

@@ -1,8 +1,8 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -18,8 +18,14 @@ import (
 const (
 	gatherDelay = time.Second      // delay, so that changes undone together are saved together
 	maxPause    = 20 * time.Second // between two tries
-	// tries to save an incident: about ten minutes, not counting time without masters
+	// tries to save an incident: about ten minutes, not counting time without masters or room
 	maxTries = 30
+
+	maxRoomPause = 5 * time.Minute // between two tries of an incident that waits for room
+	maxWaiting   = 100_000         // inodes; once so many wait for room, further incidents have maxTries
+
+	saving   = "keep what was undone"
+	makeRoom = "remove files outside lost+found, raise the quota or add disks; then run 'lcfs sync' before you unmount"
 )
 
 // Config configures a Salvager.
@@ -52,6 +58,9 @@ type incident struct {
 	at    time.Time // by the masters' clock
 	tries int
 	plan  *plan // nil: not compared with the volume yet
+
+	waitsSince time.Time // for room; zero: it has never lacked room
+	nextTry    time.Time // of Run, while it waits
 }
 
 var _ metadata.UndoneHandler = (*Salvager)(nil)
@@ -149,7 +158,7 @@ func (k *Salvager) Run(ctx context.Context) error {
 			if wait.Sleep(ctx, gatherDelay) != nil {
 				return nil
 			}
-			if k.Save(ctx) == nil && !k.dropUnwantedBytes() {
+			if k.saveIncidents(ctx, true) == nil && !k.dropUnwantedBytes() {
 				break
 			}
 			select { // a new incident must not wait: its old bytes may be erased soon
@@ -165,51 +174,77 @@ func (k *Salvager) Run(ctx context.Context) error {
 
 // Save saves all changes undone so far. An error means that some of them are still only in memory.
 func (k *Salvager) Save(ctx context.Context) error {
+	err := k.saveIncidents(ctx, false)
+	if filedata.LacksRoom(err) {
+		return lcfs.Errorf(saving, lcfs.KindOf(err), "undone changes wait in the mount's memory for room in lost+found").
+			WithRemedy(makeRoom)
+	}
+	return err
+}
+
+// saveIncidents tries each incident once. With onlyDue, it heeds incident.nextTry.
+func (k *Salvager) saveIncidents(ctx context.Context, onlyDue bool) error {
 	select {
 	case k.turn <- struct{}{}:
 	case <-ctx.Done():
-		return lcfs.E("keep what was undone", lcfs.Interrupted, ctx.Err())
+		return lcfs.E(saving, lcfs.Interrupted, ctx.Err())
 	}
 	defer func() { <-k.turn }()
 	k.dropUnwantedBytes()
 	if len(k.LostFiles()) > 0 && !k.db.Describe() {
-		return lcfs.Errorf("keep what was undone", lcfs.Busy, "more is about to be undone")
+		return lcfs.Errorf(saving, lcfs.Busy, "more is about to be undone")
 	}
 	k.mu.Lock()
 	incidents := k.incidents
 	k.incidents = nil
 	k.mu.Unlock()
 	var failed error
-	for i, w := range incidents {
-		err := k.saveIncident(ctx, w)
-		if err == nil {
+	var left []*incident
+	waiting := 0 // inodes in left
+	for _, w := range incidents {
+		var err error
+		if ctx.Err() != nil {
+			err = lcfs.E(saving, lcfs.Interrupted, ctx.Err())
+		} else if onlyDue && time.Now().Before(w.nextTry) {
+			err = lcfs.Busy
+		} else if err = k.saveIncident(ctx, w); err == nil {
 			continue
-		}
-		if w.tries++; w.tries < maxTries {
-			k.mu.Lock()
-			k.incidents = append(k.incidents, w)
-			k.mu.Unlock()
-			failed = errors.Join(failed, err)
-		} else {
+		} else if filedata.LacksRoom(err) && waiting < maxWaiting {
+			k.postponeIncident(w, err)
+		} else if w.tries++; w.tries >= maxTries {
 			k.cfg.Log.Error("what was undone could not be kept and is lost", "err", err, "inodes", len(w.Inodes))
 			k.dropLostBytes(w)
+			continue
 		}
-		if ctx.Err() != nil {
-			k.mu.Lock()
-			k.incidents = append(k.incidents, incidents[i+1:]...)
-			k.mu.Unlock()
-			break
-		}
+		left, waiting, failed = append(left, w), waiting+len(w.Inodes), cmp.Or(failed, err)
 	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.incidents = append(left, k.incidents...)
 	return failed
+}
+
+// postponeIncident lets an incident wait for room. The pauses grow with the wait, because each try
+// may send all bytes to the chunkservers in vain.
+func (k *Salvager) postponeIncident(w *incident, why error) {
+	now := time.Now()
+	if w.waitsSince.IsZero() {
+		w.waitsSince = now
+		k.cfg.Log.Warn("undone changes wait in memory for room in lost+found; "+makeRoom,
+			"err", why, "inodes", len(w.Inodes))
+	}
+	w.nextTry = now.Add(min(now.Sub(w.waitsSince)/4, maxRoomPause))
 }
 
 // Finish is like Save, but tries a few times. A mount calls it when it ends.
 func (k *Salvager) Finish(ctx context.Context) (err error) {
 	for tries := range 3 {
-		if err = k.Save(ctx); err == nil || wait.Sleep(ctx, gatherDelay<<tries) != nil {
+		if err = k.saveIncidents(ctx, false); err == nil || wait.Sleep(ctx, gatherDelay<<tries) != nil {
 			break
 		}
+	}
+	if filedata.LacksRoom(err) {
+		return lcfs.Errorf(saving, lcfs.KindOf(err), "undone changes are lost, as there is no space left for lost+found")
 	}
 	return err
 }

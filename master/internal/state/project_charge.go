@@ -189,7 +189,7 @@ func (k *charger) takeRoom(id lcfs.ProjectID, by lcfs.Amount) (full lcfs.Project
 	r, _ := k.reservation(id, k.volume.sid)
 	consumed := by.Min(r.Held)
 	for i := range chain {
-		if _, free := ProjectRoom(chain[i : i+1]); !free.Covers(by.Sub(consumed)) {
+		if _, free := ProjectRoom([]Project{raiseToCeiling(chain[i])}); !free.Covers(by.Sub(consumed)) {
 			return chain[i].ID
 		}
 	}

@@ -160,6 +160,20 @@ func (t *tx) confineProjectCommand(cmd Command) *Result {
 	return nil
 }
 
+// raiseToCeiling returns p with the quota up to which a Commit may go without a reservation. A
+// volume's lost+found lies inside its quota, so the ceiling leaves room for a copy of every file,
+// and for the pending changes of some mounts. Programs get only reserved room, and so none of this.
+func raiseToCeiling(p Project) Project {
+	const moreBytes, moreFiles = 1 << 30, 100_000
+	if p.IsVolume() && p.Quota.Bytes > 0 {
+		p.Quota.Bytes = 2*p.Quota.Bytes + moreBytes
+	}
+	if p.IsVolume() && p.Quota.Files > 0 {
+		p.Quota.Files = 2*p.Quota.Files + moreFiles
+	}
+	return p
+}
+
 // metadataMargin is the least room between a volume's allowance and its ceiling.
 const metadataMargin = 256 << 20
 

@@ -442,6 +442,26 @@ func TestVolumeBoundsMetadata(t *testing.T) {
 	}
 }
 
+// TestVolumeBoundsFiles commits without a reservation, as a mount does in lost+found.
+func TestVolumeBoundsFiles(t *testing.T) {
+	w := newNeighbours(t, 1)
+	g := w.all[1]
+	quota := lcfs.Amount{Bytes: 1 << 30, Files: 10}
+	w.mustApply(&SetVolume{Number: g.Number, Parts: PartBytes | PartFiles, Quota: quota})
+	w.m.Load(0, func(l *Loader) {
+		k := charger{projectLedger: projectLedger{&l.t.history}}
+		p, _ := k.project(g.Project)
+		if k.takeRoom(p.ID, lcfs.Amount{Bytes: 3 << 30, Files: 100_020}.Sub(p.Used)) != 0 {
+			t.Error("the volume has no room up to its ceiling")
+		}
+		for _, more := range []lcfs.Amount{{Bytes: 1}, {Files: 1}} {
+			if k.takeRoom(p.ID, more) != p.ID {
+				t.Errorf("the volume takes %+v beyond its ceiling", more)
+			}
+		}
+	})
+}
+
 // TestCommitsOfChangedPrograms has commits that would get past the counts of a volume.
 func TestCommitsOfChangedPrograms(t *testing.T) {
 	w := newNeighbours(t, 1)

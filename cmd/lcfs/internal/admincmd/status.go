@@ -164,7 +164,11 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 		row("mount", m.MountPoint, m.State, "", m.Host, describeBuild(m.Build), describeMount(&m))
 	}
 	for _, dir := range s.LostFound {
-		row("undone", dir, "see undone.txt there, take what you need, then remove it")
+		advice := "see undone.txt there, take what you need, then remove it"
+		if strings.HasSuffix(dir, ".unfinished") {
+			advice = "its mount may wait for room; keep it until 'lcfs sync' succeeds on that machine"
+		}
+		row("undone", dir, advice)
 	}
 	return t.Flush()
 }
