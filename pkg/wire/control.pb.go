@@ -10341,9 +10341,10 @@ func (x *ListedToken) GetVolume() string {
 
 type InviterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Proof         []byte                 `protobuf:"bytes,1,opt,name=proof,proto3" json:"proof,omitempty"`   // keys.Claim without a session, signed by the member of the keyring's first slot
-	Ttl           int64                  `protobuf:"varint,2,opt,name=ttl,proto3" json:"ttl,omitempty"`      // for OpenInvitation, in nanoseconds
-	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"` // of the invitation's token, for the other calls
+	Proof         []byte                 `protobuf:"bytes,1,opt,name=proof,proto3" json:"proof,omitempty"`                           // keys.Claim without a session, signed by the member of the keyring's first slot
+	Ttl           int64                  `protobuf:"varint,2,opt,name=ttl,proto3" json:"ttl,omitempty"`                              // for OpenInvitation, in nanoseconds
+	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`                         // of the invitation's token, for the other calls
+	TimeLimit     bool                   `protobuf:"varint,4,opt,name=time_limit,json=timeLimit,proto3" json:"time_limit,omitempty"` // for OpenInvitation: refuse unless the guest's key can get a time limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10399,11 +10400,19 @@ func (x *InviterRequest) GetSecret() []byte {
 	return nil
 }
 
+func (x *InviterRequest) GetTimeLimit() bool {
+	if x != nil {
+		return x.TimeLimit
+	}
+	return false
+}
+
 // token answers OpenInvitation. guest answers AwaitGuest, and is missing if none has come yet.
 type InviterReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Guest         *Guest                 `protobuf:"bytes,2,opt,name=guest,proto3" json:"guest,omitempty"`
+	TimeLimit     bool                   `protobuf:"varint,3,opt,name=time_limit,json=timeLimit,proto3" json:"time_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10450,6 +10459,13 @@ func (x *InviterReply) GetGuest() *Guest {
 		return x.Guest
 	}
 	return nil
+}
+
+func (x *InviterReply) GetTimeLimit() bool {
+	if x != nil {
+		return x.TimeLimit
+	}
+	return false
 }
 
 // Guest is the answer to an invitation: see pki.Invitation.ProveGuest.
@@ -13025,14 +13041,18 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"invitation\x18\x05 \x01(\bR\n" +
 	"invitation\x12\x16\n" +
-	"\x06volume\x18\x06 \x01(\tR\x06volume\"P\n" +
+	"\x06volume\x18\x06 \x01(\tR\x06volume\"o\n" +
 	"\x0eInviterRequest\x12\x14\n" +
 	"\x05proof\x18\x01 \x01(\fR\x05proof\x12\x10\n" +
 	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\x12\x16\n" +
-	"\x06secret\x18\x03 \x01(\fR\x06secret\"J\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\x12\x1d\n" +
+	"\n" +
+	"time_limit\x18\x04 \x01(\bR\ttimeLimit\"i\n" +
 	"\fInviterReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12$\n" +
-	"\x05guest\x18\x02 \x01(\v2\x0e.lcfs.v1.GuestR\x05guest\"g\n" +
+	"\x05guest\x18\x02 \x01(\v2\x0e.lcfs.v1.GuestR\x05guest\x12\x1d\n" +
+	"\n" +
+	"time_limit\x18\x03 \x01(\bR\ttimeLimit\"g\n" +
 	"\x05Guest\x12\x1c\n" +
 	"\trecipient\x18\x01 \x01(\tR\trecipient\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x12\n" +

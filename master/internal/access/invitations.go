@@ -96,6 +96,11 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 	if err := i.checkCreator(client, r); err != nil {
 		return "", err
 	}
+	if r.TimeLimit && !i.Term.ClusterReaches(state.WithVolumes) {
+		return "", lcfs.Errorf("invite", lcfs.Unsupported,
+			"%s is older or does not answer: it could lead, and would serve expired members", i.Term.OlderMaster()).
+			WithRemedy("upgrade and start all masters, or leave out --until")
+	}
 	i.inviting.Lock()
 	defer i.inviting.Unlock()
 	if len(i.listInvitations(client)) >= maxInvitations {

@@ -12,7 +12,7 @@ import (
 func (s *Service) OpenInvitation(ctx context.Context, r *wire.InviterRequest) (*wire.InviterReply, error) {
 	return answerClient(ctx, s, func(i *access.Issuer, client string) (*wire.InviterReply, error) {
 		token, err := i.OpenInvitation(client, r)
-		return &wire.InviterReply{Token: token}, err
+		return &wire.InviterReply{Token: token, TimeLimit: r.TimeLimit}, err
 	})
 }
 

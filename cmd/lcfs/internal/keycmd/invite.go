@@ -38,6 +38,7 @@ type inviter struct {
 	own        *membership.Membership
 	proof      []byte // that this machine has its key
 	invitation pki.Invitation
+	mayExpire  bool // the leader has confirmed that the key can get a time limit
 }
 
 func keyInviteCommand() *cobra.Command {
@@ -70,6 +71,9 @@ func (v *inviter) inviteGuest(cmd *cobra.Command) error {
 		return err
 	}
 	defer v.closeInvitation(cmd)
+	if err := v.checkTimeLimit(ctx); err != nil {
+		return err
+	}
 	if err := v.printInvitation(cmd); err != nil {
 		return err
 	}
@@ -120,7 +124,8 @@ func proveKey(ctx context.Context, p *daemon.Client, own *membership.Membership)
 
 func (v *inviter) callLeader(ctx context.Context,
 	call client.AdminCall[wire.InviterRequest, wire.InviterReply]) (*wire.InviterReply, error) {
-	q := &wire.InviterRequest{Ttl: int64(v.ttl), Secret: v.invitation.Token.Secret[:], Proof: v.proof}
+	q := &wire.InviterRequest{Ttl: int64(v.ttl), Secret: v.invitation.Token.Secret[:], Proof: v.proof,
+		TimeLimit: !v.until.at.IsZero()}
 	return membership.CallLeader(ctx, v.own, call, q)
 }
 
@@ -152,7 +157,24 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 	// otherwise hostile masters could lead the guest into a volume of theirs
 	t.CID, t.VID = v.own.Identity.CID, v.own.Keys.Volume
 	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret()}
+	v.mayExpire = r.TimeLimit
 	return cli.Fail(inviting, err, "")
+}
+
+// checkTimeLimit refuses --until if the leader or the mount would refuse it later.
+func (v *inviter) checkTimeLimit(ctx context.Context) error {
+	if !v.until.given {
+		return nil
+	}
+	if !v.until.at.IsZero() && !v.mayExpire {
+		return cli.Fail(inviting, errors.New("the master that leads is too old for --until"),
+			"upgrade and restart the masters")
+	}
+	// This call changes nothing, and is as new as time limits.
+	if _, err := v.process.ProveKey(ctx, v.own.Identity.ID); errors.Is(err, daemon.ErrOlder) {
+		return cli.Fail(inviting, err, "run "+cli.QuoteCommand("lcfs mount --replace", v.request.Mount))
+	}
+	return nil
 }
 
 func (v *inviter) closeInvitation(cmd *cobra.Command) {
