@@ -45,6 +45,9 @@ passphrase | lcfs key recovery --volume hr >recovery
 cp "$LCFS_STATE_DIR"/volumes/hr/*/volume.key first.key
 lcfs backup file; lcfs volume destroy hr --yes
 fails destroyed lcfs mount hr
+status=0; lcfs mount --foreground hr || status=$?; test $status = 5     # systemd does not restart it
+ln -s "$(type -P lcfs)" mount.lcfs
+fails "destroyed.*fstab" ./mount.lcfs "$(cat .local/share/lcfs/address):/" hr -o volume=hr
 lcfs volume create hr | says 'old key' lcfs mount --volume hr --join - hr
 none ls hr; cmp first.key "$LCFS_STATE_DIR"/volumes/hr/earlier-*/*/volume.key
 passphrase | fails 'not of this machine' lcfs key restore --volume hr recovery

@@ -66,7 +66,9 @@ func TestOperatorManagesVolume(t *testing.T) {
 	}
 	h.run(t, "umount", point)
 	shows("volume destroy hr --yes", "erase its chunks", "'lcfs backup'", h.path("@/usb"), ", on "+status.ThisHost())
-	h.says(t, h.command("volume", "destroy", "hr", "--yes"), 1, "destroyed already")
+	h.says(t, h.command("volume", "destroy", "hr", "--yes"), 0, "destroyed already")
+	shows("volume destroy hr --json", `"already": true`)
+	h.says(t, h.command("volume", "destroy", "hx", "--yes"), 1, "no such volume")
 	h.createVolume(t, "hr")
 	if said, ok := h.runAndType(t, "volume destroy hr", " HR\n"); !ok {
 		t.Errorf("the name does not confirm: %s", said)

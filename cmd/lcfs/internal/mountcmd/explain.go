@@ -16,6 +16,7 @@ import (
 	"lcfs/fs"
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // explainFailure turns a failure in the process behind mounts into a message with a remedy. The
@@ -103,6 +104,12 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 	case strange:
 		if m.IsAcceptedBy(ctx, f.Masters) { // the identity is accepted, so the key is wrong
 			return cli.Fail(what, f.Err, membership.KeyRemedy)
+		}
+		if m.IsFurther() && wire.FromMaster(f.Err) { // the volume is destroyed, or the machine is shut out
+			why, _ := wire.Explain(f.Err)
+			return &cli.Failure{What: what, Why: why, Status: cli.ExitLeft, Cause: f.Err,
+				Remedy: "disable this mount's service or its line in /etc/fstab, or join again with a new token or " +
+					"invitation: lcfs mount --join - " + cli.QuoteForShell(f.At)}
 		}
 		return cli.Fail(what, f.Err, "if that is right, join again with an invitation of 'lcfs key invite', or a new token: "+
 			"lcfs mount --join - "+cli.QuoteForShell(f.At))

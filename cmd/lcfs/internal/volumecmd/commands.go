@@ -73,6 +73,10 @@ func (o *options) fetchCluster() (*status.Cluster, error) {
 	return &s, nil
 }
 
+// errNoVolume has no "did you mean": the name next to that of a destroyed volume belongs to one
+// that is in use.
+var errNoVolume = lcfs.WithRemedy(errors.New("there is no such volume"), "'lcfs volume list' shows the volumes")
+
 // fetchVolume returns the status of a volume, and that of its cluster.
 func (o *options) fetchVolume(name string) (*status.Volume, *status.Cluster, error) {
 	s, err := o.fetchCluster()
@@ -84,9 +88,7 @@ func (o *options) fetchVolume(name string) (*status.Volume, *status.Cluster, err
 			return &s.Volumes[i], s, nil
 		}
 	}
-	// no "did you mean": the name next to that of a destroyed volume belongs to one that is in use
-	return nil, nil, lcfs.WithRemedy(errors.New("there is no such volume, or it is destroyed already"),
-		"'lcfs volume list' shows the volumes")
+	return nil, nil, errNoVolume
 }
 
 func encodeRules(c fs.ProjectChange) *wire.SetProject {

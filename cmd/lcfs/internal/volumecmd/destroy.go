@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
@@ -36,6 +39,9 @@ If the command is interrupted, the masters go on. Run it again to wait for the e
 
 func (o *options) destroyVolume(name string) error {
 	v, s, err := o.fetchVolume(name)
+	if errors.Is(err, errNoVolume) {
+		return o.reportGoneVolume(name)
+	}
 	if err == nil && !v.Destroyed {
 		err = o.confirmName(v)
 	}
@@ -70,6 +76,29 @@ func (o *options) destroyVolume(name string) error {
 				"the masters go on deleting its files, and the same command waits for the end")
 		}
 	}
+	return nil
+}
+
+// reportGoneVolume succeeds if the events show that a volume once had the name. Any of its events
+// will do, because that of the destruction comes a moment late.
+func (o *options) reportGoneVolume(name string) error {
+	namesVolume := func(e *wire.Event) bool { return strings.HasPrefix(e.Kind, "volume-") && e.Object == name }
+	for q := new(wire.EventsRequest); ; {
+		page, err := target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.Events, q)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(page.Events, namesVolume) {
+			break
+		}
+		if q.After = page.Next; q.After == 0 {
+			return errNoVolume
+		}
+	}
+	if o.asJSON {
+		return cli.PrintJSON(o.cmd.OutOrStdout(), map[string]any{"name": name, "already": true})
+	}
+	cli.PrintSuccess(o.cmd, "The volume %s is destroyed already.", name)
 	return nil
 }
 
