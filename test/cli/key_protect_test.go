@@ -66,6 +66,25 @@ func TestProtect(t *testing.T) {
 	must(t, err)
 }
 
+// TestProtectedKeyOpensCopies mounts and restores an offsite copy with keys that have passphrases.
+func TestProtectedKeyOpensCopies(t *testing.T) {
+	newUser(t).typeWithCopies(t, `
+echo 'the words of the operator' >words; echo 'the words of the owner' >other
+lcfs volume create hr | lcfs mount --volume hr --join - new; lcfs umount new; lcfs umount real
+lcfs key protect --new-passphrase-file words; lcfs key protect --volume hr --new-passphrase-file other
+
+fails 'give --passphrase-file' lcfs mount --offsite ./usb old
+fails 'passphrases differ' lcfs mount --offsite ./usb --volume hr --passphrase-file other old
+lcfs mount --offsite ./usb --passphrase-file words old; whole old
+none grep -rls "$(grep ^root key)" tmp "$LCFS_STATE_DIR"
+lcfs umount old
+
+restore() { lcfs restore ./usb --key "$LCFS_STATE_DIR"/*/volume.key --data-dir trial --state-dir laptop "$@"; }
+fails 'give --key with the recovery copy' restore --passphrase-file other
+restore --passphrase-file words
+grep ENCRYPTED laptop/*/volume.key`)
+}
+
 func openProtectedInGo(t *testing.T, dir string) {
 	if _, err := fs.OpenKeyDir(t.Context(), dir, fs.Config{}); !errors.Is(err, keys.ErrProtected) {
 		t.Errorf("without the passphrase, a Go program gets %v", err)

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,10 +24,7 @@ func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Ident
 		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
 		text, _ := os.ReadFile(path)
 		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
-			if isProtected(path) {
-				return p.OpenKey(ctx, path)
-			}
-			return p.OpenRecovery(ctx, text)
+			return p.openOwnerKey(ctx, path, text)
 		}
 	}
 	id, err := keys.LoadIdentity(path)
@@ -37,6 +35,24 @@ func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Ident
 		err = lcfs.WithRemedy(fmt.Errorf("there is no file %s", path), remedyGiveKey)
 	case kind == lcfs.Invalid:
 		err = lcfs.WithRemedy(fmt.Errorf("%s is no key: %s", path, cli.Reason(err)), remedyGiveKey)
+	}
+	return id, err
+}
+
+// openOwnerKey opens the protected key or the recovery copy at path, which has this text.
+func (p *Passphrase) openOwnerKey(ctx context.Context, path string, text []byte) (id *keys.Identity, err error) {
+	remedy, sharesFile := "", p.File != "" && p.last != ""
+	if isProtected(path) {
+		id, err = p.OpenKey(ctx, path)
+		remedy = "try again; if it is lost, give --key with the recovery copy"
+	} else {
+		id, err = p.OpenRecovery(ctx, text)
+	}
+	if sharesFile {
+		remedy = "--passphrase-file serves all keys: if their passphrases differ, leave it out and type them"
+	}
+	if f, is := errors.AsType[*cli.Failure](err); is && errors.Is(f.Cause, errWrongPassphrase) {
+		f.Remedy = cmp.Or(remedy, f.Remedy)
 	}
 	return id, err
 }

@@ -20,6 +20,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+var errWrongPassphrase = errors.New("the passphrase is wrong")
+
 // Passphrase gets the passphrase of a protected key for one command, and remembers it for the
 // command's further keys.
 type Passphrase struct {
@@ -54,7 +56,7 @@ func (p *Passphrase) OpenKey(ctx context.Context, path string) (*keys.Identity, 
 		case lcfs.KindOf(err) != lcfs.Unauthenticated:
 			return id, cli.Fail(what, err, KeyRemedy)
 		case try == tries || p.File != "" && p.last != "":
-			return nil, cli.Fail(what, errors.New("the passphrase is wrong"),
+			return nil, cli.Fail(what, errWrongPassphrase,
 				"try again; if it is lost, run 'lcfs key restore' with a recovery copy")
 		case try == 1:
 			prompt = "That was wrong. " + prompt

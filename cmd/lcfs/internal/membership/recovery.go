@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -87,7 +86,7 @@ func (p *Passphrase) OpenRecovery(ctx context.Context, text []byte) (id *keys.Id
 	}
 	id, err = keys.Restore(string(text), p.last)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
-		err = errors.New("the passphrase is wrong")
+		err = errWrongPassphrase
 	}
 	return id, cli.Fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
 }
