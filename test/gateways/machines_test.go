@@ -63,6 +63,18 @@ func createCluster(t *testing.T, machines ...*machine.Machine) {
 	first.Run(t, "lcfs umount /mnt/team")
 }
 
+// createFurtherVolume makes a cluster on the owner's machine, and a further volume in it. Both
+// machines join that volume at point, and unmount it. The member has no key of the first volume.
+func createFurtherVolume(t *testing.T, name, point string, owner, member *machine.Machine) {
+	t.Helper()
+	join := " | lcfs mount --volume " + name + " --join - " + point
+	owner.Run(t, "lcfs cluster create; lcfs set replicas=1; lcfs volume create "+name+join)
+	invitation := owner.Run(t, "lcfs key invite --volume "+name+" --label member >invitation 2>/dev/null &\n"+
+		untilScript("grep -s . invitation"))
+	member.Run(t, "echo "+invitation+join+"; lcfs umount "+point)
+	owner.Run(t, "lcfs umount "+point)
+}
+
 // copyFile puts a file of the host on the machine.
 func copyFile(t *testing.T, m *machine.Machine, from, to string) {
 	t.Helper()

@@ -40,11 +40,12 @@ check(lib.nfs_lockf(nfs, file, UNLOCK, length))
 sys.exit(status != 0)
 `
 
-// TestNFS follows docs/gateways/nfs.md on two machines, and uses the servers with libnfs.
+// TestNFS follows docs/gateways/nfs.md on two machines, in a further volume, and uses the servers
+// with libnfs.
 func TestNFS(t *testing.T) {
 	machines := startMachines(t, "a", "b")
-	createCluster(t, machines...)
 	a, b := machines[0], machines[1]
+	createFurtherVolume(t, "nfs", "/mnt/nfs", a, b)
 	followPage(t, a, nfsPage, "Set up a server")
 	a.Run(t, nfsShell+"serving; head -c 4M /dev/urandom >big; nfs-cp big "+nfsAtA+"/big; cmp big "+nfsDir+"/big")
 	a.Run(t, "findmnt -O dirsync /mnt/nfs") // TestS3 shows its effect
@@ -60,9 +61,9 @@ func TestNFS(t *testing.T) {
 	})
 	// Clients of version 4 come last: after a restart, the server waits 90 s for them to return.
 	t.Run("no snapshots", func(t *testing.T) {
-		b.Run(t, "lcfs mount /mnt/team; lcfs snapshot create past; ls /mnt/team/shared/.snapshots/past/big")
+		b.Run(t, "lcfs mount /mnt/nfs; lcfs snapshot create past; ls "+nfsDir+"/.snapshots/past/big")
 		failsWith(t, a, "nfs-ls '"+nfsAtA+"/.snapshots/past?version=4'", "NFS4ERR_NOENT")
-		b.Run(t, "lcfs umount /mnt/team")
+		b.Run(t, "lcfs umount /mnt/nfs")
 	})
 	followPage(t, b, nfsPage, "Set up a server")
 	b.Reboot(t)
