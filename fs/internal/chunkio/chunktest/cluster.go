@@ -39,8 +39,8 @@ const (
 // the exported fields are set before.
 type Cluster struct {
 	Servers, Replicas int
-	// Fail is asked before each step, without a lock held; an error makes it fail. Set it before the
-	// first write: a writer goes on appending and syncing after the commit.
+	// Fail is asked before each step, without a lock held; an error makes it fail. Set it before
+	// the first write: a writer goes on appending and syncing after the commit.
 	Fail func(Op, lcfs.ChunkID) error
 	// Broken gets what breaks a rule.
 	Broken  func(format string, args ...any)
