@@ -62,6 +62,7 @@ type applier struct {
 	changes []Change // as c.Inodes
 	at      map[lcfs.Ino]*Change
 	depth   map[lcfs.Ino]int // of the directories that reachesRoot has visited
+	holes   holes
 }
 
 // Apply applies a Commit except for its Chunks, and fills in the fields of an inode that the
@@ -246,13 +247,8 @@ func (a *applier) putExtent(e *FileExtent) *Refusal {
 	if n == nil || !n.IsFile() {
 		return invalidRefusal("an extent of inode %d lacks its record", e.Ino)
 	}
-	end := e.Off + int64(e.Len)
-	from, below := ExtentKey{e.Ino, e.Off / lcfs.WindowSize * lcfs.WindowSize}, ExtentKey{e.Ino, end}
-	// Of extents that do not overlap one another, the last that begins before end reaches furthest.
-	if k, val := a.Last(from.Key(), below.Key(), n.Old.V == 0); val != nil {
-		if p := mustParseRow(k, val, ParseExtent); p.Off+int64(p.Len) > e.Off {
-			return invalidRefusal("inode %d has an extent at %d, which the one at %d would overlap", e.Ino, p.Off, e.Off)
-		}
+	if bad := a.claimRange(e, n.Old.V == 0); bad != nil {
+		return bad
 	}
 	length, ok := a.space.Use(&e.Extent, 1)
 	if !ok {
@@ -268,6 +264,24 @@ func (a *applier) putExtent(e *FileExtent) *Refusal {
 	}
 	a.Put(ExtentKey{e.Ino, e.Off}.Key(), &e.Extent)
 	n.Grown += int64(e.Len)
+	return nil
+}
+
+// claimRange checks that a new extent overlaps no other, and updates the holes. fresh is as in
+// Rows.Last, which the store gets before each new extent.
+func (a *applier) claimRange(e *FileExtent, fresh bool) *Refusal {
+	from, end := e.Off/lcfs.WindowSize*lcfs.WindowSize, e.Off+int64(e.Len)
+	if a.holes.fill(e.Ino, e.Off, end) {
+		from = e.Off
+	}
+	// Of extents that do not overlap one another, the last that begins before end reaches furthest.
+	if k, val := a.Last(ExtentKey{e.Ino, from}.Key(), ExtentKey{e.Ino, end}.Key(), fresh); val != nil {
+		p := mustParseRow(k, val, ParseExtent)
+		if from = p.Off + int64(p.Len); from > e.Off {
+			return invalidRefusal("inode %d has an extent at %d, which the one at %d would overlap", e.Ino, p.Off, e.Off)
+		}
+	}
+	a.holes.add(hole{e.Ino, from, e.Off})
 	return nil
 }
 

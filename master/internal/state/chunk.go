@@ -196,16 +196,13 @@ func (cs *chunkSet) dropRedo(c *Chunk, upTo uint32) {
 	if upTo <= c.Synced {
 		return
 	}
-	c.Synced = min(upTo, c.Length)
 	type piece struct{ key, val []byte }
-	var pieces []piece
-	cs.scan(idKey(tRedo, uint64(c.ID)), nil, func(key, val []byte) bool {
-		below := be.Uint32(key[len(key)-4:]) < upTo
-		if below {
-			pieces = append(pieces, piece{slices.Clone(key), val})
-		}
-		return below
+	var pieces []piece // none begins below S
+	cs.scanRange(redoKey(c.ID, c.Synced), redoKey(c.ID, upTo), func(key, val []byte) bool {
+		pieces = append(pieces, piece{slices.Clone(key), val})
+		return true
 	})
+	c.Synced = min(upTo, c.Length)
 	for _, p := range pieces {
 		cs.del(p.key)
 		off, data := be.Uint32(p.key[len(p.key)-4:]), p.val[1:]

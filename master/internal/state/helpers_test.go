@@ -42,7 +42,7 @@ func allRows(m *Machine, f func(key, val []byte)) {
 		panic(err)
 	}
 	defer s.Release()
-	scanOverlayAndStore(s.(*stateSnapshot).gens, s.(*stateSnapshot).base, nil, func(key, val []byte, _ bool) bool {
+	scanOverlayAndStore(s.(*stateSnapshot).gens, s.(*stateSnapshot).base, nil, nil, func(key, val []byte, _ bool) bool {
 		f(key, val)
 		return true
 	})

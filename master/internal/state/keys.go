@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -120,6 +122,16 @@ const inodeKeySize = 1 + 4 + 8
 
 // nextKey returns the smallest key that is larger than k.
 func nextKey(k []byte) []byte { return append(k[:len(k):len(k)], 0) }
+
+// keyBehindPrefix returns the smallest key that is larger than all keys with a prefix, or nil.
+func keyBehindPrefix(prefix []byte) []byte {
+	for i, b := range slices.Backward(prefix) {
+		if b < 0xff {
+			return append(prefix[:i:i], b+1)
+		}
+	}
+	return nil
+}
 
 // idAtEndOfKey reads the u64 at the end of a key.
 func idAtEndOfKey(k []byte) uint64 { return be.Uint64(k[len(k)-8:]) }

@@ -305,14 +305,16 @@ func (l projectLedger) deleteProject(id lcfs.ProjectID) *Result {
 
 // subtractUsage subtracts freed extents and inodes from the use of a project. A project goes with
 // its last inode.
-func (l projectLedger) subtractUsage(id lcfs.ProjectID, freed lcfs.Amount) {
+func (l projectLedger) subtractUsage(id lcfs.ProjectID, freed lcfs.Amount) (removed []Project) {
 	chain := l.projectChain(id)
 	l.addUsage(chain, lcfs.Amount{}.Sub(freed), lcfs.Amount{})
 	for _, p := range chain {
 		if p.Used.Files == 0 && !p.IsVolume() {
 			l.removeProjectRows(p.ID)
+			removed = append(removed, p)
 		}
 	}
+	return removed
 }
 
 // removeProjectRows deletes the rows of a project without inodes.

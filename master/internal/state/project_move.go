@@ -75,6 +75,7 @@ type mover struct {
 	gains  map[lcfs.ProjectID]lcfs.Amount // of use and reserved room, by all moves together
 
 	metadataGains map[lcfs.ProjectID]int64
+	nesting       nesting // nil until a project moves
 }
 
 // applyMoves returns nil unless it refuses. Only the sum of the moves has to fit, and only in the
@@ -149,11 +150,13 @@ func (m *mover) moveProject(top *meta.Change, to lcfs.ProjectID) *Result {
 		return nil
 	case slices.ContainsFunc(around, func(outer Project) bool { return outer.ID == p.ID }):
 		return refuseCommand(lcfs.Invalid, "the project would lie in itself")
-	case depthOf(around)+m.nestingHeight(p.ID) > lcfs.MaxProjectDepth:
+	case depthOf(around)+m.loadNesting().height(p.ID) > lcfs.MaxProjectDepth:
 		return refuseCommand(lcfs.TooManyLinks, "too many projects would lie inside one another")
 	}
 	m.saveFormerProject(top.Ino, p.ID, to)
+	m.nesting.remove(&p)
 	p.Outer = to
+	m.nesting.add(&p)
 	m.putProject(&p)
 	if p.Own.Replicas == 0 {
 		stakes{&m.chunkSet}.beginRuleChange(&p)
@@ -163,21 +166,35 @@ func (m *mover) moveProject(top *meta.Change, to lcfs.ProjectID) *Result {
 	return nil
 }
 
-// nestingHeight returns how many projects lie inside one another from a project on, which counts as
-// one.
-func (m *mover) nestingHeight(id lcfs.ProjectID) (height int) {
-	inner := map[lcfs.ProjectID][]lcfs.ProjectID{}
-	for _, p := range readAllRows(&m.reader, tableKey(tProject), parseRecord[Project]) {
-		inner[p.Outer] = append(inner[p.Outer], p.ID)
-	}
-	for level := []lcfs.ProjectID{id}; len(level) > 0; height++ {
-		var next []lcfs.ProjectID
-		for _, id := range level {
-			next = append(next, inner[id]...)
+// nesting has, for each project, the set of the projects directly inside it.
+type nesting map[lcfs.ProjectID]map[lcfs.ProjectID]bool
+
+// loadNesting reads all projects, once for a Commit.
+func (m *mover) loadNesting() nesting {
+	if m.nesting == nil {
+		m.nesting = nesting{}
+		for _, p := range readAllRows(&m.reader, tableKey(tProject), parseRecord[Project]) {
+			m.nesting.add(&p)
 		}
-		level = next
 	}
-	return height
+	return m.nesting
+}
+
+func (n nesting) add(p *Project) {
+	if n[p.Outer] == nil {
+		n[p.Outer] = map[lcfs.ProjectID]bool{}
+	}
+	n[p.Outer][p.ID] = true
+}
+
+func (n nesting) remove(p *Project) { delete(n[p.Outer], p.ID) }
+
+// height returns how many projects lie inside one another from a project on, which counts as one.
+func (n nesting) height(id lcfs.ProjectID) (height int) {
+	for inner := range n[id] {
+		height = max(height, n.height(inner))
+	}
+	return height + 1
 }
 
 // transferUsage takes use and reserved room from one project and its outer ones to another.
@@ -191,7 +208,9 @@ func (m *mover) transferUsage(from, to lcfs.ProjectID, used, reserved lcfs.Amoun
 	}
 	m.addUsage(m.projectChain(to), used, reserved)
 	m.addUsage(m.projectChain(from), lcfs.Amount{}, lcfs.Amount{}.Sub(reserved))
-	m.subtractUsage(from, used)
+	for _, p := range m.subtractUsage(from, used) {
+		m.nesting.remove(&p)
+	}
 }
 
 // checkRoomForMoves refuses the moves if a project has too little free room for them. They take

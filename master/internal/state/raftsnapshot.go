@@ -62,7 +62,7 @@ func (s *stateSnapshot) write(w io.Writer) error {
 	sum := blake3.New(32, nil)
 	out := bufio.NewWriterSize(io.MultiWriter(z, sum), 256<<10)
 	var head [6]byte
-	scanOverlayAndStore(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
+	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool {
 		binary.BigEndian.PutUint16(head[:], uint16(len(key)))
 		binary.BigEndian.PutUint32(head[2:], uint32(len(val)))
 		out.Write(head[:]) // Flush returns the error

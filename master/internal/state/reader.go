@@ -99,10 +99,12 @@ func (r *reader) scanCurrent(prefix, from []byte, f func(key, val []byte) bool) 
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
-	scanOverlayAndStore(r.m.gens, r.storeView(), from, func(key, val []byte, stored bool) bool {
-		if !bytes.HasPrefix(key, prefix) {
-			return false
-		}
+	r.scanRange(from, keyBehindPrefix(prefix), f)
+}
+
+// scanRange is scanCurrent for the keys in [from, below).
+func (r *reader) scanRange(from, below []byte, f func(key, val []byte) bool) {
+	scanOverlayAndStore(r.m.gens, r.storeView(), from, below, func(key, val []byte, stored bool) bool {
 		if stored {
 			val = bytes.Clone(val)
 		}
@@ -110,10 +112,12 @@ func (r *reader) scanCurrent(prefix, from []byte, f func(key, val []byte) bool) 
 	})
 }
 
-// scanOverlayAndStore calls f for each row of gens (newest last) laid over base. stored tells f
-// that val is memory of base.
-func scanOverlayAndStore(gens []*generation, base boltstore.View, from []byte,
+// scanOverlayAndStore calls f for each row in [from, below) of gens (newest last) laid over base; a
+// nil below is no limit. stored tells f that val is memory of base. The scan itself must know its
+// end, because any number of deleted rows may lie before the next row that f could refuse.
+func scanOverlayAndStore(gens []*generation, base boltstore.View, from, below []byte,
 	f func(key, val []byte, stored bool) bool) {
+	isBeyond := func(key []byte) bool { return below != nil && bytes.Compare(key, below) >= 0 }
 	nodes := make([]*node, len(gens))
 	for i, g := range gens {
 		nodes[i] = g.seek(from)
@@ -129,13 +133,15 @@ func scanOverlayAndStore(gens []*generation, base boltstore.View, from []byte,
 			}
 		}
 		if least < 0 || stored != nil && string(stored) < nodes[least].key {
-			if stored == nil || !f(stored, val, true) {
+			if stored == nil || isBeyond(stored) || !f(stored, val, true) {
 				return
 			}
 			c.Next()
 			continue
 		}
-		key = append(key[:0], nodes[least].key...)
+		if key = append(key[:0], nodes[least].key...); isBeyond(key) {
+			return
+		}
 		over := popNewestValue(nodes, key)
 		if bytes.Equal(stored, key) {
 			if over == nil && !f(stored, val, true) {
@@ -163,31 +169,42 @@ func popNewestValue(nodes []*node, key []byte) (val []byte) {
 }
 
 // lastRowInRange returns the row with the largest key in [from, below), or nil. fresh says that
-// only the current command can have written such rows.
+// only the current command can have written such rows. It passes deleted rows one by one.
 func (r *reader) lastRowInRange(from, below []byte, fresh bool) (key, val []byte) {
-	gens := r.m.gens
-	if fresh {
-		gens = gens[len(gens)-1:]
+	var c boltstore.Cursor
+	var stored []byte
+	gens := r.m.gens[len(r.m.gens)-1:]
+	if !fresh {
+		gens, c = r.m.gens, r.storeView().Seek(below)
+		c.Prev()
+		stored, _ = c.Row()
 	}
-	for key = below; ; {
-		var best []byte
-		if !fresh {
-			c := r.storeView().Seek(key)
-			c.Prev()
-			best, _ = c.Row()
-		}
-		for _, g := range gens {
-			if n := g.lastNodeBelow(key, nil); n.key > string(best) {
-				best = []byte(n.key)
+	nodes := make([]*node, len(gens)) // like stored, the last ones that have not been passed
+	for i, g := range gens {
+		nodes[i] = g.lastNodeBelow(below, nil)
+	}
+	for {
+		key = append(key[:0], stored...)
+		for _, n := range nodes {
+			if n.key > string(key) {
+				key = append(key[:0], n.key...)
 			}
 		}
-		if len(best) == 0 || bytes.Compare(best, from) < 0 {
+		if len(key) == 0 || bytes.Compare(key, from) < 0 {
 			return nil, nil
 		}
-		if val := r.get(best); val != nil {
-			return bytes.Clone(best), val
+		if val := r.get(key); val != nil {
+			return key, val
 		}
-		key = best // deleted: look below it
+		if bytes.Equal(stored, key) {
+			c.Prev()
+			stored, _ = c.Row()
+		}
+		for i, n := range nodes {
+			if n.key == string(key) {
+				nodes[i] = gens[i].lastNodeBelow(key, nil)
+			}
+		}
 	}
 }
 

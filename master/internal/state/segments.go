@@ -23,7 +23,7 @@ func EachSegment(snapshot consensus.Snapshot, f func(rows []byte, chunks []Chunk
 	s, castagnoli := snapshot.(*stateSnapshot), crc32.MakeTable(crc32.Castagnoli)
 	var rows []byte
 	var chunks []Chunk
-	scanOverlayAndStore(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
+	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool {
 		if table(key[0]) == tChunk {
 			chunks = append(chunks, mustParse(key, val, parseRecord[Chunk]))
 		}

@@ -148,8 +148,8 @@ func (f *volumeFreer) deleteFiles() {
 
 // takeKeys returns as many of the keys in [from, below) as the step allows.
 func (f *volumeFreer) takeKeys(from, below []byte) (keys [][]byte) {
-	f.scan(from[:1], from, func(key, val []byte) bool {
-		if f.left <= 0 || string(key) >= string(below) {
+	f.scanRange(from, below, func(key, val []byte) bool {
+		if f.left <= 0 {
 			return false
 		}
 		if f.left--; table(key[0]) == tNotes {
