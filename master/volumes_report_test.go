@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -109,5 +110,19 @@ func TestGuestClaimsAreNotes(t *testing.T) {
 		if got := values["lcfs_cluster_volume_"+name]; got != want {
 			t.Errorf("the metric %s is %v, want %v", name, got, want)
 		}
+	}
+}
+
+// TestFaultOfVolumeHasNoName: the first volume's clients get a reason for the cluster's health.
+func TestFaultOfVolumeHasNoName(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	s := report.Confine(m.self, &status.Cluster{Health: status.Degraded, Reasons: []status.Reason{
+		{Health: status.Degraded, Volume: "payroll", What: "payroll/a", Remedy: "payroll/a"},
+		{Health: status.Degraded, Volume: "payroll2", What: "payroll2/a"},
+		{Health: status.Healthy, What: "a note"},
+		{Health: status.Healthy, Volume: "payroll", What: "payroll"}}}, lcfs.FirstVolume)
+	if len(s.Reasons) != 2 || s.Reasons[0].Health != s.Health || strings.Contains(fmt.Sprint(s.Reasons), "payroll") {
+		t.Errorf("the reasons are %+v", s.Reasons)
 	}
 }

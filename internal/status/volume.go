@@ -78,6 +78,21 @@ func (c *Cluster) CutVolumeNotes() {
 	}
 }
 
+// WithoutVolumeNames returns the reasons that chunkservers and the first volume's members may read.
+// One reason stands for all faults in further volumes, so that the health keeps its cause.
+func WithoutVolumeNames(all []Reason) []Reason {
+	kept, told := []Reason{}, false
+	for _, r := range all {
+		if r.Volume == "" {
+			kept = append(kept, r)
+		} else if r.Health != Healthy && !told {
+			kept, told = append(kept, Reason{Health: r.Health, What: "a further volume has a fault",
+				Remedy: "run 'lcfs status' on a master"}), true
+		}
+	}
+	return kept
+}
+
 // GroupMounts returns the mounts by the name of their volume.
 func GroupMounts(all []Mount) map[string][]Mount {
 	groups := map[string][]Mount{}

@@ -434,8 +434,9 @@ func (f *facts) addRebalancing() {
 // addHealth adds the health of the cluster. Good health is no event if it is the first recorded
 // value.
 func (f *facts) addHealth() {
-	text := f.Health + " again"
-	if why := f.Headline(); why != "" {
+	text, public := f.Health+" again", *f.Cluster
+	public.Reasons = status.WithoutVolumeNames(f.Reasons)
+	if why := public.Headline(); why != "" {
 		text = f.Health + ": " + why
 	}
 	fact := fact{subject: "health", value: f.Health, after: stays}

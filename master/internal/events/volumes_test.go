@@ -59,3 +59,13 @@ func TestGuestsCrowdOutNoEvents(t *testing.T) {
 		t.Errorf("the state keeps %q", l.told)
 	}
 }
+
+// TestHealthNamesNoVolume: chunkservers and the first volume's clients get the events on health.
+func TestHealthNamesNoVolume(t *testing.T) {
+	_, leader := begin()
+	s := cluster(status.Alive)
+	s.Health = status.Degraded
+	s.Reasons = []status.Reason{{Health: status.Degraded, Volume: "hr", What: "the snapshot hr/layoffs is damaged"}}
+	leader.see(s, time.Second)
+	expect(t, leader.see(s, stays), "the cluster is DEGRADED: a further volume has a fault")
+}

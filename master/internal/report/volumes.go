@@ -101,16 +101,17 @@ func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status
 	out := *s
 	out.Partial = len(s.Volumes) > 0
 	out.VolumesHidden = len(s.Volumes) > 0
+	out.Reasons = status.WithoutVolumeNames(s.Reasons)
 	if n != lcfs.FirstVolume {
 		out = *status.New()
 		out.Health, out.OnlyVolume = s.Health, cmp.Or(row.Name, "(destroyed)")
+		out.Reasons = filter(s.Reasons, func(r status.Reason) bool { return r.Volume == out.OnlyVolume })
 		out.Chunks.Forget()
 	}
 	name := out.OnlyVolume
 	out.Volumes = filter(s.Volumes, func(v status.Volume) bool { return v.Name == name })
 	out.Mounts = filter(s.Mounts, func(m status.Mount) bool { return m.Volume == name })
 	out.Projects = filter(s.Projects, func(p status.Project) bool { return p.Volume == name })
-	out.Reasons = filter(s.Reasons, func(r status.Reason) bool { return r.Volume == name })
 	if len(out.Volumes) > 0 {
 		out.KeyRenewal = out.Volumes[0].KeyRenewal
 	}
