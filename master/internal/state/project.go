@@ -122,10 +122,10 @@ func (v *View) HasProjects() bool { return v.r.m.totals.Projects > 0 }
 // CountProjects returns the number of projects with a row.
 func (v *View) CountProjects() int { return int(v.r.m.totals.Projects) }
 
-// CountProjectsOf returns how many of these projects a key has created. It reads all of them.
+// CountProjectsOf returns how many of the view's projects a key has created. It reads all projects.
 func (v *View) CountProjectsOf(creator [32]byte) (n int) {
 	for _, p := range readAllRows(v.r, tableKey(tProject), parseRecord[Project]) {
-		if p.Creator == creator {
+		if p.Creator == creator && !v.r.hidesVolume(p.Volume) {
 			n++
 		}
 	}
