@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/master/internal/admin"
+	"lcfs/master/internal/local"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
@@ -232,4 +233,31 @@ func TestRestoreOpenChunks(t *testing.T) {
 		func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
 	w.ahead.Add(int64(2 * replicas.RepairDelay))
 	w.awaitHealthy(2)
+}
+
+// TestNewMasterIdentifiesCluster makes the first call of 'lcfs offsite fetch' on a master that
+// has joined, and whose state is still empty.
+func TestNewMasterIdentifiesCluster(t *testing.T) {
+	t.Parallel()
+	m, k, _ := startWithVolume(t)
+	empty := mustGet(state.Open(state.Config{Dir: t.TempDir(), Log: m.cfg.Log}))
+	defer empty.Close()
+	c := testConfig(t)
+	c.ID = "master-2"
+	if err := Join(t.Context(), c, mustGet(m.CreateToken(lcfs.RoleMaster, time.Minute))); err != nil {
+		t.Fatal(err)
+	}
+	second, _ := start(t, c)
+	s := second.newAdminService(true)
+	s.Self = &local.Master{ID: c.ID, Dir: second.self.Dir, Node: second.self.Node, State: empty, Log: c.Log}
+	var got *wire.IdentifyClusterReply
+	var err error
+	eventually(t, "no leader answers", func() bool {
+		got, err = s.IdentifyCluster(t.Context(), &wire.IdentifyClusterRequest{})
+		return kindOfCall(got, err) != lcfs.Unavailable
+	})
+	cid, vid := m.CID(), k.VID()
+	if err != nil || !bytes.Equal(got.Cluster, cid[:]) || !bytes.Equal(got.Volume, vid[:]) {
+		t.Errorf("got %v, %v", got, err)
+	}
 }

@@ -9,6 +9,21 @@ import (
 	"lcfs/pkg/wire"
 )
 
+// useUpProjects creates n projects in the name of a key, without the leader's checks.
+func (f projectMount) useUpProjects(m *Master, n lcfs.ProjectID, creator [32]byte) {
+	var waits []func() error
+	for id := range n {
+		f.seq++
+		waits = append(waits, m.leading.Load().term.Submit(&state.SessionCommand{SID: f.sid, Seq: f.seq,
+			Acked: f.seq - 1, Body: &state.CreateProject{ID: id + 1, Creator: creator}}))
+	}
+	for _, wait := range waits {
+		if err := wait(); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+}
+
 // TestShareOfProjects: a key with --projects=own gets four fifths of the projects that are left.
 func TestShareOfProjects(t *testing.T) {
 	t.Parallel()
@@ -18,17 +33,7 @@ func TestShareOfProjects(t *testing.T) {
 	boss := newProjectMount(t, m, owner)
 	boss.setRight(k, member, keys.RightOwnProjects)
 	boss.must(createProjectCommand())
-	var waits []func() error
-	for id := range lcfs.ProjectID(lcfs.MaxProjects - left - 1) {
-		boss.seq++
-		waits = append(waits, m.leading.Load().term.Submit(&state.SessionCommand{SID: boss.sid, Seq: boss.seq,
-			Acked: boss.seq - 1, Body: &state.CreateProject{ID: id + 1}}))
-	}
-	for _, wait := range waits {
-		if err := wait(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	boss.useUpProjects(m, lcfs.MaxProjects-left-1, [32]byte{})
 	guest := newProjectMount(t, m, member)
 	var last *wire.Command
 	for range share / 2 {

@@ -211,3 +211,55 @@ func TestStrayBytes(t *testing.T) {
 	}
 	checkState(t, w.m)
 }
+
+// TestDepthAfterEarlierMoves moves a project to the greatest depth, after the same commit has
+// changed the projects inside it.
+func TestDepthAfterEarlierMoves(t *testing.T) {
+	w := newNeighbours(t, 1)
+	g := w.all[0]
+	create := func(dir lcfs.Ino, kind uint32) lcfs.Ino {
+		c := &meta.Commit{}
+		if kind == meta.TypeDir {
+			w.created++
+			w.do(g, &CreateProject{ID: w.created})
+		}
+		ino := w.addInode(c, &g.tenant, dir, kind, w.created)
+		w.addName(c, dir, ino)
+		w.commit(g, c)
+		return ino
+	}
+	// move takes pairs of an inode and its new directory; 0 removes the name.
+	move := func(want lcfs.Kind, crossing bool, pairs ...lcfs.Ino) {
+		t.Helper()
+		c := &meta.Commit{}
+		for p := range slices.Chunk(pairs, 2) {
+			at := slices.IndexFunc(w.now.names, func(d meta.Dentry) bool { return d.Ino == p[0] })
+			w.removeName(c, w.now.names[at])
+			if p[1] != 0 {
+				w.addName(c, p[1], p[0])
+			}
+			if crossing {
+				w.markCrossing(c, p[0])
+			}
+		}
+		if r := w.commit(g, c); r.Kind != want {
+			t.Errorf("the moves get %s", describeResult(r))
+		}
+	}
+	root, deep := lcfs.RootIno, lcfs.RootIno
+	for range lcfs.MaxProjectDepth - 1 {
+		deep = create(deep, meta.TypeDir)
+	}
+	a, b := create(root, meta.TypeDir), create(root, meta.TypeDir)
+	move(lcfs.TooManyLinks, true, b, a, a, deep)
+	move(0, true, b, a)
+	move(0, true, b, root, a, deep)
+
+	deleted := create(b, meta.TypeDir) // its row goes with the last file
+	last := create(deleted, meta.TypeFile)
+	w.do(g, &DeleteProject{w.created})
+	move(0, false, last, b, deleted, 0)
+	w.mustApply(&FreeOrphan{deleted})
+	move(lcfs.TooManyLinks, true, b, deep)
+	move(0, true, a, root, last, root, b, deep)
+}
