@@ -217,7 +217,7 @@ func (n *Node) start() error {
 	n.ended.Go(n.compactLog)
 	n.ended.Go(n.singleVoter.run)
 	if n.isOnlyVoter() {
-		return n.startElection()
+		return n.hastenElection()
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (n *Node) Bootstrap() error {
 	if err != nil {
 		return lcfs.E("start cluster", lcfs.Other, err)
 	}
-	return n.startElection()
+	return n.hastenElection()
 }
 
 // isOnlyVoter reports whether this node is the only voter. No other master can then take the lead
@@ -256,8 +256,20 @@ func (n *Node) isOnlyVoter() bool {
 	return voters == 1 && self
 }
 
-// startElection makes a lone voter lead at once. Otherwise raft would first wait for a leader's
-// heartbeat.
+// hastenElection makes a lone voter lead at once; raft would first wait for a leader's heartbeat.
+// Unlike startElection, it does not end a term that raft has begun by itself on a slow machine.
+func (n *Node) hastenElection() error {
+	usual := n.raft.ReloadableConfig()
+	longer := usual
+	longer.HeartbeatTimeout++
+	// When the timeout gets shorter, a follower checks at once whether it has heard of a leader.
+	if err := errors.Join(n.raft.ReloadConfig(longer), n.raft.ReloadConfig(usual)); err != nil {
+		return lcfs.E("start consensus", lcfs.Other, err)
+	}
+	return nil
+}
+
+// startElection makes a lone voter lead in a new term.
 func (n *Node) startElection() error {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	var resp raft.TimeoutNowResponse

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -123,6 +124,25 @@ func TestLoneMasterAnswersWhatIsSynced(t *testing.T) {
 	release()
 	if err := <-answered; err != nil {
 		t.Error(err)
+	}
+}
+
+// TestLoneMasterLeadsAtOnce starts a master that would wait an hour for a leader. Then the call
+// that spares it this wait comes late, as on a slow machine.
+func TestLoneMasterLeadsAtOnce(t *testing.T) {
+	cfg := testConfig(t, new(lan), "m1", t.TempDir())
+	cfg.Heartbeat = time.Hour
+	n := openNode(t, cfg, new(tally))
+	if err := n.Bootstrap(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "m1 alone", n.singleVoter.isActive)
+	term := n.leadingTerm()
+	if err := n.hastenElection(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.raft.VerifyLeader().Error(); err != nil || n.raft.CurrentTerm() != term {
+		t.Errorf("term %d has followed %d: %v", n.raft.CurrentTerm(), term, err)
 	}
 }
 
