@@ -35,7 +35,8 @@ func (t *mountStream) handleKeepAlive(id uint64, k *wire.KeepAlive) {
 	t.recordLosses(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
-	if answer && t.beats.Add(1) <= maxAlive { // with more, the quorum is not answering
+	if answer && t.beats.Load() < maxAlive { // with more, the quorum is not answering
+		t.beats.Add(1)
 		t.all.volumes.beats.add(pendingKeepAlive{t, id})
 	}
 }
