@@ -36,13 +36,23 @@ func NewTicker(period time.Duration) *Ticker {
 			return
 		}
 		now := time.Now()
-		t.timer.Reset(period - max(0, now.Sub(began))%period) // the clock of synctest is before began
+		t.timer.Reset(untilBeat(now, period))
 		select {
 		case c <- now:
 		default:
 		}
 	})
 	return t
+}
+
+// untilBeat returns the time from now to the next beat. The clock of synctest has no monotonic
+// reading, and gets no beat from the real one: a simulation must not depend on when it runs.
+func untilBeat(now time.Time, period time.Duration) time.Duration {
+	isMonotonic := func(t time.Time) bool { return t != t.Round(0) }
+	if isMonotonic(now) != isMonotonic(began) {
+		return period
+	}
+	return period - now.Sub(began)%period
 }
 
 // Stop ends the ticks. Call it once.

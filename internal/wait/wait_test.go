@@ -53,3 +53,16 @@ func TestTickersKeepOneBeat(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyRealClockHasMachinesBeat(t *testing.T) {
+	now := began.Add(time.Hour + 300*time.Millisecond)
+	if got := untilBeat(now, time.Second); got != 700*time.Millisecond {
+		t.Errorf("the real beat comes in %v", got)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now.Round(0)))
+		if got := untilBeat(time.Now(), time.Second); got != time.Second {
+			t.Errorf("the simulated beat comes in %v", got)
+		}
+	})
+}
