@@ -3,19 +3,14 @@ package wait
 import (
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
-// began is when the machine started. So machines differ in their beat, which spreads messages.
-var began = func() time.Time {
-	var up unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &up) // after an error, the process has its own beat
-	return time.Now().Add(-time.Duration(up.Nano()))
-}()
+// began gives each process its own beat. If the mounts of a machine shared one, a hundred of them
+// would take all processors at once, and stall the mount that has work.
+var began = time.Now()
 
-// Ticker is like time.Ticker, but after their first tick all Tickers of a machine keep one beat.
-// Idle processes then wake once, and together; waking costs far more than a tick's work.
+// Ticker is like time.Ticker, but after their first tick all Tickers of a process keep one beat. An
+// idle process then wakes once for all of them; waking costs far more than a tick's work.
 type Ticker struct {
 	C <-chan time.Time
 
