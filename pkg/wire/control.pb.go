@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84, 0}
 }
 
 type EnrolRequest struct {
@@ -624,6 +624,10 @@ type Up struct {
 	//	*Up_MakeRoom
 	//	*Up_TakeTemporary
 	//	*Up_DropTemporary
+	//	*Up_ListEdits
+	//	*Up_FindCreators
+	//	*Up_ListMachines
+	//	*Up_FlushMounts
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -878,6 +882,42 @@ func (x *Up) GetDropTemporary() *Temporary {
 	return nil
 }
 
+func (x *Up) GetListEdits() *ListEdits {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ListEdits); ok {
+			return x.ListEdits
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetFindCreators() *FindCreators {
+	if x != nil {
+		if x, ok := x.Body.(*Up_FindCreators); ok {
+			return x.FindCreators
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetListMachines() *ListMachines {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ListMachines); ok {
+			return x.ListMachines
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetFlushMounts() *FlushMounts {
+	if x != nil {
+		if x, ok := x.Body.(*Up_FlushMounts); ok {
+			return x.FlushMounts
+		}
+	}
+	return nil
+}
+
 type isUp_Body interface {
 	isUp_Body()
 }
@@ -970,6 +1010,22 @@ type Up_DropTemporary struct {
 	DropTemporary *Temporary `protobuf:"bytes,34,opt,name=drop_temporary,json=dropTemporary,proto3,oneof"` // Down.kind: NotFound
 }
 
+type Up_ListEdits struct {
+	ListEdits *ListEdits `protobuf:"bytes,35,opt,name=list_edits,json=listEdits,proto3,oneof"` // Down.kind: Stale, Unsupported
+}
+
+type Up_FindCreators struct {
+	FindCreators *FindCreators `protobuf:"bytes,36,opt,name=find_creators,json=findCreators,proto3,oneof"`
+}
+
+type Up_ListMachines struct {
+	ListMachines *ListMachines `protobuf:"bytes,37,opt,name=list_machines,json=listMachines,proto3,oneof"`
+}
+
+type Up_FlushMounts struct {
+	FlushMounts *FlushMounts `protobuf:"bytes,38,opt,name=flush_mounts,json=flushMounts,proto3,oneof"`
+}
+
 func (*Up_Hello) isUp_Body() {}
 
 func (*Up_KeepAlive) isUp_Body() {}
@@ -1014,6 +1070,14 @@ func (*Up_TakeTemporary) isUp_Body() {}
 
 func (*Up_DropTemporary) isUp_Body() {}
 
+func (*Up_ListEdits) isUp_Body() {}
+
+func (*Up_FindCreators) isUp_Body() {}
+
+func (*Up_ListMachines) isUp_Body() {}
+
+func (*Up_FlushMounts) isUp_Body() {}
+
 type Down struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the Up that this answers; 0 = unasked
@@ -1043,6 +1107,10 @@ type Down struct {
 	//	*Down_RoomMade
 	//	*Down_RecallRoom
 	//	*Down_Temporary
+	//	*Down_Edits
+	//	*Down_Creators
+	//	*Down_Machines
+	//	*Down_MountsFlushed
 	//	*Down_Lock
 	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
@@ -1302,6 +1370,42 @@ func (x *Down) GetTemporary() string {
 	return ""
 }
 
+func (x *Down) GetEdits() *Edits {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Edits); ok {
+			return x.Edits
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetCreators() *Creators {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Creators); ok {
+			return x.Creators
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetMachines() *Machines {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Machines); ok {
+			return x.Machines
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetMountsFlushed() *MountsFlushed {
+	if x != nil {
+		if x, ok := x.Body.(*Down_MountsFlushed); ok {
+			return x.MountsFlushed
+		}
+	}
+	return nil
+}
+
 func (x *Down) GetLock() *Lock {
 	if x != nil {
 		if x, ok := x.Body.(*Down_Lock); ok {
@@ -1404,6 +1508,22 @@ type Down_Temporary struct {
 	Temporary string `protobuf:"bytes,34,opt,name=temporary,proto3,oneof"` // the name of a new temporary snapshot; empty after drop_temporary
 }
 
+type Down_Edits struct {
+	Edits *Edits `protobuf:"bytes,35,opt,name=edits,proto3,oneof"`
+}
+
+type Down_Creators struct {
+	Creators *Creators `protobuf:"bytes,36,opt,name=creators,proto3,oneof"`
+}
+
+type Down_Machines struct {
+	Machines *Machines `protobuf:"bytes,37,opt,name=machines,proto3,oneof"`
+}
+
+type Down_MountsFlushed struct {
+	MountsFlushed *MountsFlushed `protobuf:"bytes,38,opt,name=mounts_flushed,json=mountsFlushed,proto3,oneof"`
+}
+
 type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: a conflicting lock, if there is one
 }
@@ -1451,6 +1571,14 @@ func (*Down_RoomMade) isDown_Body() {}
 func (*Down_RecallRoom) isDown_Body() {}
 
 func (*Down_Temporary) isDown_Body() {}
+
+func (*Down_Edits) isDown_Body() {}
+
+func (*Down_Creators) isDown_Body() {}
+
+func (*Down_Machines) isDown_Body() {}
+
+func (*Down_MountsFlushed) isDown_Body() {}
 
 func (*Down_Lock) isDown_Body() {}
 
@@ -5196,6 +5324,634 @@ func (x *ChangesReply) GetNext() []byte {
 	return nil
 }
 
+// ListEdits asks which machines have changed the volume since a snapshot. The pages begin with the
+// newest snapshot. So a snapshot that is freed meanwhile may repeat edits, but hides none.
+type ListEdits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Since         uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`      // a snapshot that the mount can read; 0: all edits
+	Only          []uint64               `protobuf:"varint,2,rep,packed,name=only,proto3" json:"only,omitempty"` // if any: only rows with these numbers in EditRow.ino, at most 4,096
+	After         []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`       // Edits.next of the previous page
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListEdits) Reset() {
+	*x = ListEdits{}
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListEdits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListEdits) ProtoMessage() {}
+
+func (x *ListEdits) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListEdits.ProtoReflect.Descriptor instead.
+func (*ListEdits) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *ListEdits) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *ListEdits) GetOnly() []uint64 {
+	if x != nil {
+		return x.Only
+	}
+	return nil
+}
+
+func (x *ListEdits) GetAfter() []byte {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+type Edits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rows  []*EditRow             `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`    // may be empty on any page
+	Next  []byte                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`    // empty: this is the last page
+	First uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"` // snapshots with lower numbers have no edits
+	// On the last page, for the whole volume: by machine, the removed names whose edits found no room.
+	Forgotten     map[uint64]int64 `protobuf:"bytes,4,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Edits) Reset() {
+	*x = Edits{}
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Edits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Edits) ProtoMessage() {}
+
+func (x *Edits) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Edits.ProtoReflect.Descriptor instead.
+func (*Edits) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *Edits) GetRows() []*EditRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *Edits) GetNext() []byte {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *Edits) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Edits) GetForgotten() map[uint64]int64 {
+	if x != nil {
+		return x.Forgotten
+	}
+	return nil
+}
+
+// EditRow has the edits of one inode or one name between a snapshot and the next one, oldest first.
+type EditRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Ino           uint64                 `protobuf:"varint,2,opt,name=ino,proto3" json:"ino,omitempty"`       // with a name: its directory
+	Name          []byte                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`      // sealed; empty: the edits are of the inode itself
+	Fid           []byte                 `protobuf:"bytes,4,opt,name=fid,proto3" json:"fid,omitempty"`        // with a name: of the directory
+	Domain        uint32                 `protobuf:"varint,5,opt,name=domain,proto3" json:"domain,omitempty"` // with a name: the directory's key domain; the name may have any epoch
+	Edits         []*Edit                `protobuf:"bytes,6,rep,name=edits,proto3" json:"edits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditRow) Reset() {
+	*x = EditRow{}
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditRow) ProtoMessage() {}
+
+func (x *EditRow) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditRow.ProtoReflect.Descriptor instead.
+func (*EditRow) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *EditRow) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *EditRow) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+func (x *EditRow) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *EditRow) GetFid() []byte {
+	if x != nil {
+		return x.Fid
+	}
+	return nil
+}
+
+func (x *EditRow) GetDomain() uint32 {
+	if x != nil {
+		return x.Domain
+	}
+	return 0
+}
+
+func (x *EditRow) GetEdits() []*Edit {
+	if x != nil {
+		return x.Edits
+	}
+	return nil
+}
+
+type Edit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"`        // 1 content, 2 permissions, 3 unlink, 4 link
+	Machine       uint64                 `protobuf:"fixed64,2,opt,name=machine,proto3" json:"machine,omitempty"` // 0: unknown
+	Order         uint64                 `protobuf:"varint,3,opt,name=order,proto3" json:"order,omitempty"`      // rises with each commit
+	Time          int64                  `protobuf:"varint,4,opt,name=time,proto3" json:"time,omitempty"`        // by the leader's clock
+	Ino           uint64                 `protobuf:"varint,5,opt,name=ino,proto3" json:"ino,omitempty"`          // the inode that has changed, or has lost or got the name
+	IsDir         bool                   `protobuf:"varint,6,opt,name=is_dir,json=isDir,proto3" json:"is_dir,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Edit) Reset() {
+	*x = Edit{}
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Edit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Edit) ProtoMessage() {}
+
+func (x *Edit) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Edit.ProtoReflect.Descriptor instead.
+func (*Edit) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *Edit) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Edit) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
+func (x *Edit) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
+func (x *Edit) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Edit) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+func (x *Edit) GetIsDir() bool {
+	if x != nil {
+		return x.IsDir
+	}
+	return false
+}
+
+// FindCreators asks which machines have created at most 4,096 inodes. All inodes in one range of
+// numbers have the same creator.
+type FindCreators struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inodes        []uint64               `protobuf:"varint,1,rep,packed,name=inodes,proto3" json:"inodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindCreators) Reset() {
+	*x = FindCreators{}
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindCreators) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindCreators) ProtoMessage() {}
+
+func (x *FindCreators) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindCreators.ProtoReflect.Descriptor instead.
+func (*FindCreators) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *FindCreators) GetInodes() []uint64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return nil
+}
+
+type Creators struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machines      []uint64               `protobuf:"fixed64,1,rep,packed,name=machines,proto3" json:"machines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Creators) Reset() {
+	*x = Creators{}
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Creators) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Creators) ProtoMessage() {}
+
+func (x *Creators) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Creators.ProtoReflect.Descriptor instead.
+func (*Creators) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *Creators) GetMachines() []uint64 {
+	if x != nil {
+		return x.Machines
+	}
+	return nil
+}
+
+// ListMachines asks for the machines that have mounted the volume, in the order of their ids.
+type ListMachines struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"fixed64,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMachines) Reset() {
+	*x = ListMachines{}
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMachines) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMachines) ProtoMessage() {}
+
+func (x *ListMachines) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMachines.ProtoReflect.Descriptor instead.
+func (*ListMachines) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *ListMachines) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type Machines struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machines      []*Machine             `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"`
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Machines) Reset() {
+	*x = Machines{}
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Machines) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Machines) ProtoMessage() {}
+
+func (x *Machines) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Machines.ProtoReflect.Descriptor instead.
+func (*Machines) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *Machines) GetMachines() []*Machine {
+	if x != nil {
+		return x.Machines
+	}
+	return nil
+}
+
+func (x *Machines) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+type Machine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Label         string                 `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"` // of the key with which it has mounted last; may be empty
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`   // as the machine says
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Machine) Reset() {
+	*x = Machine{}
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Machine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Machine) ProtoMessage() {}
+
+func (x *Machine) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Machine.ProtoReflect.Descriptor instead.
+func (*Machine) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *Machine) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Machine) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *Machine) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+// FlushMounts has the leader send Flush to the volume's mounts, and wait for a limited time.
+type FlushMounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushMounts) Reset() {
+	*x = FlushMounts{}
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushMounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushMounts) ProtoMessage() {}
+
+func (x *FlushMounts) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushMounts.ProtoReflect.Descriptor instead.
+func (*FlushMounts) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+}
+
+type MountsFlushed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Without       []string               `protobuf:"bytes,1,rep,name=without,proto3" json:"without,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MountsFlushed) Reset() {
+	*x = MountsFlushed{}
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MountsFlushed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MountsFlushed) ProtoMessage() {}
+
+func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MountsFlushed.ProtoReflect.Descriptor instead.
+func (*MountsFlushed) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *MountsFlushed) GetWithout() []string {
+	if x != nil {
+		return x.Without
+	}
+	return nil
+}
+
 type Snapshots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
@@ -5209,7 +5965,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5221,7 +5977,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5234,7 +5990,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -5283,7 +6039,7 @@ type Temporary struct {
 
 func (x *Temporary) Reset() {
 	*x = Temporary{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5295,7 +6051,7 @@ func (x *Temporary) String() string {
 func (*Temporary) ProtoMessage() {}
 
 func (x *Temporary) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5308,7 +6064,7 @@ func (x *Temporary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
 func (*Temporary) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Temporary) GetTag() uint64 {
@@ -5331,7 +6087,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +6099,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +6112,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -5405,7 +6161,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5417,7 +6173,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5430,7 +6186,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -5463,7 +6219,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +6231,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +6244,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Redo) GetData() []byte {
@@ -5515,7 +6271,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5527,7 +6283,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5540,7 +6296,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -5583,7 +6339,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5595,7 +6351,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5608,7 +6364,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -5637,7 +6393,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +6405,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +6418,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -5707,7 +6463,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5719,7 +6475,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5732,7 +6488,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Server) GetId() string {
@@ -5790,7 +6546,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +6558,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +6571,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -5849,7 +6605,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5861,7 +6617,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5874,7 +6630,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -5903,7 +6659,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5915,7 +6671,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5928,7 +6684,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -5969,7 +6725,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6737,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6750,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -6058,7 +6814,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6070,7 +6826,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6083,7 +6839,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -6116,7 +6872,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6128,7 +6884,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6141,7 +6897,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -6164,7 +6920,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6176,7 +6932,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6189,7 +6945,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -6234,7 +6990,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6246,7 +7002,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6259,7 +7015,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Report) GetId() uint64 {
@@ -6423,7 +7179,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6435,7 +7191,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6448,7 +7204,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -6573,7 +7329,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +7341,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +7354,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -6629,7 +7385,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +7397,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +7410,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -6701,7 +7457,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6713,7 +7469,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6726,7 +7482,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -6802,7 +7558,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6814,7 +7570,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6827,7 +7583,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -6904,7 +7660,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6916,7 +7672,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6929,7 +7685,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -6966,7 +7722,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6978,7 +7734,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6991,7 +7747,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -7039,7 +7795,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7807,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7820,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -7093,7 +7849,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7105,7 +7861,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7118,7 +7874,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -7168,7 +7924,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7180,7 +7936,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7193,7 +7949,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Order) GetId() uint64 {
@@ -7397,7 +8153,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +8165,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +8178,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -7470,7 +8226,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7482,7 +8238,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7495,7 +8251,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -7518,7 +8274,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +8286,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +8299,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -7577,7 +8333,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7589,7 +8345,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7602,7 +8358,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -7634,7 +8390,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7646,7 +8402,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7659,7 +8415,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -7722,7 +8478,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +8490,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +8503,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -7783,7 +8539,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7795,7 +8551,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7808,7 +8564,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -7835,7 +8591,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7847,7 +8603,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7860,7 +8616,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -7882,7 +8638,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7894,7 +8650,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7907,7 +8663,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -7983,7 +8739,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7995,7 +8751,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8008,7 +8764,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -8029,7 +8785,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8041,7 +8797,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8054,7 +8810,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -8088,7 +8844,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8100,7 +8856,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8113,7 +8869,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -8141,7 +8897,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8153,7 +8909,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8166,7 +8922,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -8192,7 +8948,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8204,7 +8960,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8217,7 +8973,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -8235,7 +8991,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8247,7 +9003,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8260,7 +9016,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -8272,7 +9028,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8284,7 +9040,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8297,7 +9053,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -8315,7 +9071,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +9083,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +9096,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 type RecordOffsiteRequest struct {
@@ -8356,7 +9112,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8368,7 +9124,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8381,7 +9137,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -8433,7 +9189,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8445,7 +9201,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8458,7 +9214,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -8507,7 +9263,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8519,7 +9275,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8532,7 +9288,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -8558,7 +9314,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +9326,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +9339,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -8612,7 +9368,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8624,7 +9380,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8637,7 +9393,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -8733,7 +9489,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8745,7 +9501,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8758,7 +9514,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -8815,7 +9571,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8827,7 +9583,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8840,7 +9596,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -8872,7 +9628,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8884,7 +9640,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8897,7 +9653,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 type IdentifyClusterReply struct {
@@ -8910,7 +9666,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8922,7 +9678,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8935,7 +9691,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -8960,7 +9716,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8972,7 +9728,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8985,7 +9741,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 // OffsiteLock has the incarnation as in offsite.Copy. A new incarnation ends the lock.
@@ -8999,7 +9755,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9011,7 +9767,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9024,7 +9780,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -9050,7 +9806,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9062,7 +9818,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9075,7 +9831,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -9098,7 +9854,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9110,7 +9866,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9123,7 +9879,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -9167,7 +9923,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9179,7 +9935,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9192,7 +9948,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -9232,7 +9988,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9244,7 +10000,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9257,7 +10013,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -9276,7 +10032,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9288,7 +10044,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9301,7 +10057,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -9321,7 +10077,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9333,7 +10089,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9346,7 +10102,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -9372,7 +10128,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9384,7 +10140,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9397,7 +10153,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -9420,7 +10176,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9432,7 +10188,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9445,7 +10201,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -9494,7 +10250,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9506,7 +10262,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9519,7 +10275,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -9545,7 +10301,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9557,7 +10313,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9570,7 +10326,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -9594,7 +10350,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9606,7 +10362,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9619,7 +10375,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -9661,7 +10417,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9673,7 +10429,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9686,7 +10442,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -9722,7 +10478,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9734,7 +10490,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9747,7 +10503,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -9783,7 +10539,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9795,7 +10551,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9808,7 +10564,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -9842,7 +10598,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9854,7 +10610,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9867,7 +10623,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -9892,7 +10648,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9904,7 +10660,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9917,7 +10673,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 // A name can be used again, so a repeated request must have the number.
@@ -9930,7 +10686,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9942,7 +10698,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9955,7 +10711,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -9978,7 +10734,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9990,7 +10746,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10003,7 +10759,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -10044,7 +10800,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10056,7 +10812,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10069,7 +10825,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -10095,7 +10851,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10107,7 +10863,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10120,7 +10876,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -10139,7 +10895,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10151,7 +10907,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10164,7 +10920,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -10182,7 +10938,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10194,7 +10950,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10207,7 +10963,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 type ListTokensReply struct {
@@ -10219,7 +10975,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10231,7 +10987,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10244,7 +11000,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -10269,7 +11025,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10281,7 +11037,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10294,7 +11050,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListedToken) GetId() string {
@@ -10351,7 +11107,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10363,7 +11119,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10376,7 +11132,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -10419,7 +11175,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10431,7 +11187,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10444,7 +11200,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -10481,7 +11237,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10493,7 +11249,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10506,7 +11262,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -10547,7 +11303,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +11315,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +11328,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -10600,7 +11356,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10612,7 +11368,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10625,7 +11381,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -10651,7 +11407,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10663,7 +11419,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10676,7 +11432,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -10695,7 +11451,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10707,7 +11463,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10720,7 +11476,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -10740,7 +11496,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10752,7 +11508,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10765,7 +11521,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -10788,7 +11544,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10800,7 +11556,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10813,7 +11569,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -10847,7 +11603,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10859,7 +11615,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10872,7 +11628,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -10898,7 +11654,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10910,7 +11666,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10923,7 +11679,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -10943,7 +11699,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10955,7 +11711,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10968,7 +11724,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -10993,7 +11749,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11005,7 +11761,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11018,7 +11774,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -11032,7 +11788,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11044,7 +11800,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11057,7 +11813,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -11084,7 +11840,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11096,7 +11852,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11109,7 +11865,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -11136,7 +11892,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11148,7 +11904,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11161,7 +11917,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -11191,7 +11947,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11203,7 +11959,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11216,7 +11972,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -11259,7 +12015,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +12027,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +12040,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -11312,7 +12068,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11324,7 +12080,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11337,7 +12093,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -11363,7 +12119,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11375,7 +12131,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11388,7 +12144,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -11409,7 +12165,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11421,7 +12177,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11434,7 +12190,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -11472,7 +12228,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11484,7 +12240,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11497,7 +12253,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -11545,7 +12301,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11557,7 +12313,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11570,7 +12326,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -11600,7 +12356,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11612,7 +12368,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11625,7 +12381,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -11657,7 +12413,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11669,7 +12425,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11682,7 +12438,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 type ScrubRequest struct {
@@ -11693,7 +12449,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11705,7 +12461,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11718,7 +12474,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -11736,7 +12492,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11748,7 +12504,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11761,7 +12517,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -11820,7 +12576,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11832,7 +12588,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11845,7 +12601,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -11887,7 +12643,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11899,7 +12655,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11912,7 +12668,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -11949,7 +12705,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11961,7 +12717,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11974,7 +12730,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -12009,7 +12765,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12021,7 +12777,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12034,7 +12790,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -12072,7 +12828,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12084,7 +12840,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12097,7 +12853,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -12150,7 +12906,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12162,7 +12918,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12175,7 +12931,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -12193,7 +12949,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12205,7 +12961,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12218,7 +12974,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -12298,7 +13054,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x85\t\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xf1\n" +
+	"\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -12328,8 +13085,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"findRuling\x120\n" +
 	"\tmake_room\x18  \x01(\v2\x11.lcfs.v1.MakeRoomH\x00R\bmakeRoom\x12;\n" +
 	"\x0etake_temporary\x18! \x01(\v2\x12.lcfs.v1.TemporaryH\x00R\rtakeTemporary\x12;\n" +
-	"\x0edrop_temporary\x18\" \x01(\v2\x12.lcfs.v1.TemporaryH\x00R\rdropTemporaryB\x06\n" +
-	"\x04body\"\xee\b\n" +
+	"\x0edrop_temporary\x18\" \x01(\v2\x12.lcfs.v1.TemporaryH\x00R\rdropTemporary\x123\n" +
+	"\n" +
+	"list_edits\x18# \x01(\v2\x12.lcfs.v1.ListEditsH\x00R\tlistEdits\x12<\n" +
+	"\rfind_creators\x18$ \x01(\v2\x15.lcfs.v1.FindCreatorsH\x00R\ffindCreators\x12<\n" +
+	"\rlist_machines\x18% \x01(\v2\x15.lcfs.v1.ListMachinesH\x00R\flistMachines\x129\n" +
+	"\fflush_mounts\x18& \x01(\v2\x14.lcfs.v1.FlushMountsH\x00R\vflushMountsB\x06\n" +
+	"\x04body\"\xb9\n" +
+	"\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -12357,7 +13120,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\troom_made\x18  \x01(\v2\x11.lcfs.v1.RoomMadeH\x00R\broomMade\x126\n" +
 	"\vrecall_room\x18! \x01(\v2\x13.lcfs.v1.RecallRoomH\x00R\n" +
 	"recallRoom\x12\x1e\n" +
-	"\ttemporary\x18\" \x01(\tH\x00R\ttemporary\x12#\n" +
+	"\ttemporary\x18\" \x01(\tH\x00R\ttemporary\x12&\n" +
+	"\x05edits\x18# \x01(\v2\x0e.lcfs.v1.EditsH\x00R\x05edits\x12/\n" +
+	"\bcreators\x18$ \x01(\v2\x11.lcfs.v1.CreatorsH\x00R\bcreators\x12/\n" +
+	"\bmachines\x18% \x01(\v2\x11.lcfs.v1.MachinesH\x00R\bmachines\x12?\n" +
+	"\x0emounts_flushed\x18& \x01(\v2\x16.lcfs.v1.MountsFlushedH\x00R\rmountsFlushed\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
 	"\x04body\"\xf7\x04\n" +
@@ -12665,7 +13432,49 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\":\n" +
 	"\fChangesReply\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\fR\x04next\"\xc4\x01\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"K\n" +
+	"\tListEdits\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x12\n" +
+	"\x04only\x18\x02 \x03(\x04R\x04only\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\"\xd2\x01\n" +
+	"\x05Edits\x12$\n" +
+	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x04R\x05first\x12;\n" +
+	"\tforgotten\x18\x04 \x03(\v2\x1d.lcfs.v1.Edits.ForgottenEntryR\tforgotten\x1a<\n" +
+	"\x0eForgottenEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9a\x01\n" +
+	"\aEditRow\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x10\n" +
+	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\fR\x04name\x12\x10\n" +
+	"\x03fid\x18\x04 \x01(\fR\x03fid\x12\x16\n" +
+	"\x06domain\x18\x05 \x01(\rR\x06domain\x12#\n" +
+	"\x05edits\x18\x06 \x03(\v2\r.lcfs.v1.EditR\x05edits\"\x87\x01\n" +
+	"\x04Edit\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
+	"\amachine\x18\x02 \x01(\x06R\amachine\x12\x14\n" +
+	"\x05order\x18\x03 \x01(\x04R\x05order\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\x03R\x04time\x12\x10\n" +
+	"\x03ino\x18\x05 \x01(\x04R\x03ino\x12\x15\n" +
+	"\x06is_dir\x18\x06 \x01(\bR\x05isDir\"&\n" +
+	"\fFindCreators\x12\x16\n" +
+	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"&\n" +
+	"\bCreators\x12\x1a\n" +
+	"\bmachines\x18\x01 \x03(\x06R\bmachines\"$\n" +
+	"\fListMachines\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x06R\x05after\"L\n" +
+	"\bMachines\x12,\n" +
+	"\bmachines\x18\x01 \x03(\v2\x10.lcfs.v1.MachineR\bmachines\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"C\n" +
+	"\aMachine\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\"\r\n" +
+	"\vFlushMounts\")\n" +
+	"\rMountsFlushed\x12\x18\n" +
+	"\awithout\x18\x01 \x03(\tR\awithout\"\xc4\x01\n" +
 	"\tSnapshots\x12/\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x11.lcfs.v1.SnapshotR\tsnapshots\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12/\n" +
@@ -13238,7 +14047,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 177)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 189)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -13301,123 +14110,135 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*ListSnapshots)(nil),            // 58: lcfs.v1.ListSnapshots
 	(*Changes)(nil),                  // 59: lcfs.v1.Changes
 	(*ChangesReply)(nil),             // 60: lcfs.v1.ChangesReply
-	(*Snapshots)(nil),                // 61: lcfs.v1.Snapshots
-	(*Temporary)(nil),                // 62: lcfs.v1.Temporary
-	(*Snapshot)(nil),                 // 63: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 64: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 65: lcfs.v1.Redo
-	(*Servers)(nil),                  // 66: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 67: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 68: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 69: lcfs.v1.Server
-	(*Grant)(nil),                    // 70: lcfs.v1.Grant
-	(*Recall)(nil),                   // 71: lcfs.v1.Recall
-	(*Returned)(nil),                 // 72: lcfs.v1.Returned
-	(*Lock)(nil),                     // 73: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 74: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 75: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 76: lcfs.v1.LockLease
-	(*Report)(nil),                   // 77: lcfs.v1.Report
-	(*Attach)(nil),                   // 78: lcfs.v1.Attach
-	(*Inventory)(nil),                // 79: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 80: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 81: lcfs.v1.Held
-	(*Usage)(nil),                    // 82: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 83: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 84: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 85: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 86: lcfs.v1.Damaged
-	(*Order)(nil),                    // 87: lcfs.v1.Order
-	(*Attached)(nil),                 // 88: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 89: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 90: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 91: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 92: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 93: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 94: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 95: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 96: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 97: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 98: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 99: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 100: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 101: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 102: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 103: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 104: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 105: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 106: lcfs.v1.OffsiteOutcome
-	(*RecordOffsiteReply)(nil),       // 107: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 108: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 109: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 110: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 111: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 112: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 113: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 114: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 115: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 116: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 117: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 118: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 119: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 120: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 121: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 122: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 123: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 124: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 125: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 126: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 127: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 128: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 129: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 130: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 131: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 132: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 133: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 134: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 135: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 136: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 137: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 138: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 139: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 140: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 141: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 142: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 143: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 144: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 145: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 146: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 147: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 148: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 149: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 150: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 151: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 152: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 153: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 154: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 155: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 156: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 157: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 158: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 159: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 160: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 161: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 162: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 163: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 164: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 165: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 166: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 167: lcfs.v1.Tally
-	(*Operations)(nil),               // 168: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 169: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 170: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 171: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 172: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 173: lcfs.v1.DashboardReply
-	nil,                              // 174: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 175: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 176: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 177: lcfs.v1.SetReply.ValuesEntry
+	(*ListEdits)(nil),                // 61: lcfs.v1.ListEdits
+	(*Edits)(nil),                    // 62: lcfs.v1.Edits
+	(*EditRow)(nil),                  // 63: lcfs.v1.EditRow
+	(*Edit)(nil),                     // 64: lcfs.v1.Edit
+	(*FindCreators)(nil),             // 65: lcfs.v1.FindCreators
+	(*Creators)(nil),                 // 66: lcfs.v1.Creators
+	(*ListMachines)(nil),             // 67: lcfs.v1.ListMachines
+	(*Machines)(nil),                 // 68: lcfs.v1.Machines
+	(*Machine)(nil),                  // 69: lcfs.v1.Machine
+	(*FlushMounts)(nil),              // 70: lcfs.v1.FlushMounts
+	(*MountsFlushed)(nil),            // 71: lcfs.v1.MountsFlushed
+	(*Snapshots)(nil),                // 72: lcfs.v1.Snapshots
+	(*Temporary)(nil),                // 73: lcfs.v1.Temporary
+	(*Snapshot)(nil),                 // 74: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 75: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 76: lcfs.v1.Redo
+	(*Servers)(nil),                  // 77: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 78: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 79: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 80: lcfs.v1.Server
+	(*Grant)(nil),                    // 81: lcfs.v1.Grant
+	(*Recall)(nil),                   // 82: lcfs.v1.Recall
+	(*Returned)(nil),                 // 83: lcfs.v1.Returned
+	(*Lock)(nil),                     // 84: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 85: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 86: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 87: lcfs.v1.LockLease
+	(*Report)(nil),                   // 88: lcfs.v1.Report
+	(*Attach)(nil),                   // 89: lcfs.v1.Attach
+	(*Inventory)(nil),                // 90: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 91: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 92: lcfs.v1.Held
+	(*Usage)(nil),                    // 93: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 94: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 95: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 96: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 97: lcfs.v1.Damaged
+	(*Order)(nil),                    // 98: lcfs.v1.Order
+	(*Attached)(nil),                 // 99: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 100: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 101: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 102: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 103: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 104: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 105: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 106: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 107: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 108: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 109: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 110: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 111: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 112: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 113: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 114: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 115: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 116: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 117: lcfs.v1.OffsiteOutcome
+	(*RecordOffsiteReply)(nil),       // 118: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 119: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 120: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 121: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 122: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 123: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 124: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 125: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 126: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 127: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 128: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 129: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 130: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 131: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 132: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 133: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 134: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 135: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 136: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 137: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 138: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 139: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 140: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 141: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 142: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 143: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 144: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 145: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 146: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 147: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 148: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 149: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 150: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 151: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 152: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 153: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 154: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 155: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 156: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 157: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 158: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 159: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 160: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 161: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 162: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 163: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 164: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 165: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 166: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 167: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 168: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 169: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 170: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 171: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 172: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 173: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 174: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 175: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 176: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 177: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 178: lcfs.v1.Tally
+	(*Operations)(nil),               // 179: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 180: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 181: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 182: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 183: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 184: lcfs.v1.DashboardReply
+	nil,                              // 185: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 186: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 187: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 188: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 189: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -13426,14 +14247,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	27,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	48,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	72,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	83,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	49,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	64,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	75,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	51,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	74,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	75,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	76,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	76,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	85,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	86,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	87,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	87,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	53,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	58,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	57,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -13441,211 +14262,223 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	45,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
 	43,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
 	40,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	62,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
-	62,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
-	11,  // 23: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 24: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	15,  // 25: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	22,  // 26: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	47,  // 27: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	50,  // 28: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	66,  // 29: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	70,  // 30: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	71,  // 31: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	65,  // 32: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	29,  // 33: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	52,  // 34: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	54,  // 35: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	61,  // 36: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	56,  // 37: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	60,  // 38: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	46,  // 39: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	44,  // 40: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	41,  // 41: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	42,  // 42: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	73,  // 43: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	76,  // 44: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	73,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	67,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	167, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	18,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	19,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	21,  // 52: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	21,  // 53: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	17,  // 54: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
-	22,  // 55: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
-	23,  // 56: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	24,  // 57: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	20,  // 58: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
-	26,  // 59: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	25,  // 60: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	28,  // 61: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	30,  // 62: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	31,  // 63: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	32,  // 64: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	33,  // 65: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	34,  // 66: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	35,  // 67: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	36,  // 68: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	38,  // 69: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	21,  // 70: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	37,  // 71: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	37,  // 72: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	37,  // 73: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	37,  // 74: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	22,  // 75: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	39,  // 76: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	55,  // 77: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	63,  // 78: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	63,  // 79: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	63,  // 80: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	69,  // 81: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	67,  // 82: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	69,  // 83: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 84: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	73,  // 85: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	73,  // 86: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	78,  // 87: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	79,  // 88: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	82,  // 89: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	84,  // 90: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	85,  // 91: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	86,  // 92: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	80,  // 93: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	82,  // 94: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	67,  // 95: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 96: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	81,  // 97: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	25,  // 98: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	83,  // 99: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 100: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	88,  // 101: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	90,  // 102: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	92,  // 103: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	93,  // 104: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	66,  // 105: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	96,  // 106: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	94,  // 107: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	95,  // 108: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	89,  // 109: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	91,  // 110: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	26,  // 111: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	25,  // 112: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	61,  // 113: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	174, // 114: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	63,  // 115: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	175, // 116: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	106, // 117: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	24,  // 118: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 119: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 120: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 121: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 122: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 123: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	134, // 124: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	139, // 125: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	142, // 126: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	142, // 127: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	176, // 128: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	177, // 129: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	161, // 130: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 131: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	66,  // 132: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	168, // 133: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	171, // 134: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 135: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 136: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 137: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 138: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	77,  // 139: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	124, // 140: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	126, // 141: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	135, // 142: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	135, // 143: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	137, // 144: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	128, // 145: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	130, // 146: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	132, // 147: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	140, // 148: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	140, // 149: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	140, // 150: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	143, // 151: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	112, // 152: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	114, // 153: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	116, // 154: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	118, // 155: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	120, // 156: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	122, // 157: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	145, // 158: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	147, // 159: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	149, // 160: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	151, // 161: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	153, // 162: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	155, // 163: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	165, // 164: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	159, // 165: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	162, // 166: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	162, // 167: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	157, // 168: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	97,  // 169: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	99,  // 170: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	101, // 171: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	103, // 172: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	172, // 173: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	105, // 174: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	108, // 175: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	110, // 176: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	169, // 177: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 178: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 179: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 180: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 181: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	87,  // 182: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	125, // 183: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	127, // 184: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	136, // 185: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	136, // 186: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	138, // 187: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	129, // 188: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	131, // 189: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	133, // 190: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	141, // 191: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	141, // 192: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	141, // 193: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	144, // 194: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	113, // 195: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	115, // 196: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	117, // 197: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	119, // 198: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	121, // 199: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	123, // 200: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	146, // 201: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	148, // 202: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	150, // 203: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	152, // 204: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	154, // 205: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	156, // 206: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	166, // 207: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	160, // 208: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	163, // 209: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	164, // 210: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	158, // 211: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	98,  // 212: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	100, // 213: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	102, // 214: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	104, // 215: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	173, // 216: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	107, // 217: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	109, // 218: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	111, // 219: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	170, // 220: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	178, // [178:221] is the sub-list for method output_type
-	135, // [135:178] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	73,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	73,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	61,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
+	65,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
+	67,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
+	70,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
+	11,  // 27: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 28: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	15,  // 29: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	22,  // 30: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	47,  // 31: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	50,  // 32: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	77,  // 33: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	81,  // 34: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	82,  // 35: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	76,  // 36: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	29,  // 37: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	52,  // 38: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	54,  // 39: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	72,  // 40: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	56,  // 41: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	60,  // 42: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	46,  // 43: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	44,  // 44: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	41,  // 45: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	42,  // 46: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	62,  // 47: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
+	66,  // 48: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	68,  // 49: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	71,  // 50: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	84,  // 51: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	87,  // 52: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	84,  // 53: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	78,  // 54: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 55: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	178, // 56: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	14,  // 57: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	18,  // 58: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	19,  // 59: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	21,  // 60: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	21,  // 61: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	17,  // 62: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
+	22,  // 63: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
+	23,  // 64: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	24,  // 65: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	20,  // 66: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
+	26,  // 67: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	25,  // 68: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	28,  // 69: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	30,  // 70: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	31,  // 71: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	32,  // 72: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	33,  // 73: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	34,  // 74: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	35,  // 75: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	36,  // 76: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	38,  // 77: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	21,  // 78: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	37,  // 79: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	37,  // 80: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	37,  // 81: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	37,  // 82: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	22,  // 83: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	39,  // 84: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	55,  // 85: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	63,  // 86: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	185, // 87: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	64,  // 88: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	69,  // 89: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	74,  // 90: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	74,  // 91: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	74,  // 92: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	80,  // 93: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	78,  // 94: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	80,  // 95: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 96: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	84,  // 97: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	84,  // 98: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	89,  // 99: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	90,  // 100: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	93,  // 101: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	95,  // 102: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	96,  // 103: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	97,  // 104: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	91,  // 105: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	93,  // 106: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	78,  // 107: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 108: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	92,  // 109: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	25,  // 110: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	94,  // 111: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 112: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	99,  // 113: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	101, // 114: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	103, // 115: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	104, // 116: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	77,  // 117: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	107, // 118: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	105, // 119: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	106, // 120: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	100, // 121: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	102, // 122: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	26,  // 123: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	25,  // 124: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	72,  // 125: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	186, // 126: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	74,  // 127: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	187, // 128: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	117, // 129: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	24,  // 130: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 131: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 132: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	77,  // 133: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 134: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 135: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	145, // 136: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	150, // 137: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	153, // 138: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	153, // 139: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	188, // 140: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	189, // 141: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	172, // 142: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 143: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	77,  // 144: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	179, // 145: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	182, // 146: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 147: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 148: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 149: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 150: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	88,  // 151: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	135, // 152: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	137, // 153: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	146, // 154: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	146, // 155: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	148, // 156: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	139, // 157: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	141, // 158: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	143, // 159: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	151, // 160: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	151, // 161: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	151, // 162: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	154, // 163: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	123, // 164: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	125, // 165: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	127, // 166: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	129, // 167: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	131, // 168: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	133, // 169: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	156, // 170: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	158, // 171: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	160, // 172: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	162, // 173: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	164, // 174: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	166, // 175: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	176, // 176: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	170, // 177: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	173, // 178: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	173, // 179: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	168, // 180: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	108, // 181: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	110, // 182: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	112, // 183: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	114, // 184: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	183, // 185: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	116, // 186: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	119, // 187: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	121, // 188: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	180, // 189: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 190: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 191: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 192: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 193: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	98,  // 194: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	136, // 195: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	138, // 196: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	147, // 197: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	147, // 198: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	149, // 199: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	140, // 200: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	142, // 201: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	144, // 202: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	152, // 203: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	152, // 204: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	152, // 205: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	155, // 206: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	124, // 207: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	126, // 208: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	128, // 209: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	130, // 210: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	132, // 211: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	134, // 212: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	157, // 213: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	159, // 214: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	161, // 215: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	163, // 216: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	165, // 217: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	167, // 218: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	177, // 219: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	171, // 220: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	174, // 221: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	175, // 222: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	169, // 223: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	109, // 224: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	111, // 225: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	113, // 226: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	115, // 227: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	184, // 228: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	118, // 229: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	120, // 230: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	122, // 231: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	181, // 232: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	190, // [190:233] is the sub-list for method output_type
+	147, // [147:190] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -13676,6 +14509,10 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_MakeRoom)(nil),
 		(*Up_TakeTemporary)(nil),
 		(*Up_DropTemporary)(nil),
+		(*Up_ListEdits)(nil),
+		(*Up_FindCreators)(nil),
+		(*Up_ListMachines)(nil),
+		(*Up_FlushMounts)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
@@ -13698,6 +14535,10 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_RoomMade)(nil),
 		(*Down_RecallRoom)(nil),
 		(*Down_Temporary)(nil),
+		(*Down_Edits)(nil),
+		(*Down_Creators)(nil),
+		(*Down_Machines)(nil),
+		(*Down_MountsFlushed)(nil),
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
@@ -13716,7 +14557,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[34].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[38].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[49].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[76].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[87].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -13725,7 +14566,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[86].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[97].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -13736,16 +14577,16 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[96].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[98].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[107].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[109].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[134].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   177,
+			NumMessages:   189,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -20,6 +20,10 @@
 // projects touches a lease, so a new leader serves them before all sessions have said hello. Only
 // removed files wait. The same members take temporary snapshots (projects_temporary.go).
 //
+// Any mount may read its volume's edits and the names of the machines in them (edits.go). It may
+// have all mounts of the volume flush before that (flush.go); one goroutine answers those requests
+// of a stream. Another one runs until the cluster has the version for edits.
+//
 // # Invariants
 //
 //   - The commands of one mount are proposed in their order of arrival, without waiting for one

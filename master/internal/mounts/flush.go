@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -23,7 +24,8 @@ func (vs *Volumes) Flush(ctx context.Context, scope state.Scope) (without []stri
 		ok := false
 		select {
 		case ok = <-done[i]:
-		case <-ctx.Done():
+		case <-ctx.Done(): // perhaps because of another mount
+			ok = len(done[i]) > 0 && <-done[i]
 		}
 		if !ok {
 			without = append(without, s.Host+":"+s.MountPoint)
@@ -47,6 +49,28 @@ func (vs *Volumes) requestFlush(s *state.Session, number uint64) chan bool {
 	}
 	t.out.push(&wire.Down{Body: &wire.Down_Flush{Flush: &wire.Flush{Number: number}}})
 	return done
+}
+
+const maxFlushes = 64 // most unanswered FlushMounts of one mount
+
+// queueFlush queues a FlushMounts. The reader cannot answer it, because this mount's own flush
+// passes the reader, too.
+func (t *mountStream) queueFlush(id uint64) {
+	if t.flushesDue.Add(1) > maxFlushes {
+		t.flushesDue.Add(-1)
+		t.sendError(id, lcfs.Errorf("flush mounts", lcfs.Limit, "%d requests of this mount are under way", maxFlushes))
+		return
+	}
+	t.flushRequests.add(id)
+}
+
+// answerFlushes answers several FlushMounts after one flush.
+func (t *mountStream) answerFlushes(ids []uint64) {
+	reply := &wire.MountsFlushed{Without: t.all.volumes.snapshots.Flush(t.ctx, state.OnlyVolume(t.all.number))}
+	for _, id := range ids {
+		t.flushesDue.Add(-1)
+		t.out.put(&wire.Down{Id: id, Body: &wire.Down_MountsFlushed{MountsFlushed: reply}})
+	}
 }
 
 // flushWaiters holds the callers that wait for one mount to flush, by the number of the request.

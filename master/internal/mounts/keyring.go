@@ -47,6 +47,7 @@ func (all *Mounts) applyNewKeyring() {
 		for _, t := range all.connectedStreams() {
 			all.term.Go(t.sendNewKeyring) // any mount may be slow
 		}
+		all.nameMachines()
 	})
 }
 

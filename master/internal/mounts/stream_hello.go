@@ -82,6 +82,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 		return w, nil, err
 	}
 	t.recordMember(k)
+	t.nameMachine()
 	w.Now = time.Now().UnixNano()
 	return w, k, nil
 }

@@ -73,6 +73,7 @@ func (vs *Volumes) Start(s Snapshots) {
 	vs.snapshots = s
 	vs.term.Go(vs.watchTimeouts)
 	vs.term.Go(vs.freeDestroyedVolumes)
+	vs.term.Go(vs.startEdits)
 	for range greetings {
 		vs.term.Go(vs.handleHellos)
 	}

@@ -11,6 +11,7 @@ import (
 type tx struct {
 	history
 	index   uint64 // of the log entry
+	client  string // of the session whose command is applied
 	freeing uint64 // the snapshot that the command frees
 	step    int    // freeStep, except in tests
 	page    int    // sweepStep, except in tests
@@ -89,6 +90,8 @@ func (t *tx) applyCommand(cmd Command) *Result {
 		return t.putSleepNote(k)
 	case *LastMount:
 		return t.putLastMount(k)
+	case *NameMachine:
+		return t.nameMachine(k)
 	case *TakeSnapshot:
 		return t.takeSnapshot(k)
 	case *DropSnapshot:

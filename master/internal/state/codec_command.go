@@ -90,6 +90,7 @@ var commands = [...]func() Command{
 	kindSetVolume:           emptyCommand[SetVolume],
 	kindDestroyVolume:       emptyCommand[DestroyVolume],
 	kindFreeVolume:          emptyCommand[FreeVolume],
+	kindNameMachine:         emptyCommand[NameMachine],
 }
 
 func emptyCommand[T any, P interface {

@@ -68,6 +68,7 @@ const (
 	kindSetVolume
 	kindDestroyVolume
 	kindFreeVolume
+	kindNameMachine
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

@@ -61,6 +61,24 @@
 // has a portion of its bytes for each further volume (snapshot_bytes.go), because the rows of two
 // volumes may pass on to different snapshots.
 //
+// # Edits
+//
+// An edit (edit.go) says which machine has changed an inode or a name. The state derives edits from
+// each Commit (edit_record.go), so mounts of all releases get them, and a repeated command adds
+// none. They never refuse a Commit. Their rows lie under the volume's newest readable snapshot, and
+// pass to the previous one when that is freed (edit_interval.go). A change first fetches its rows
+// from the dropped snapshots, so the edits of a subject are in the order of their snapshots.
+//
+// An inode is private while no snapshot has it and it has no row under the newest one. Its
+// creator's changes to it and to its names get no edits, so unpacking a tree writes no row. The
+// range of the inode's number names the creator (edit_machine.go). Each edit of a name gives the
+// inode and the directory a row. So a recorded Link is followed by its Unlink, and a removed name
+// keeps its whole path. A project whose snapshots are off has edits only for the inodes in older
+// snapshots.
+//
+// Most rows are about something that a snapshot or the present has, which bounds their number. The
+// others are transient, and have a limit. Beyond it the state only counts the removed names.
+//
 // # Backups
 //
 // A chunk without extents stays while a backup needs it for files whose bytes a mount has moved
@@ -98,6 +116,7 @@
 //
 //   - sessioncommand.go: sessions, exactly once.
 //   - commit*.go: changes of files; package meta has the rules.
+//   - edit*.go: which machine has changed a file.
 //   - volume*.go: further volumes.
 //   - chunk*.go: chunks, their replicas, shards and indexes; servers; work in steps (Sweep).
 //   - project*.go: projects, their quotas, reservations and numbers of replicas.

@@ -89,6 +89,9 @@ func checkImportedRow(key, val []byte) error {
 	if prefix := len(oldRowKey(0, nil)); table(key[0]) == tOldRow && len(key) > prefix && !isAbsentRow(val) {
 		key = key[prefix:]
 	}
+	if table(key[0]) == tEdits && len(key) < len(EditSubject{}.key(0, 0)) {
+		return lcfs.Errorf("read row", lcfs.Corrupt, "the key is too short")
+	}
 	if check := valueChecks[key[0]]; check != nil {
 		return check(val)
 	}
@@ -134,6 +137,9 @@ var valueChecks = [256]func([]byte) error{
 	tOmission:       checkWith(parseRecord[omission]),
 	tFormer:         checkWith(parseRecord[formerProjectRow]),
 	tSchedule:       checkWith(parseRecord[Schedule]),
+	tEdits:          checkWith(parseRecord[EditRow]),
+	tEditTotals:     checkWith(parseRecord[editTotals]),
+	tMachine:        checkWith(parseRecord[NameMachine]),
 	tBackup:         checkWith(parseRecord[Backup]),
 	tProject:        checkWith(parseRecord[Project]),
 	tReservation:    checkWith(parseRecord[Reservation]),

@@ -53,6 +53,7 @@ func checkState(t testing.TB, m *Machine) {
 		past.add(key, val)
 		indexes.add(key, val)
 	})
+	checkEditTotals(t, m)
 	checkLinks(t, inodes, orphans, links, subdirs)
 	want.Inodes, want.Orphans = uint64(len(inodes)), uint64(len(orphans))
 	for _, c := range chunks {

@@ -51,6 +51,11 @@ const (
 	tFormer   table = 'Q' // volume, inode → former; only in the keys of tOldRow and tNotes
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
+	// Edits: see edit.go. All letters are taken.
+	tEdits      table = '1' // volume, snapshot, inode, sealed name or nothing → EditRow
+	tEditTotals table = '2' // snapshot, volume → editTotals
+	tMachine    table = '3' // volume, machine → NameMachine
+
 	tBackup table = 'b' // number → Backup
 
 	tVolume       table = 'U' // volume → Volume

@@ -68,6 +68,9 @@ type totals struct {
 
 	// From format metadataFormat on.
 	Counted string // the metadata of projects includes the volume's rows up to this key
+
+	// In format editsFormat.
+	EditsFrom uint64 // snapshots from this number on have edits; 0 before WithEdits
 }
 
 // StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
@@ -124,13 +127,23 @@ const (
 	volumeFormat    = 9 // a further volume exists or has existed
 )
 
+// editsFormat wraps a row of another format: this byte and EditsFrom come first. Each of the other
+// formats switches on the work of all before it, and most clusters with edits have no volumes.
+const editsFormat = 10
+
 func (s *totals) encode() []byte {
 	b := encodeRecord(nil, s)
 	b[0] = max(b[0], s.format)
+	if s.EditsFrom != 0 {
+		return append(be.AppendUint64([]byte{editsFormat}, s.EditsFrom), b...)
+	}
 	return b
 }
 
 func parseTotals(b []byte) (s totals, err error) {
+	if len(b) > 1+8 && b[0] == editsFormat {
+		s.EditsFrom, b = be.Uint64(b[1:]), b[1+8:]
+	}
 	if len(b) > 0 && b[0] > version && b[0] <= volumeFormat {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)

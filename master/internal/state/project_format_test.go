@@ -25,7 +25,7 @@ func TestProjectFormat(t *testing.T) {
 	if row[0] != projectFormat || !reflect.DeepEqual(takeCensus(m), w.now) {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
-	if _, err := parseTotals(append([]byte{volumeFormat + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if _, err := parseTotals(append([]byte{editsFormat + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
 		t.Errorf("a later version: %v", err)
 	}
 }

@@ -114,7 +114,7 @@ func (t *tx) applySessionCommand(k *SessionCommand) *Result {
 	if _, ok := k.Body.(*EndSession); ok {
 		return t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
 	}
-	t.volume = s.Volume()
+	t.volume, t.client = s.Volume(), s.Client
 	var r *Result
 	if c, ok := k.Body.(*Commit); ok {
 		r = t.commitSkippingFreed(k, c)
@@ -155,7 +155,7 @@ func (t *tx) applySessionBody(k *SessionCommand) *Result {
 		}
 		return t.closeChunk(b.Chunk)
 	case *NewRange:
-		return t.allocateInodeRange(rangeOwner{k.SID, t.volume}, b.Count)
+		return t.allocateInodeRange(rangeOwner{Session: k.SID, Volume: t.volume}, b.Count)
 	case *PutKeyring:
 		return t.putKeyring(&b.Keyring)
 	case *CreateProject:

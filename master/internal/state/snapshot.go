@@ -167,7 +167,7 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 		return refuseCommand(lcfs.Invalid, "the snapshot has not been dropped")
 	}
 	t.freeing = s.Number
-	if t.freeOldRows(s.Number, t.step) {
+	if t.freeOldRows(s.Number, t.step) || t.freeEdits(s.Number, t.step) {
 		return &Result{More: true}
 	}
 	t.delAll(t.keysWithPrefix(idKey(tOmission, s.Number), lcfs.MaxProjects))

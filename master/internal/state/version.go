@@ -34,9 +34,11 @@ const (
 	WithOffsite = ClusterVersion(kindHoldOffsite)
 	// WithVolumes adds further volumes (lcfs 0.4).
 	WithVolumes = ClusterVersion(kindFreeVolume)
+	// WithEdits records which machine has changed a file (lcfs 0.4).
+	WithEdits = ClusterVersion(kindNameMachine)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = WithVolumes
+	NewestVersion = WithEdits
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
@@ -55,6 +57,9 @@ func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
 		for _, row := range t.keysWithPrefix(tableKey(tOpen), math.MaxInt) {
 			t.markClosed(t.loadChunk(lcfs.ChunkID(idAtEndOfKey(row))))
 		}
+	}
+	if totals := &t.m.totals; k.To >= WithEdits && totals.EditsFrom == 0 {
+		totals.EditsFrom = totals.Snapshots + 1
 	}
 	if k.To > t.clusterVersion() {
 		t.putRecord(tableKey(tClusterVersion), k)

@@ -13,11 +13,17 @@ import (
 type rangeOwner struct {
 	Session lcfs.SessionID // may create the inodes
 	Volume  lcfs.VolumeNumber
+	Creator MachineID // of the session; 0 until it creates an inode here under WithEdits
 }
 
 func (o *rangeOwner) fields(c *codec) {
 	c.arrayField(o.Session[:])
-	volumeField(c, &o.Volume)
+	if c.hasOptionalField(o.Volume != lcfs.FirstVolume || o.Creator != 0) {
+		u32Field(c, &o.Volume)
+	}
+	if c.hasOptionalField(o.Creator != 0) {
+		u64Field(c, &o.Creator)
+	}
 }
 
 // knownRange caches the row of the range that a reader has looked up last.

@@ -59,7 +59,7 @@ var freeingStages = []func(*volumeFreer){
 	(*volumeFreer).deleteOmissions,
 	(*volumeFreer).deleteSnapshots,
 	(*volumeFreer).deleteRanges,
-	(*volumeFreer).deleteLastMounts,
+	(*volumeFreer).deleteEditsAndMachines,
 	(*volumeFreer).deleteShutOutClients,
 }
 
@@ -221,12 +221,21 @@ func (f *volumeFreer) deleteSnapshots() {
 			f.putSnapshot(&s)
 		}
 		f.del(portionKey(s.Number, n))
+		if key := editTotalsKey(s.Number, n); f.get(key) != nil {
+			f.del(key)
+		}
 	}
 }
 
 func (f *volumeFreer) deleteRanges() { f.visitRanges(f.del) }
 
-func (f *volumeFreer) deleteLastMounts() { f.deleteRows(lastMountsPrefix(f.row.Number)) }
+// deleteEditsAndMachines is one stage, because masters from before WithEdits must count the same
+// stages. The tables are in the order of their keys.
+func (f *volumeFreer) deleteEditsAndMachines() {
+	for _, t := range []table{tEdits, tMachine, tFurtherMount} {
+		f.deleteRows(volumeKey(t, f.row.Number))
+	}
+}
 
 func (f *volumeFreer) deleteShutOutClients() {
 	f.deleteRows(tableKey(tServer, []byte(f.row.Number.ClientPrefix())))

@@ -63,6 +63,7 @@ func (w *neighbours) join(v Volume, client string) *neighbour {
 	w.all = append(w.all, g)
 	w.mustApply(&BeginSession{Session{SID: g.sid, Client: client}})
 	w.mustApply(&LastMount{Client: client, At: 1}) // with the same key in all volumes
+	w.mustApply(&NameMachine{Client: client})
 	w.do(g, &PutKeyring{Keyring{Serial: 1, Data: []byte(v.Name)}})
 	g.first = w.do(g, &NewRange{1}).First
 	g.next = g.first
@@ -320,7 +321,9 @@ func (w *neighbours) checkGone(g *neighbour) {
 		case t == tSnapshot:
 			s := mustParse(key, val, parseRecord[Snapshot])
 			stays = s.Scope.volume == g.Number || s.nameIn(g.Number) != s.Name
-		case t == tPortion:
+		case t == tEdits:
+			stays = bytes.HasPrefix(key, volumeKey(t, g.Number))
+		case t == tPortion || t == tEditTotals:
 			stays = be.Uint32(key[9:]) == uint32(g.Number)
 		case t == tToken:
 			stays = mustParse(key, val, parseRecord[Token]).Volume == g.Number

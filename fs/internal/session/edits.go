@@ -1,0 +1,53 @@
+package session
+
+import (
+	"context"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// The requests of this file fail with Kind Unsupported if the leader runs an older release.
+
+// ListEdits returns one page of edits. Kinds: Stale, the snapshot is gone; Unsupported, also if
+// another master runs an older release.
+func (cs *calls) ListEdits(ctx context.Context, q *wire.ListEdits) (*wire.Edits, error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListEdits{ListEdits: q}})
+	return d.GetEdits(), err
+}
+
+// FindCreators returns the machine that has created each inode, or 0 if that is unknown.
+func (cs *calls) FindCreators(ctx context.Context, inos ...lcfs.Ino) ([]uint64, error) {
+	q := &wire.FindCreators{Inodes: InosOnWire(inos)}
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindCreators{FindCreators: q}})
+	found := d.GetCreators().GetMachines()
+	if err == nil && len(found) != len(inos) {
+		return nil, lcfs.Errorf("find creators", lcfs.Corrupt, "%d answers for %d inodes", len(found), len(inos))
+	}
+	return found, err
+}
+
+const maxMachines = 1 << 20
+
+// ListMachines lists the machines that have mounted the volume.
+func (cs *calls) ListMachines(ctx context.Context) (all []*wire.Machine, err error) {
+	for after := uint64(0); len(all) < maxMachines; after = all[len(all)-1].GetId() {
+		q := &wire.ListMachines{After: after}
+		d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListMachines{ListMachines: q}})
+		if err != nil {
+			return nil, err
+		}
+		page := d.GetMachines()
+		if all = append(all, page.GetMachines()...); !page.GetMore() || len(page.GetMachines()) == 0 {
+			return all, nil
+		}
+	}
+	return nil, lcfs.Errorf("list machines", lcfs.Corrupt, "the masters' list has no end")
+}
+
+// FlushMounts has all mounts of the volume send their pending changes. It returns HOST:PATH of each
+// mount that did not confirm in time.
+func (cs *calls) FlushMounts(ctx context.Context) (without []string, err error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FlushMounts{FlushMounts: &wire.FlushMounts{}}})
+	return d.GetMountsFlushed().GetWithout(), err
+}

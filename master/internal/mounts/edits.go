@@ -1,0 +1,153 @@
+package mounts
+
+import (
+	"slices"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// raiseEvery is the pause between two attempts to reach state.WithEdits.
+const raiseEvery = 5 * time.Second
+
+// startEdits raises the cluster version as soon as the last master is upgraded, and names the
+// machines that have connected until then.
+func (vs *Volumes) startEdits() {
+	for !vs.term.ClusterReaches(state.WithEdits) {
+		if !vs.term.Sleep(raiseEvery) {
+			return
+		}
+	}
+	for _, all := range vs.list() {
+		all.nameMachines()
+	}
+}
+
+// nameMachines brings the labels of the volume's machines up to date, and names the connected ones.
+func (all *Mounts) nameMachines() {
+	k := all.ring.Load()
+	for after, more := state.MachineID(0), k != nil; more; {
+		var page []state.NameMachine
+		all.view(func(v *state.View) { page, more = v.ListMachines(after) })
+		for _, m := range page {
+			after = state.MachineOf(m.Client)
+			all.replaceMachineNames(m, withSlot(m, k, m.MemberKey))
+		}
+	}
+	for _, t := range all.connectedStreams() {
+		t.nameMachine()
+	}
+}
+
+// withSlot returns m with a key and its label, or unchanged if the key has no slot.
+func withSlot(m state.NameMachine, k *keys.Keyring, member [32]byte) state.NameMachine {
+	if slot, ok := k.Member(member); ok {
+		m.MemberKey, m.Label = member, state.CleanText(slot.Label)
+	}
+	return m
+}
+
+// nameMachine records the label and the host of the mount's machine in the log. A mount that shows
+// no key leaves the label as it is.
+func (t *mountStream) nameMachine() {
+	var own state.Session
+	var old state.NameMachine
+	var lives, supported bool
+	t.all.view(func(v *state.View) {
+		own, lives = v.Session(t.sid)
+		old, _ = v.MachineNames(state.MachineOf(t.client))
+		supported = v.EditsFrom() != 0
+	})
+	k := t.all.ring.Load()
+	if k == nil || !lives || !supported {
+		return
+	}
+	names := old
+	if names.Client, names.Host = t.client, own.Host; t.memberKey != nil {
+		names = withSlot(names, k, *t.memberKey)
+	}
+	t.all.replaceMachineNames(old, names)
+}
+
+// replaceMachineNames does not wait. If it fails, the next hello or the next leader tries again.
+func (all *Mounts) replaceMachineNames(old, names state.NameMachine) {
+	if names == old {
+		return
+	}
+	all.term.Go(func() {
+		if _, err := all.term.Propose(&names); err != nil {
+			all.log.Debug("a machine's names are not noted", "member", names.Client, "err", err)
+		}
+	})
+}
+
+// answerAboutEdits answers ListEdits, FindCreators or ListMachines. It recalls no lease.
+func (t *mountStream) answerAboutEdits(up *wire.Up) {
+	const op = "list edits"
+	q, inodes := up.GetListEdits(), up.GetFindCreators().GetInodes()
+	if n := len(q.GetOnly()) + len(inodes); n > state.MaxList {
+		t.sendError(up.Id, lcfs.Errorf(op, lcfs.Limit, "%d inodes in one list, of at most %d", n, state.MaxList))
+		return
+	}
+	d := &wire.Down{Id: up.Id}
+	t.all.view(func(v *state.View) {
+		switch _, there := v.At(q.GetSince()); {
+		case v.EditsFrom() == 0:
+			d = errorMessage(up.Id, lcfs.Errorf(op, lcfs.Unsupported, "%s is older or does not answer",
+				t.term.OlderMaster()).WithRemedy("upgrade and start all masters"))
+		case q.GetSince() != 0 && !there:
+			d = errorMessage(up.Id, lcfs.Errorf(op, lcfs.Stale, "the snapshot has been deleted"))
+		case q != nil:
+			d.Body = &wire.Down_Edits{Edits: listEdits(v, q)}
+		case up.GetFindCreators() != nil:
+			d.Body = &wire.Down_Creators{Creators: findCreators(v, inodes)}
+		default:
+			d.Body = &wire.Down_Machines{Machines: listMachines(v, up.GetListMachines().GetAfter())}
+		}
+	})
+	t.sendAfterKeyring(d)
+}
+
+func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
+	only := inosFromWire(q.Only)
+	slices.Sort(only)
+	page := v.ListEdits(q.Since, slices.Compact(only), q.After)
+	r := &wire.Edits{Next: page.Next, First: v.EditsFrom(), Forgotten: map[uint64]int64{}}
+	for machine, count := range page.Forgotten {
+		r.Forgotten[uint64(machine)] = count
+	}
+	for i := range page.Rows {
+		row := &page.Rows[i]
+		out := &wire.EditRow{Snapshot: row.Snapshot, Ino: uint64(row.Ino)}
+		if row.Name != "" {
+			out.Name, out.Fid, out.Domain = []byte(row.Name), row.FID[:], row.Domain
+		}
+		for _, e := range row.Edits {
+			out.Edits = append(out.Edits, &wire.Edit{Kind: uint32(e.Kind), Machine: uint64(e.Machine), Order: e.Order,
+				Time: e.Time, Ino: uint64(e.Ino), IsDir: e.IsDir})
+		}
+		r.Rows = append(r.Rows, out)
+	}
+	return r
+}
+
+func findCreators(v *state.View, inodes []uint64) *wire.Creators {
+	r := &wire.Creators{}
+	for _, ino := range inodes {
+		r.Machines = append(r.Machines, uint64(v.CreatorOf(lcfs.Ino(ino))))
+	}
+	return r
+}
+
+func listMachines(v *state.View, after uint64) *wire.Machines {
+	list, more := v.ListMachines(state.MachineID(after))
+	r := &wire.Machines{More: more}
+	for _, m := range list {
+		r.Machines = append(r.Machines,
+			&wire.Machine{Id: uint64(state.MachineOf(m.Client)), Label: m.Label, Host: m.Host})
+	}
+	return r
+}

@@ -1,0 +1,175 @@
+package state
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+)
+
+// The limits of an interval. The last two apply in a further volume with a quota.
+const (
+	maxTransientRows = 50_000
+	// Each transient row needs so many bytes of the volume's allowance.
+	allowancePerTransientRow = 2 << 10
+	// All rows together take at most so many times the allowance. That stops a changed program,
+	// which could pass new names off as resealed ones.
+	allowancesForEdits = 4
+)
+
+// An interval holds a volume's edits from one readable snapshot to the next one, or to the present.
+// It is valid during one command, which must end with saveTotals.
+type interval struct {
+	h       *history
+	volume  lcfs.VolumeNumber
+	base    uint64   // the snapshot at its beginning
+	dropped []uint64 // the snapshots within it, oldest first: they may still have rows
+
+	// loadTotals sets these fields.
+	totals *editTotals
+	limits editTotals
+}
+
+// findInterval returns the interval that begins with the last readable snapshot before s. ok is
+// false if there is none, or if that snapshot is older than WithEdits.
+func (h *history) findInterval(n lcfs.VolumeNumber, s uint64) (v interval, ok bool) {
+	all := h.timeline()
+	v = interval{h: h, volume: n, base: all.before(s).newestReadable(n)}
+	for _, e := range all[len(all.before(v.base+1)):] {
+		if !e.scope.Includes(n) {
+			continue
+		}
+		if !e.going {
+			break
+		}
+		v.dropped = append(v.dropped, e.number)
+	}
+	return v, v.base != 0 && v.base >= h.m.totals.EditsFrom
+}
+
+func (v *interval) hasRow(s EditSubject) bool {
+	has := func(snapshot uint64) bool { return v.h.get(s.key(v.volume, snapshot)) != nil }
+	return has(v.base) || slices.ContainsFunc(v.dropped, has)
+}
+
+// isInSnapshots reports whether the base or an older snapshot has an inode.
+func (v *interval) isInSnapshots(ino lcfs.Ino) bool {
+	s := v.h.newestSnapshotWithPart(v.base, inodePart{ino: ino}, nil)
+	return s != 0 && v.h.newestSnapshotWithName(s, ino) != 0
+}
+
+func (v *interval) loadTotals() {
+	if v.totals != nil {
+		return
+	}
+	totals, _ := readRow(&v.h.reader, editTotalsKey(v.base, v.volume), parseRecord[editTotals])
+	v.totals, v.limits = &totals, editTotals{Bytes: math.MaxInt64, Transient: maxTransientRows}
+	if row, further := v.h.furtherVolume(v.volume); further {
+		if p, _ := v.h.project(row.Project); p.Quota != (lcfs.Amount{}) {
+			allowance := min(max(p.metadataAllowance(), row.Tolerated), math.MaxInt64/allowancesForEdits)
+			v.limits.Bytes = allowancesForEdits * allowance
+			v.limits.Transient = min(maxTransientRows, allowance/allowancePerTransientRow)
+		}
+	}
+}
+
+func (v *interval) saveTotals() {
+	if v.totals == nil {
+		return
+	}
+	if key, val := editTotalsKey(v.base, v.volume), encodeRecord(nil, v.totals); !bytes.Equal(v.h.get(key), val) {
+		v.h.put(key, val)
+	}
+}
+
+// extendRow appends new edits, which may be nil, to a subject's row. It first moves the subject's
+// rows of the dropped snapshots there, so that the edits stay in order.
+func (v *interval) extendRow(s EditSubject, added *EditRow) {
+	v.loadTotals()
+	var row EditRow
+	key := s.key(v.volume, v.base)
+	old := v.h.get(key)
+	if old != nil {
+		row = mustParse(key, old, parseRecord[EditRow])
+		v.totals.countRow(&row, len(key)+len(old), -1)
+	}
+	for _, snapshot := range v.dropped {
+		from := s.key(v.volume, snapshot)
+		if later, ok := readRow(&v.h.reader, from, parseRecord[EditRow]); ok {
+			row.extend(&later)
+			v.h.del(from)
+		}
+	}
+	if added != nil {
+		row.extend(added)
+	}
+	if val := v.admitRow(s, &row, len(key)); !bytes.Equal(val, old) {
+		v.h.put(key, val)
+	}
+}
+
+// admitRow counts a row and returns its value. It returns gone for a row that says nothing, or that
+// finds no room.
+func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
+	row.transient = row.removed && !v.beganWith(s, row)
+	if row.transient && len(row.Edits) == 0 {
+		return gone
+	}
+	v.h.buf = encodeRecord(v.h.buf[:0], row)
+	size := keySize + len(v.h.buf)
+	if v.totals.Bytes+int64(size) <= v.limits.Bytes && (!row.transient || v.totals.Transient < v.limits.Transient) {
+		v.totals.countRow(row, size, 1)
+		return bytes.Clone(v.h.buf)
+	}
+	for _, e := range row.Edits {
+		if e.Kind == EditUnlink {
+			v.totals.countForgotten(e.Machine, 1)
+		}
+	}
+	return gone
+}
+
+// beganWith reports whether a snapshot has the subject. It cannot look a name up, because the
+// snapshot may have the name under an older key.
+func (v *interval) beganWith(s EditSubject, row *EditRow) bool {
+	if s.Name == "" {
+		return v.isInSnapshots(s.Ino)
+	}
+	return len(row.Edits) > 0 && row.Edits[0].Kind == EditUnlink && v.isInSnapshots(row.Edits[0].Ino)
+}
+
+// freeEdits moves about limit edit rows of the dropped snapshot s to the bases of their intervals,
+// or deletes them if there is none. It reports whether s may have more.
+func (h *history) freeEdits(s uint64, limit int) (more bool) {
+	for limit > 0 {
+		key, val := h.firstRowFrom(idKey(tEditTotals, s), nil)
+		if key == nil {
+			return false
+		}
+		n := lcfs.VolumeNumber(be.Uint32(key[len(key)-4:]))
+		v, inherits := h.findInterval(n, s)
+		inherits = inherits && h.hasVolume(n)
+		cost := max(1, len(v.dropped)) // of one row
+		most := max(1, limit/cost)
+		rows := h.keysWithPrefix(editsPrefix(n, s), most)
+		if inherits {
+			v.loadTotals()
+			for _, row := range rows {
+				v.extendRow(subjectOfKey(row), nil)
+			}
+		} else {
+			h.delAll(rows)
+		}
+		if len(rows) < most {
+			if h.del(key); inherits {
+				for _, f := range mustParse(key, val, parseRecord[editTotals]).Forgotten {
+					v.totals.countForgotten(f.Machine, f.Count)
+				}
+			}
+		}
+		v.saveTotals()
+		limit -= 1 + cost*len(rows)
+	}
+	return true
+}

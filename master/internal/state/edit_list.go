@@ -1,0 +1,102 @@
+package state
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+)
+
+// ListedEdits is an EditRow with its key.
+type ListedEdits struct {
+	Snapshot uint64
+	EditSubject
+	EditRow
+}
+
+// EditPage is a result of View.ListEdits.
+type EditPage struct {
+	Rows []ListedEdits
+	Next []byte // nil on the last page
+	// Forgotten counts the removed names whose rows found no room. Only the last page has it, so
+	// that no name counts twice.
+	Forgotten map[MachineID]int64
+
+	left int // lookups, rows and edits that the page may still cost
+}
+
+// EditsFrom returns the number from which snapshots have edits, or 0 before WithEdits.
+func (v *View) EditsFrom() uint64 { return v.r.m.totals.EditsFrom }
+
+// ListEdits returns a page of the volume's edits since a snapshot. If only is not empty, it has the
+// inodes of the wanted subjects, sorted and without repeats. from is the Next of the previous page.
+// The newest snapshot comes first, because rows move only to older ones.
+func (v *View) ListEdits(since uint64, only []lcfs.Ino, from []byte) *EditPage {
+	page, prefix := &EditPage{left: MaxList}, volumeKey(tEdits, v.r.volume)
+	newest := uint64(math.MaxUint64)
+	if len(from) >= 8 {
+		newest = be.Uint64(from)
+	}
+	for _, s := range slices.Backward(v.r.snapshotsWithEdits(since, newest)) {
+		var begin []byte
+		if s == newest {
+			begin = slices.Concat(prefix, from)
+		}
+		if next := page.addSnapshot(v.r, s, only, begin); next != nil {
+			page.Next = next[len(prefix):]
+			return page
+		}
+	}
+	page.Forgotten = map[MachineID]int64{}
+	for _, s := range slices.DeleteFunc(v.r.snapshots(), func(s Snapshot) bool { return s.Number < since }) {
+		totals, _ := readRow(v.r, editTotalsKey(s.Number, v.r.volume), parseRecord[editTotals])
+		for _, f := range totals.Forgotten {
+			page.Forgotten[f.Machine] += f.Count
+		}
+	}
+	return page
+}
+
+// snapshotsWithEdits returns the snapshots from..to under which the volume has rows, oldest first.
+func (r *reader) snapshotsWithEdits(from, to uint64) (list []uint64) {
+	prefix := volumeKey(tEdits, r.volume)
+	key, _ := r.firstRowFrom(prefix, editsPrefix(r.volume, from))
+	for key != nil && be.Uint64(key[len(prefix):]) <= to {
+		list = append(list, be.Uint64(key[len(prefix):]))
+		key, _ = r.firstRowFrom(prefix, keyBehindPrefix(key[:editsPrefixSize]))
+	}
+	return list
+}
+
+// addSnapshot adds the rows of a snapshot from a key on. If the page gets full, it returns the key
+// at which to go on.
+func (p *EditPage) addSnapshot(r *reader, snapshot uint64, only []lcfs.Ino, from []byte) (next []byte) {
+	add := func(key, val []byte) bool {
+		if p.left <= 0 {
+			next = slices.Clone(key)
+			return false
+		}
+		row := mustParse(key, val, parseRecord[EditRow])
+		if p.left -= 1 + len(row.Edits); len(row.Edits) > 0 {
+			p.Rows = append(p.Rows, ListedEdits{snapshot, subjectOfKey(key), row})
+		}
+		return true
+	}
+	if len(only) == 0 {
+		r.scan(editsPrefix(r.volume, snapshot), from, add)
+	}
+	for _, ino := range only {
+		prefix := EditSubject{Ino: ino}.key(r.volume, snapshot)
+		if bytes.Compare(keyBehindPrefix(prefix), from) <= 0 {
+			continue
+		}
+		if p.left--; p.left <= 0 {
+			return prefix
+		}
+		if r.scan(prefix, from, add); next != nil {
+			break
+		}
+	}
+	return next
+}

@@ -1,0 +1,204 @@
+package state
+
+import (
+	"math"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// editRecorder records the edits of a Commit that has taken effect.
+type editRecorder struct {
+	interval
+	sid    lcfs.SessionID
+	stamp  Edit // the machine and the time; the order is set on first use
+	index  uint64
+	inodes []editedInode
+	at     map[lcfs.Ino]*editedInode
+}
+
+// editedInode is an inode of the Commit.
+type editedInode struct {
+	*meta.Change
+	extents bool // some are cut or added
+	moved   bool // it gets extents in a chunk for moves
+	written bool // it gets other extents
+	xattrs  bool // some are set or removed
+	gained  int  // attributes that are set, less those that are removed
+
+	judged  bool         // private is valid
+	private bool         // see doc.go
+	hasRow  bool         // the Commit writes its row
+	names   *changedName // the first of those that it gets or loses
+}
+
+// changedName is a name that the Commit gives or removes.
+type changedName struct {
+	kind       EditKind
+	sealed     []byte
+	dir, inode *editedInode
+	next       *changedName // of the same inode
+	recorded   bool
+}
+
+// recordEdits must follow all refusals.
+func (t *tx) recordEdits(sid lcfs.SessionID, c *meta.Commit, changes []meta.Change) {
+	if t.m.totals.EditsFrom == 0 || len(changes) == 0 {
+		return
+	}
+	machine := MachineOf(t.client)
+	t.recordCreator(machine, changes)
+	v, ok := t.findInterval(t.volume, math.MaxUint64)
+	if !ok {
+		return
+	}
+	r := editRecorder{interval: v, sid: sid, stamp: Edit{Machine: machine, Time: t.now}, index: t.index,
+		inodes: make([]editedInode, len(changes)), at: make(map[lcfs.Ino]*editedInode, len(changes))}
+	for i := range changes {
+		r.inodes[i].Change, r.at[changes[i].Ino] = &changes[i], &r.inodes[i]
+	}
+	r.recordNames(r.listChangedNames(c))
+	r.noteChangedRows(c)
+	for i := range r.inodes {
+		r.recordInode(&r.inodes[i])
+	}
+	r.saveTotals()
+}
+
+func (r *editRecorder) newEdit(kind EditKind, n *editedInode) Edit {
+	if r.stamp.Order == 0 {
+		r.stamp.Order = r.h.withIncarnation(r.index)
+	}
+	e := r.stamp
+	e.Kind, e.Ino, e.IsDir = kind, n.Ino, n.IsDir()
+	return e
+}
+
+func (r *editRecorder) isPrivate(n *editedInode) bool {
+	if !n.judged {
+		n.judged = true
+		n.private = n.Old.V == 0 ||
+			r.h.creatorOf(n.Ino) == r.stamp.Machine && !r.hasRow(EditSubject{Ino: n.Ino}) && !r.isInSnapshots(n.Ino)
+	}
+	return n.private
+}
+
+// isOmitted reports whether a change of n needs no edit, because it lies in a part of a project
+// whose snapshots are off, and no older snapshot has n.
+func (r *editRecorder) isOmitted(n *editedInode, id lcfs.ProjectID, p inodePart) bool {
+	_, lacks := r.h.findOmission(r.base, id, p)
+	return lacks && !r.isInSnapshots(n.Ino)
+}
+
+// listChangedNames returns the removed names and then the new ones, without those that only get a
+// new key. Such a name stays with its inode and its directory, and a rename would change both
+// ctimes.
+func (r *editRecorder) listChangedNames(c *meta.Commit) []changedName {
+	var gains map[[2]lcfs.Ino]int
+	if len(c.Removed) > 0 && len(c.Dentries) > 0 {
+		gains = map[[2]lcfs.Ino]int{}
+		for _, d := range c.Removed {
+			gains[[2]lcfs.Ino{d.Parent, d.Ino}]--
+		}
+		for _, d := range c.Dentries {
+			gains[[2]lcfs.Ino{d.Parent, d.Ino}]++
+		}
+	}
+	names := make([]changedName, 0, len(c.Removed)+len(c.Dentries))
+	add := func(kind EditKind, rows []meta.Dentry) {
+		for _, d := range rows {
+			dir, n := r.at[d.Parent], r.at[d.Ino]
+			stays := gains != nil && gains[[2]lcfs.Ino{d.Parent, d.Ino}] == 0
+			if !stays || dir.hasNewCtime() && n.hasNewCtime() {
+				names = append(names, changedName{kind: kind, sealed: d.Name, dir: dir, inode: n, next: n.names})
+				n.names = &names[len(names)-1]
+			}
+		}
+	}
+	add(EditUnlink, c.Removed)
+	add(EditLink, c.Dentries)
+	return names
+}
+
+func (r *editRecorder) recordNames(names []changedName) {
+	for i := range names {
+		r.chooseName(&names[i])
+	}
+	for _, name := range names {
+		if name.recorded {
+			r.extendRow(EditSubject{name.dir.Ino, string(name.sealed)}, &EditRow{FID: name.dir.FID, Domain: name.dir.D,
+				Edits: []Edit{r.newEdit(name.kind, name.inode)}, removed: name.kind == EditUnlink})
+		}
+	}
+}
+
+// chooseName decides whether a name gets an edit. If so, its directory is no longer private, and
+// the directory's own names in this Commit get edits, too.
+func (r *editRecorder) chooseName(name *changedName) {
+	dir := name.dir
+	if name.recorded || r.isPrivate(name.inode) || r.isOmitted(name.inode, dir.Project(), inodePart{dir.Ino, true}) {
+		return
+	}
+	name.recorded, name.inode.hasRow = true, true
+	dir.hasRow, dir.judged, dir.private = true, true, false
+	for own := dir.names; own != nil; own = own.next {
+		r.chooseName(own)
+	}
+}
+
+// noteChangedRows marks the inodes whose extents or extended attributes change.
+func (r *editRecorder) noteChangedRows(c *meta.Commit) {
+	for _, k := range c.Cut {
+		r.at[k.Ino].extents = true
+	}
+	for i := range c.Extents {
+		n, to := r.at[c.Extents[i].Ino], r.h.loadChunk(c.Extents[i].Chunk)
+		if n.extents = true; to.ForMoves && to.State == ChunkOpen && to.Session == r.sid {
+			n.moved = true
+		} else {
+			n.written = true
+		}
+	}
+	count := func(rows []meta.Xattr, by int) {
+		for _, x := range rows {
+			if n := r.at[x.Ino]; len(x.Name) > 0 { // or it is the target of a symbolic link
+				n.xattrs, n.gained = true, n.gained+by
+			}
+		}
+	}
+	count(c.Xattrs, 1)
+	count(c.Unset, -1)
+}
+
+func (r *editRecorder) recordInode(n *editedInode) {
+	row := EditRow{removed: n.Nlink == 0}
+	content, permissions := n.hasNewContent(), n.hasNewPermissions()
+	if (content || permissions) && n.Old.V > 0 && n.Nlink > 0 && !r.isPrivate(n) &&
+		!r.isOmitted(n, n.Project(), inodePart{ino: n.Ino}) {
+		if n.hasRow = true; content {
+			row.Edits = append(row.Edits, r.newEdit(EditContent, n))
+		}
+		if permissions {
+			row.Edits = append(row.Edits, r.newEdit(EditPermissions, n))
+		}
+	}
+	if n.hasRow {
+		r.extendRow(EditSubject{Ino: n.Ino}, &row)
+	}
+}
+
+// hasNewCtime is false after upkeep alone. But a Commit may join upkeep and a program's change of
+// the same inode, so the next two functions look further.
+func (n *editedInode) hasNewCtime() bool { return n.Ctime != n.Old.Ctime }
+
+func (n *editedInode) hasNewContent() bool {
+	onlyMoved := n.moved && !n.written && n.Grown == 0
+	rewritten := n.extents && n.hasNewCtime() && !onlyMoved
+	return !n.IsDir() && (n.Size != n.Old.Size || n.Mtime != n.Old.Mtime || rewritten)
+}
+
+func (n *editedInode) hasNewPermissions() bool {
+	onlyResealed := n.E != n.Old.E && n.gained == 0
+	return n.Mode != n.Old.Mode || n.UID != n.Old.UID || n.GID != n.Old.GID ||
+		n.xattrs && n.hasNewCtime() && !onlyResealed
+}

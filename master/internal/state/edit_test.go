@@ -1,0 +1,243 @@
+package state
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+func (w *editors) mustChange(g *neighbour, build func(c *meta.Commit)) {
+	w.t.Helper()
+	c := &meta.Commit{}
+	build(c)
+	if err := w.change(g, c); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *editors) create(g *neighbour, dir lcfs.Ino, name string, kind uint32) (ino lcfs.Ino) {
+	w.mustChange(g, func(c *meta.Commit) {
+		ino = w.addInode(c, &g.tenant, dir, kind, 0)
+		w.giveName(c, dir, name, ino)
+	})
+	return ino
+}
+
+func (w *editors) removeAllNames(g *neighbour) {
+	w.mustChange(g, func(c *meta.Commit) {
+		for _, d := range w.now.names {
+			w.removeName(c, d)
+		}
+	})
+}
+
+// expectEdits takes the sorted edits, such as "+new -old content".
+func (w *editors) expectEdits(since uint64, want string) {
+	w.t.Helper()
+	list, _ := w.listEdits(since)
+	var words []string
+	for _, e := range list {
+		words = append(words, []string{1: "content", "permissions", "-", "+"}[e.Kind]+e.subject.Name)
+	}
+	if slices.Sort(words); strings.Join(words, " ") != want {
+		w.t.Errorf("the edits are %q, want %q", words, want)
+	}
+}
+
+func TestPrivateInodesHaveNoRows(t *testing.T) {
+	w := newEditors(t, 0)
+	a, b := w.machines[0], w.machines[1]
+	s := w.takeSnapshot(AllVolumes)
+	inner := w.create(a, w.create(a, w.root, "outer", meta.TypeDir), "inner", meta.TypeDir)
+	w.create(a, inner, "own", meta.TypeFile)
+	own := w.create(a, inner, "own", meta.TypeFile)
+	w.mustChange(a, func(c *meta.Commit) { w.putExtent(c, own, 0, 10) })
+	w.create(b, inner, "foreign", meta.TypeFile)
+	allRows(w.m, func(key, _ []byte) {
+		if table(key[0]) == tEdits || table(key[0]) == tEditTotals {
+			t.Errorf("there is the row %q", key)
+		}
+	})
+	w.removeAllNames(a)
+	w.expectEdits(s, "-foreign -inner -outer") // the whole path of the lost file
+}
+
+// TestUpkeepMakesNoEdit joins upkeep and a program's change in one commit.
+func TestUpkeepMakesNoEdit(t *testing.T) {
+	w := newEditors(t, 0)
+	a := w.machines[0]
+	file := w.create(a, w.root, "file", meta.TypeFile)
+	old := []meta.Xattr{{Ino: file, Name: []byte("old"), Value: []byte("v")}}
+	s := w.takeSnapshot(AllVolumes)
+	w.mustChange(a, func(c *meta.Commit) {
+		w.putExtent(c, file, 0, 10)
+		c.Xattrs = old
+	})
+	w.expectEdits(s, "content permissions")
+
+	s = w.takeSnapshot(AllVolumes)
+	w.mustChange(a, func(c *meta.Commit) {
+		w.putExtent(c, file, 0, 10)
+		w.removeName(c, w.now.names[0])
+		w.giveName(c, w.root, "resealed", file)
+		w.recordInCommit(c, w.root).Ctime-- // so that it stays
+		w.recordInCommit(c, file).E++
+		c.Xattrs = []meta.Xattr{{Ino: file, Name: []byte("new"), Value: []byte("v")}}
+		c.Unset = []meta.Xattr{{Ino: file, Name: old[0].Name}}
+	})
+	w.expectEdits(s, "content")
+
+	s = w.takeSnapshot(AllVolumes)
+	w.chunk = w.do(a, &OpenChunk{Servers: fourServers[:1], ForMoves: true}).Chunk
+	w.mustChange(a, func(c *meta.Commit) {
+		c.Chunks = []meta.ChunkCommit{{Chunk: w.chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}
+		w.putExtent(c, file, 0, 10)
+		w.giveName(c, w.root, "link", file)
+	})
+	w.expectEdits(s, "+link")
+}
+
+func TestEditsWhereSnapshotsAreOff(t *testing.T) {
+	w := newEditors(t, 1)
+	a, b := w.machines[0], w.machines[1]
+	w.create(a, w.root, "kept", meta.TypeFile)
+	s := w.takeSnapshot(AllVolumes)
+	w.mustApply(&SetVolume{Number: a.Number, Parts: PartSnapshots, Rules: Rules{NoSnapshots: true}})
+	w.takeSnapshot(AllVolumes)
+	scratch := w.create(a, w.root, "scratch", meta.TypeFile)
+	w.mustChange(b, func(c *meta.Commit) { w.putExtent(c, scratch, 0, 10) })
+	w.removeAllNames(b)
+	w.expectEdits(s, "-kept")
+}
+
+// TestEditsAreBounded has one machine remove the new files of another, under a small quota. The
+// rows also fill several pages.
+func TestEditsAreBounded(t *testing.T) {
+	const rounds, files, room = 6, 500, 5 << 20 / allowancePerTransientRow
+	w := newEditors(t, 1)
+	a, b := w.machines[0], w.machines[1]
+	w.mustApply(&SetVolume{Number: a.Number, Parts: PartBytes, Quota: lcfs.Amount{Bytes: 1 << 20}})
+	w.create(a, w.root, "kept", meta.TypeFile)
+	first, second := w.takeSnapshot(AllVolumes), w.takeSnapshot(AllVolumes)
+	for range rounds {
+		var names []meta.Dentry
+		w.mustChange(a, func(c *meta.Commit) {
+			for range files {
+				w.addName(c, w.root, w.addInode(c, &a.tenant, w.root, meta.TypeFile, 0))
+			}
+			names = c.Dentries
+		})
+		w.mustChange(b, func(c *meta.Commit) {
+			for _, d := range names {
+				w.removeName(c, d)
+			}
+		})
+	}
+	w.removeAllNames(b)
+	for w.mustApply(&DropSnapshot{second}); w.mustApply(&FreeSnapshot{second}).More; {
+	}
+	list, forgotten := w.listEdits(first)
+	if len(list) != room+1 || list[0].subject.Name != "kept" ||
+		forgotten[MachineOf(b.clientName())] != rounds*files-room {
+		t.Errorf("%d edits, the first of %v; forgotten: %v", len(list), list[0].subject, forgotten)
+	}
+	var only []lcfs.Ino
+	for i := range lcfs.Ino(MaxList) {
+		only = append(only, w.root-MaxList+1+i)
+	}
+	if same, _ := w.listEdits(first, only...); !slices.Equal(same, list) {
+		t.Errorf("the root has %d of %d edits", len(same), len(list))
+	}
+	checkState(t, w.m)
+}
+
+// TestFalseResealsAreBounded has a changed program give names that it removes without an edit.
+func TestFalseResealsAreBounded(t *testing.T) {
+	w := newEditors(t, 1)
+	a := w.machines[0]
+	w.mustApply(&SetVolume{Number: a.Number, Parts: PartBytes, Quota: lcfs.Amount{Bytes: 1}})
+	file := w.create(a, w.root, "file", meta.TypeFile)
+	s := w.takeSnapshot(AllVolumes)
+	for round := range 200 {
+		w.mustChange(a, func(c *meta.Commit) {
+			for _, d := range w.now.names {
+				w.removeName(c, d)
+			}
+			for i := range 100 {
+				w.giveName(c, w.root, fmt.Sprintf("%500d%500d", round, i), file)
+			}
+			w.recordInCommit(c, file).Ctime -= int64(round % 2)
+		})
+	}
+	w.m.View(func(v *View) {
+		got, _ := readRow(v.r, editTotalsKey(s, a.Number), parseRecord[editTotals])
+		if got.Bytes > 17<<20 || len(got.Forgotten) == 0 {
+			t.Errorf("the totals are %+v, with an allowance of 4 MiB", got)
+		}
+	})
+}
+
+func TestFullEditRows(t *testing.T) {
+	var inode, name EditRow
+	for i := range uint64(1000) {
+		inode.addInodeEdit(Edit{Kind: EditContent + EditKind(i%2), Machine: MachineID(i + 1), Order: i})
+		name.addNameEdit(Edit{Kind: EditUnlink, Order: i})
+	}
+	if e := inode.Edits; len(e) != maxInodeEdits || e[0].Order != 1000-maxInodeEdits || e[1].Machine != 0 ||
+		e[2].Machine == 0 {
+		t.Errorf("the inode has %d edits, from %+v on", len(e), e[:3])
+	}
+	if e := name.Edits; len(e) != maxNameEdits || e[0].Order != 0 || e[1].Order != 1001-maxNameEdits {
+		t.Errorf("the name has %+v", e)
+	}
+}
+
+// TestEditsBeginAfterUpgrade has a session, a range and a snapshot from before WithEdits.
+func TestEditsBeginAfterUpgrade(t *testing.T) {
+	w := &editors{neighbours: &neighbours{tenants: &tenants{workload: newWorkload(t, 1), begun: 'A'}},
+		taken: map[uint64]uint64{}}
+	defer w.m.Close()
+	w.mustApply(&RaiseClusterVersion{WithVolumes})
+	a := w.join(Volume{}, "laptop")
+	w.machines = w.all
+	w.create(a, lcfs.RootIno, "file", meta.TypeFile)
+	w.takeSnapshot(AllVolumes)
+	w.mustApply(&RaiseClusterVersion{WithEdits})
+	file := w.create(a, lcfs.RootIno, "file", meta.TypeFile)
+	w.expectEdits(0, "")
+	s := w.takeSnapshot(AllVolumes)
+	w.removeAllNames(a)
+
+	var rows []byte
+	allRows(w.m, func(key, val []byte) {
+		rows = slices.Concat(be.AppendUint32(be.AppendUint16(rows, uint16(len(key))), uint32(len(val))), key, val)
+	})
+	if err := w.m.Import(bytes.NewReader(rows)); err != nil {
+		t.Fatal(err)
+	}
+	w.expectEdits(0, "-file")
+	w.m.View(func(v *View) {
+		if v.EditsFrom() != s || v.CreatorOf(file) != MachineOf("laptop") || v.HasHadVolumes() ||
+			w.m.totals.encode()[0] != editsFormat {
+			t.Errorf("the creator is %d, and the totals are %+v", v.CreatorOf(file), w.m.totals)
+		}
+	})
+	for w.mustApply(&DropSnapshot{s}); w.mustApply(&FreeSnapshot{s}).More; {
+	}
+	w.expectEdits(0, "")
+}
+
+// editRecords returns one of each row and command of edits.
+func editRecords() []record {
+	return []record{
+		&EditRow{Edits: []Edit{{EditLink, 1, 2, 3, 4, true}}, FID: lcfs.FID{5}, Domain: 6, removed: true},
+		&editTotals{Bytes: 1, Transient: 2, Forgotten: []forgottenNames{{3, 4}}},
+		&rangeOwner{Session: lcfs.SessionID{1}, Creator: MachineOf("a")},
+		&entry{Time: 1, Cmd: &NameMachine{Client: "a", Label: "b", Host: "c"}},
+	}
+}
