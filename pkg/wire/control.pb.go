@@ -5331,6 +5331,7 @@ type ListEdits struct {
 	Since         uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`      // a snapshot that the mount can read; 0: all edits
 	Only          []uint64               `protobuf:"varint,2,rep,packed,name=only,proto3" json:"only,omitempty"` // if any: only rows with these numbers in EditRow.ino, at most 4,096
 	After         []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`       // Edits.next of the previous page
+	Until         uint64                 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`      // only edits before this snapshot; 0: up to the present
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5384,6 +5385,13 @@ func (x *ListEdits) GetAfter() []byte {
 		return x.After
 	}
 	return nil
+}
+
+func (x *ListEdits) GetUntil() uint64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
 }
 
 type Edits struct {
@@ -13432,11 +13440,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\":\n" +
 	"\fChangesReply\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\fR\x04next\"K\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"a\n" +
 	"\tListEdits\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04only\x18\x02 \x03(\x04R\x04only\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\fR\x05after\"\xd2\x01\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\x04R\x05until\"\xd2\x01\n" +
 	"\x05Edits\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +

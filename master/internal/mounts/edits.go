@@ -114,7 +114,7 @@ func (t *mountStream) answerAboutEdits(up *wire.Up) {
 func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 	only := inosFromWire(q.Only)
 	slices.Sort(only)
-	page := v.ListEdits(q.Since, slices.Compact(only), q.After)
+	page := v.ListEdits(q.Since, q.Until, slices.Compact(only), q.After)
 	r := &wire.Edits{Next: page.Next, First: v.EditsFrom(), Forgotten: map[uint64]int64{}}
 	for machine, count := range page.Forgotten {
 		r.Forgotten[uint64(machine)] = count

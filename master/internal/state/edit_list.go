@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 
@@ -29,12 +30,14 @@ type EditPage struct {
 // EditsFrom returns the number from which snapshots have edits, or 0 before WithEdits.
 func (v *View) EditsFrom() uint64 { return v.r.m.totals.EditsFrom }
 
-// ListEdits returns a page of the volume's edits since a snapshot. If only is not empty, it has the
-// inodes of the wanted subjects, sorted and without repeats. from is the Next of the previous page.
-// The newest snapshot comes first, because rows move only to older ones.
-func (v *View) ListEdits(since uint64, only []lcfs.Ino, from []byte) *EditPage {
+// ListEdits returns a page of the volume's edits between two snapshots; until = 0 is the present.
+// If only is not empty, it has the inodes of the wanted subjects, sorted and without repeats. from
+// is the Next of the previous page. The newest snapshot comes first, because rows move only to
+// older ones.
+func (v *View) ListEdits(since, until uint64, only []lcfs.Ino, from []byte) *EditPage {
 	page, prefix := &EditPage{left: MaxList}, volumeKey(tEdits, v.r.volume)
-	newest := uint64(math.MaxUint64)
+	until = cmp.Or(until, math.MaxUint64)
+	newest := until - 1
 	if len(from) >= 8 {
 		newest = be.Uint64(from)
 	}
@@ -49,7 +52,8 @@ func (v *View) ListEdits(since uint64, only []lcfs.Ino, from []byte) *EditPage {
 		}
 	}
 	page.Forgotten = map[MachineID]int64{}
-	for _, s := range slices.DeleteFunc(v.r.snapshots(), func(s Snapshot) bool { return s.Number < since }) {
+	isOutside := func(s Snapshot) bool { return s.Number < since || s.Number >= until }
+	for _, s := range slices.DeleteFunc(v.r.snapshots(), isOutside) {
 		totals, _ := readRow(v.r, editTotalsKey(s.Number, v.r.volume), parseRecord[editTotals])
 		for _, f := range totals.Forgotten {
 			page.Forgotten[f.Machine] += f.Count

@@ -148,7 +148,7 @@ func (w *editors) tendSnapshots() {
 func (w *editors) listEdits(since uint64, only ...lcfs.Ino) (list []subjectEdit, forgotten map[MachineID]int64) {
 	var rows []ListedEdits
 	for page := (&EditPage{Next: []byte{}}); page.Next != nil; {
-		w.m.View(func(v *View) { page = v.In(w.machines[0].Number).ListEdits(since, only, page.Next) })
+		w.m.View(func(v *View) { page = v.In(w.machines[0].Number).ListEdits(since, 0, only, page.Next) })
 		rows, forgotten = append(rows, page.Rows...), page.Forgotten
 	}
 	for _, row := range slices.Backward(rows) {

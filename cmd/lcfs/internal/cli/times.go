@@ -15,6 +15,7 @@ const snapshotNames = "2006-01-02_15.04"
 // ParseMoment parses a time as a person writes it. A day stands for its end.
 func ParseMoment(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
+	when = strings.TrimSpace(when)
 	switch strings.ToLower(when) {
 	case "now", "today":
 		return now, nil
@@ -27,7 +28,8 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 		}
 		return now.Add(-d), nil
 	}
-	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.RFC3339} {
+	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.DateTime,
+		"2006-01-02T15:04:05", time.RFC3339} {
 		if t, err := time.ParseInLocation(layout, when, now.Location()); err == nil {
 			return t, nil
 		}
@@ -35,8 +37,12 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
 		return t.AddDate(0, 0, 1).Add(-time.Second), nil
 	}
-	if t, err := time.Parse("15:04", strings.Replace(when, ".", ":", 1)); err == nil {
-		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), 0, 0, now.Location())
+	for _, layout := range []string{"15:04", time.TimeOnly} {
+		t, err := time.Parse(layout, strings.ReplaceAll(when, ".", ":"))
+		if err != nil {
+			continue
+		}
+		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
 		if at.After(now) {
 			at = at.AddDate(0, 0, -1)
 		}
@@ -48,6 +54,7 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 // ParseSince parses the value of --since. A day stands for its beginning.
 func ParseSince(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
+	when = strings.TrimSpace(when)
 	switch strings.ToLower(when) {
 	case "":
 		return now, lcfs.Errorf("read time", lcfs.Invalid, "it is empty")

@@ -13,6 +13,7 @@ func TestParseSince(t *testing.T) {
 		"2h": now.Add(-2 * time.Hour), "1h30m": now.Add(-90 * time.Minute), "2d": now.AddDate(0, 0, -2),
 		"today": day(24), "yesterday": day(23), "2026-12-20": day(20), "2026-12-20 18:30": day(20).Add(18*time.Hour + 30*time.Minute),
 		"2 weeks": now.AddDate(0, 0, -14), "1.5D": now.Add(-36 * time.Hour), "13:00": now.Add(-30 * time.Minute),
+		" 13:29:50\r\n": now.Add(-10 * time.Second), "2026-12-24 13:29:59": now.Add(-time.Second), "2026-12-24T12:30:00Z": now,
 	} {
 		if got, err := ParseSince(when, now); err != nil || !got.Equal(want) {
 			t.Errorf("%q is %v, %v; want %v", when, got, err, want)

@@ -1,0 +1,125 @@
+package edits
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	unknownName = "unknown"
+	namesShown  = 20 // in an error
+)
+
+// String returns the id as Machines.Find takes it.
+func (id MachineID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+
+type machine struct{ label, host string }
+
+func (m machine) fullName() string { return m.label + "@" + m.host }
+
+// Machines names the machines of a volume, for one goroutine. Ids with the same key label and host
+// count as one machine, which has joined more than once.
+type Machines struct {
+	all   map[MachineID]machine
+	names map[MachineID]string // results of Name
+}
+
+func newMachines(list []*wire.Machine) Machines {
+	ms := Machines{map[MachineID]machine{}, map[MachineID]string{}}
+	for _, m := range list {
+		ms.all[MachineID(m.Id)] = machine{m.Label, m.Host}
+	}
+	delete(ms.all, 0)
+	return ms
+}
+
+// Name returns the first of these names for which Find gives only this machine: its key's label,
+// LABEL@HOST, its id. A machine without a label has its host instead. The name is not escaped.
+func (ms Machines) Name(id MachineID) string {
+	m, ok := ms.all[id]
+	switch {
+	case id == 0:
+		return unknownName
+	case !ok:
+		return id.String()
+	case ms.names[id] != "":
+		return ms.names[id]
+	}
+	isOther := func(other MachineID) bool { return ms.all[other] != m }
+	ms.names[id] = id.String()
+	for _, name := range []string{cmp.Or(m.label, m.host), m.fullName()} {
+		if found := ms.match(name); m != (machine{}) && name != unknownName && len(found) > 0 &&
+			!slices.ContainsFunc(found, isOther) {
+			ms.names[id] = name
+			break
+		}
+	}
+	return ms.names[id]
+}
+
+// Find returns the ids for a key's label, LABEL@HOST, a host or an id. A label stands for all
+// machines with that key. Kinds: NotFound; Invalid if the text fits machines with different labels.
+func (ms Machines) Find(text string) ([]MachineID, error) {
+	found := ms.match(text)
+	if len(found) == 0 {
+		return nil, lcfs.Errorf("find machine", lcfs.NotFound, "no machine of this volume has the name %q", text).
+			WithRemedy("choose one of %s", ms.listNames(slices.Collect(maps.Keys(ms.all))))
+	}
+	if slices.ContainsFunc(found, func(id MachineID) bool { return ms.all[id].label != ms.all[found[0]].label }) {
+		return nil, lcfs.Errorf("find machine", lcfs.Invalid, "the name %q fits several machines", text).
+			WithRemedy("choose one of %s", ms.listNames(found))
+	}
+	return found, nil
+}
+
+// match returns the sorted ids that fit a text best. The host comes last, because a machine can
+// claim any host name.
+func (ms Machines) match(text string) (found []MachineID) {
+	folded := foldName(text)
+	if folded == "" {
+		return nil
+	}
+	for _, fits := range []func(MachineID, machine) bool{
+		func(_ MachineID, m machine) bool { return m.label == text },
+		func(_ MachineID, m machine) bool { return foldName(m.label) == folded },
+		func(id MachineID, _ machine) bool { return id.String() == folded },
+		func(_ MachineID, m machine) bool { return foldName(m.fullName()) == folded },
+		func(_ MachineID, m machine) bool { return foldName(m.host) == folded },
+	} {
+		for id, m := range ms.all {
+			if fits(id, m) {
+				found = append(found, id)
+			}
+		}
+		if len(found) > 0 {
+			slices.Sort(found)
+			return found
+		}
+	}
+	// The masters may have edits of a machine, and lack its name.
+	if n, _ := strconv.ParseUint(folded, 16, 64); n != 0 && MachineID(n).String() == folded {
+		return []MachineID{MachineID(n)}
+	}
+	return nil
+}
+
+func foldName(name string) string { return strings.ToLower(strings.Join(strings.Fields(name), " ")) }
+
+func (ms Machines) listNames(ids []MachineID) string {
+	names, rest := map[string]bool{}, ""
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		if len(names) == namesShown {
+			rest = ", or another name from 'lcfs log'"
+			break
+		}
+		names[strconv.Quote(ms.Name(id))] = true
+	}
+	return strings.Join(slices.Sorted(maps.Keys(names)), ", ") + rest
+}

@@ -1,0 +1,36 @@
+package edits
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"lcfs/pkg/wire"
+)
+
+func TestMachines(t *testing.T) {
+	ms := newMachines([]*wire.Machine{
+		{Id: 1, Label: "bob's pc", Host: "desk"}, {Id: 2, Label: "bob's pc", Host: "desk"},
+		{Id: 3, Label: "nodes", Host: "n1"}, {Id: 4, Label: "nodes", Host: "n2"},
+		{Id: 5, Label: "laptop", Host: "Bob's PC"}, {Id: 6, Label: "agent", Host: "desk"},
+		{Id: 7, Host: "old"}, {Id: 8, Host: "laptop"}, {Id: 9}, {Id: 10, Host: "unknown"},
+	})
+	for i, want := range []string{"unknown", "bob's pc", "bob's pc", "nodes@n1", "nodes@n2", "laptop", "agent", "old",
+		"@laptop", "0000000000000009", "@unknown", "000000000000000b"} {
+		id := MachineID(i)
+		if found, err := ms.Find(want); ms.Name(id) != want || id != 0 && !slices.Contains(found, id) {
+			t.Errorf("machine %d is %q, want %q, which gives %v, %v", i, ms.Name(id), want, found, err)
+		}
+	}
+	for text, want := range map[string][]MachineID{"Bob's PC": {1, 2}, " bob's  pc\r\n": {1, 2}, "nodes": {3, 4},
+		"N2": {4}, "laptop": {5}} {
+		if got, err := ms.Find(text); !slices.Equal(got, want) {
+			t.Errorf("%q gives %v, %v; want %v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"desk", "", "bad", "0000000000000000"} {
+		if got, err := ms.Find(text); err == nil || !strings.Contains(err.Error(), `"agent", "bob's pc"`) {
+			t.Errorf("%q gives %v, %v", text, got, err)
+		}
+	}
+}
