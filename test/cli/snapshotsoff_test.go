@@ -58,6 +58,7 @@ func TestMountWithoutSnapshots(t *testing.T) {
 	for _, args := range [][]string{
 		{"restore-files", first + "/gone", "--from", "before", "--yes"},
 		{"snapshot", "diff", "before", "now", first},
+		{"log", first},
 		{"clone", first + "/.snapshots/before", first + "/clone"},
 		{"verify", first + "/.snapshots/before"},
 	} {

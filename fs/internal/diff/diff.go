@@ -85,23 +85,31 @@ func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, cha
 	return c.out, nil
 }
 
-// readAttrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which
+// ReadAttrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which
 // may still be open or await deletion, and the inodes that a snapshot lacks.
-func (c *comparison) readAttrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
-	all, err := c.moments[moment].Attrs(ctx, inos)
-	if isOmitted(err) { // the masters refuse the whole request
-		all, err = map[lcfs.Ino]ops.Attr{}, nil
-		for i := 0; i < len(inos) && len(inos) > 1 && err == nil; i++ {
-			var one map[lcfs.Ino]ops.Attr
-			one, err = c.readAttrs(ctx, moment, inos[i])
-			maps.Copy(all, one)
+func ReadAttrs(ctx context.Context, m Moment, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+	all := map[lcfs.Ino]ops.Attr{}
+	for todo := slices.Collect(slices.Chunk(inos, page)); len(todo) > 0; todo = todo[1:] {
+		part := todo[0]
+		switch attrs, err := m.Attrs(ctx, part); {
+		case err == nil:
+			maps.Copy(all, attrs)
+		case !IsOmitted(err):
+			return nil, err
+		case len(part) > 1: // the masters refuse the whole request
+			todo = append(todo, part[:len(part)/2], part[len(part)/2:])
 		}
 	}
 	maps.DeleteFunc(all, func(_ lcfs.Ino, a ops.Attr) bool { return a.Nlink == 0 })
-	return all, err
+	return all, nil
 }
 
-func isOmitted(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
+func (c *comparison) readAttrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+	return ReadAttrs(ctx, c.moments[moment], inos...)
+}
+
+// IsOmitted reports whether a read has failed because a snapshot lacks the project.
+func IsOmitted(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
 
 // planSearch finds the directories to search.
 func (c *comparison) planSearch(ctx context.Context) error {
@@ -151,7 +159,7 @@ func (c *comparison) planSearch(ctx context.Context) error {
 // dirHasAll reports whether all these files have names in a directory, after the changes.
 func (c *comparison) dirHasAll(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (bool, error) {
 	list, _, err := c.moments[1].List(ctx, dir)
-	if lcfs.KindOf(err) == lcfs.Stale || isOmitted(err) {
+	if lcfs.KindOf(err) == lcfs.Stale || IsOmitted(err) {
 		return false, nil
 	}
 	there := map[lcfs.Ino]struct{}{}
@@ -197,7 +205,7 @@ func (c *comparison) compareDirs(ctx context.Context, path string, dirs [2]lcfs.
 			continue
 		}
 		list, _, err := m.List(ctx, dirs[i])
-		if isOmitted(err) && path != "" {
+		if IsOmitted(err) && path != "" {
 			c.out = append(c.out, Change{What: Unknown, Path: path[:len(path)-1], Dir: true})
 			return nil
 		}
@@ -234,7 +242,7 @@ func (c *comparison) compareInode(ctx context.Context, path, from string, ino lc
 	differs := false
 	if _, may := c.changed[ino]; may {
 		var err error
-		if differs, err = c.hasChanged(ctx, ino); err != nil {
+		if differs, err = HasChanged(ctx, c.moments[0], c.moments[1], c.sameBytes, ino); err != nil {
 			return err
 		}
 	}
@@ -249,39 +257,48 @@ func (c *comparison) compareInode(ctx context.Context, path, from string, ino lc
 	return nil
 }
 
-// hasChanged reports whether an inode itself has changed. Its location does not count, nor do the
+// HasChanged reports whether an inode itself has changed. Its location does not count, nor do the
 // names in a directory.
-func (c *comparison) hasChanged(ctx context.Context, ino lcfs.Ino) (bool, error) {
+func HasChanged(ctx context.Context, before, after Moment, sameBytes SameBytes, ino lcfs.Ino) (bool, error) {
+	moments := [2]Moment{before, after}
 	var attrs [2]ops.Attr
-	var extended [2]map[string]string
-	for i, m := range c.moments {
-		a, err := c.readAttrs(ctx, i, ino)
+	for i, m := range moments {
+		a, err := ReadAttrs(ctx, m, ino)
 		if err != nil {
 			return false, err
 		}
-		attrs[i], extended[i] = a[ino], map[string]string{}
-		list, err := m.ListXattr(ctx, ino)
-		if err != nil {
-			return false, err
-		}
-		for _, name := range list {
-			value, err := m.GetXattr(ctx, ino, name)
-			if err != nil {
-				return false, err
-			}
-			extended[i][name] = string(value)
-		}
+		attrs[i] = a[ino]
 	}
 	a, b := &attrs[0], &attrs[1]
-	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Size != b.Size ||
-		!a.IsDir() && a.Mtime != b.Mtime || !maps.Equal(extended[0], extended[1]) {
+	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Size != b.Size || !a.IsDir() && a.Mtime != b.Mtime {
 		return true, nil
+	}
+	if same, err := haveSameXattrs(ctx, moments, ino); err != nil || !same {
+		return true, err
 	}
 	if !a.IsFile() || a.Ctime == b.Ctime {
 		return false, nil
 	}
-	same, err := c.sameBytes(ctx, *a) // a program may have set the mtime back
+	same, err := sameBytes(ctx, *a) // a program may have set the mtime back
 	return !same, err
+}
+
+func haveSameXattrs(ctx context.Context, moments [2]Moment, ino lcfs.Ino) (bool, error) {
+	values := [2]map[string]string{{}, {}}
+	for i, m := range moments {
+		names, err := m.ListXattr(ctx, ino)
+		if err != nil {
+			return false, err
+		}
+		for _, name := range names {
+			value, err := m.GetXattr(ctx, ino, name)
+			if err != nil {
+				return false, err
+			}
+			values[i][name] = string(value)
+		}
+	}
+	return maps.Equal(values[0], values[1]), nil
 }
 
 // matchNames finds the moves among the names that exist at only one moment. It reports the
@@ -367,7 +384,7 @@ func (c *comparison) expandDirs(ctx context.Context, moment int) (found bool, er
 			continue
 		}
 		list, _, err := c.moments[moment].List(ctx, n.ino)
-		if isOmitted(err) {
+		if IsOmitted(err) {
 			c.out = append(c.out, Change{What: Unknown, Path: n.path, Dir: true})
 		} else if err != nil {
 			return found, err

@@ -71,7 +71,9 @@ func (r *Reader) ReadBetween(ctx context.Context, since, until uint64, only ...l
 		}
 	}
 	// If a snapshot is freed meanwhile, its edits come again under the previous one.
-	slices.SortFunc(list.Edits, func(a, b Edit) int { return cmp.Or(compareEdits(a, b), cmp.Compare(a.Snapshot, b.Snapshot)) })
+	slices.SortFunc(list.Edits, func(a, b Edit) int {
+		return cmp.Or(compareEdits(a, b), cmp.Compare(a.Snapshot, b.Snapshot))
+	})
 	list.Edits = slices.CompactFunc(list.Edits, func(a, b Edit) bool { return compareEdits(a, b) == 0 })
 	return list, nil
 }
@@ -156,7 +158,7 @@ func (r *Reader) FindCreator(ctx context.Context, ino lcfs.Ino) (MachineID, erro
 	return r.creators[number], nil
 }
 
-// ListMachines returns the machines that have mounted the volume, also those whose keys are removed.
+// ListMachines returns the machines that have mounted the volume, also those with removed keys.
 func (r *Reader) ListMachines(ctx context.Context) (Machines, error) {
 	all, err := r.master.ListMachines(ctx)
 	return newMachines(all), explainOldMasters(err)

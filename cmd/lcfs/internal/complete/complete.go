@@ -67,6 +67,10 @@ func Install(cmd *cobra.Command) {
 			_ = cmd.RegisterFlagCompletionFunc(option, f) // fails only if the option has its own
 		}
 	}
+	if cmd.Flags().Lookup("by") != nil { // --since of other commands takes no snapshot
+		_ = cmd.RegisterFlagCompletionFunc("by", offerNames(listLabels))
+		_ = cmd.RegisterFlagCompletionFunc("since", offerNames(listMoments))
+	}
 	if settings.VolumeFlag(cmd) != nil {
 		_ = cmd.RegisterFlagCompletionFunc("volume", offerNames(listJoinedVolumes))
 	}

@@ -99,6 +99,13 @@ func (c *Client) SalvagedDirs(ctx context.Context, q Request) ([]string, error) 
 	return fetch[[]string](ctx, c, "salvaged", q)
 }
 
+// Log is fs.Volume.Log for q.Path.
+func (c *Client) Log(ctx context.Context, q Request, query fs.LogQuery) (fs.Log, error) {
+	q.Log = query
+	q.Log.Path = []byte(q.Path)
+	return fetch[fs.Log](ctx, c, "log", q)
+}
+
 // Diff is fs.Volume.Diff.
 func (c *Client) Diff(ctx context.Context, q Request, from, to string) ([]fs.Difference, error) {
 	q.From, q.To = from, to

@@ -72,6 +72,8 @@ type Request struct {
 	Binary *Binary  `json:"binary,omitempty"` // for replace
 	Paths  [][]byte `json:"paths,omitempty"`  // for warm; as bytes, because a name need not be UTF-8
 
+	Log fs.LogQuery `json:"log,omitzero"`
+
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
 	From       string         `json:"from,omitempty"` // From and To name snapshots
@@ -183,6 +185,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"info":     func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Info(ctx, q.Path) },
 	"contents": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Contents(ctx, q.Path) },
 	"verify":   func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Verify(ctx, q.Chunks) },
+	"log":      func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Log(ctx, q.Log) },
 	"salvaged": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) {
 		if v.TopIno() != v.RootIno() {
 			return nil, lcfs.Errorf("list lost+found", lcfs.Unsupported, "the mount shows only a part of the volume")

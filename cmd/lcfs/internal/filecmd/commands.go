@@ -5,5 +5,5 @@ import "github.com/spf13/cobra"
 // Commands returns the commands for files in a mount.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{cloneCommand(), restoreFilesCommand(), infoCommand(), verifyCommand(), syncCommand(),
-		warmCommand(), cacheCommand()}
+		warmCommand(), cacheCommand(), logCommand()}
 }

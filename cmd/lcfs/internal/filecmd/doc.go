@@ -1,3 +1,3 @@
-// Package filecmd has the commands for files in a mount: clone, restore-files, info, verify and
-// sync.
+// Package filecmd has the commands for files in a mount: clone, restore-files, log, info, verify
+// and sync.
 package filecmd

@@ -79,6 +79,8 @@ var optionAdvice = []struct{ commands, names, advice string }{
 	{"status,events,snapshot list,key list,project list,token list", "all a long l detail wide",
 		"leave it out: the command shows all, and --json has more details"},
 	{"mount", "snapshot at", aboutBrowsing},
+	{"log", "f follow tail", "the log follows renames by itself; 'lcfs events --follow' watches the cluster"},
+	{"log", "author machine host user", "write --by MACHINE"},
 	{"mount", "log log-file logfile", "with -f, a mount stays in the foreground and logs to stderr"},
 	{"drain", "cancel stop abort undo", aboutUndraining},
 	{"project delete", "r rf recursive purge", "the files stay; 'rm -r DIR' removes a project with its files"},

@@ -51,6 +51,7 @@ var synonyms = map[string]string{
 // Advice that several tables give.
 const (
 	aboutRestoring   = "'lcfs restore-files PATH --from SNAPSHOT' brings files back"
+	aboutChanges     = "'lcfs log PATH' lists the changes of files, and .snapshots in each directory has the earlier versions"
 	aboutJoining     = "a server joins with 'lcfs cluster join' and a token of 'lcfs token create'; a laptop needs 'lcfs key invite'"
 	aboutPasswords   = "a volume opens with this machine's key, not with a password; 'lcfs key invite' gives one, and 'lcfs key recovery' makes a copy with a new passphrase"
 	aboutRetention   = "'lcfs snapshot schedule daily=7' says how many snapshots stay, and 'lcfs snapshot delete NAME' deletes one"
@@ -80,7 +81,7 @@ var pathAdvice = []struct{ words, advice string }{
 		"a mount is an ordinary directory: use ls, cp, mv, rm and the like there, without 'lcfs'"},
 	{"du df usage size summary", "use du or df there, without 'lcfs'; 'lcfs project list' shows the use of quotas"},
 	{"getgoal getstripe checkfile", "did you mean 'lcfs info'?"},
-	{"history versions log", "each directory has its earlier files in .snapshots, and 'lcfs snapshot diff' compares them"},
+	{"history versions logs audit", aboutChanges},
 }
 
 // foreignCommands has what users of restic, zfs, ceph, k3s, docker, JuiceFS, gocryptfs and
@@ -94,7 +95,9 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"bench|benchmark|perf|profile", "lcfs has no such command: use fio or dd in a mount, and see 'lcfs dashboard'"},
 	{"leader elect|transfer|change, master promote|failover|elect|stepdown", "the masters elect their leader by themselves; restart the leader's service for another"},
 	{"server|cluster rename", "a server keeps its name; a machine has the name that hostname prints when its servers start"},
-	{"logs, server|cluster|mount logs", "'lcfs events' has the cluster's history; 'journalctl -u lcfs-master' and /var/log/lcfs have the logs"},
+	{"blame|who|changelog", aboutChanges},
+	{"history|audit", "'lcfs events' has the cluster's history, and 'lcfs log PATH' that of files"},
+	{"logs, server|cluster|mount logs|log", "'lcfs events' has the cluster's history, and 'lcfs log PATH' that of files; 'journalctl -u lcfs-master' and /var/log/lcfs have the logs"},
 	{"list|ls|show", aboutStatus + "; see also 'lcfs snapshot list', 'lcfs key list', 'lcfs project list' and 'lcfs token list'"},
 	{"snapshots", "did you mean 'lcfs snapshot list'?"},
 	{"keys|users|members|clients", "did you mean 'lcfs key list'?"},

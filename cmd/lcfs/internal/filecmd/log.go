@@ -1,0 +1,209 @@
+package filecmd
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
+	"lcfs/internal/units"
+)
+
+// logReport is the JSON form of a log.
+type logReport struct {
+	Changes   []loggedChange   `json:"changes"`
+	Machines  map[string]int   `json:"machines"` // the number of changes
+	Oldest    string           `json:"oldest_snapshot,omitempty"`
+	Truncated bool             `json:"truncated,omitempty"`
+	Forgotten map[string]int64 `json:"forgotten,omitempty"`
+}
+
+// loggedChange is an entry with the paths that the user sees.
+type loggedChange struct {
+	fs.LogEntry
+	Path      string `json:"path"`
+	From      string `json:"from,omitempty"`
+	PathBytes []byte `json:"path_base64,omitempty"` // only if the path is not UTF-8
+	FromBytes []byte `json:"from_base64,omitempty"`
+}
+
+func logCommand() *cobra.Command {
+	var query fs.LogQuery
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "log [PATH]", Short: "Show which machine changed a file or directory, and when",
+		Long: `Lists the changes of a file, or of all files below a directory, newest first. PATH need not exist any more;
+the default is the working directory, or else the only mount. The log follows a file that was renamed, or that an
+editor has replaced. It reaches back to the oldest snapshot. Between two snapshots, it shows each machine's last write
+to a file.
+
+SNAPSHOT is the first snapshot that has the version: copy it from .snapshots/SNAPSHOT in the file's directory. "now" is
+the present file, and "-" a version that no snapshot has. MACHINE is a label from 'lcfs key list', or a host name. It is
+"unknown" if the masters did not record the change.
+
+--since takes a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest".
+For the history of the cluster, see 'lcfs events'.`,
+		Example: `  lcfs log report.odt
+  lcfs log /mnt/team --since 2h
+  lcfs log --by laptop --since yesterday --json`,
+		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := completeLogQuery(cmd, &query); err != nil {
+				return err
+			}
+			path, err := chooseLogPath(args)
+			if err != nil {
+				return err
+			}
+			p, q, err := target.FindProcess(cmd.Context(), path)
+			if err != nil {
+				return err
+			}
+			log, err := p.Log(cmd.Context(), q, query)
+			if err != nil {
+				return cli.Fail("show the log of "+path, err, "")
+			}
+			report := newLogReport(log, q.Path)
+			defer printLogNotes(cmd, report)
+			if asJSON {
+				return cli.PrintJSON(cmd.OutOrStdout(), report)
+			}
+			return printLog(cmd.OutOrStdout(), report, log.Dir)
+		},
+	}
+	cmd.Flags().StringVar(&query.Since, "since", "", "only changes since this snapshot, time, or age")
+	cmd.Flags().StringVar(&query.By, "by", "", "only changes of this machine")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// completeLogQuery checks the options, and reads --since as a time if it is one.
+func completeLogQuery(cmd *cobra.Command, q *fs.LogQuery) error {
+	for _, name := range []string{"since", "by"} {
+		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
+			return cli.UsageError(cmd, "--%s is empty", name)
+		}
+	}
+	q.Since = strings.TrimSpace(q.Since)
+	if at, err := cli.ParseSince(q.Since, time.Now()); err == nil {
+		q.SinceTime = at
+	}
+	return nil
+}
+
+func chooseLogPath(args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	if daemon.MountAround(daemon.WorkingDir()) != "" {
+		return ".", nil
+	}
+	if points := daemon.Places(); len(points) == 1 {
+		return points[0], nil
+	}
+	return "", cli.Fail("show the log", errors.New("the working directory lies in no mount"),
+		"name a file or directory in a mount: 'lcfs log PATH'; 'lcfs events' has the cluster's history")
+}
+
+// newLogReport counts the changes. It makes their paths relative to the requested directory, or to
+// that of the requested file.
+func newLogReport(log fs.Log, requested string) logReport {
+	base := "/" + requested
+	if !log.Dir {
+		base = filepath.Dir(base)
+	}
+	relate := func(path []byte) (string, []byte) {
+		rel, _ := filepath.Rel(base, "/"+string(path)) // both are absolute
+		if utf8.ValidString(rel) {
+			return rel, nil
+		}
+		return rel, []byte(rel)
+	}
+	r := logReport{[]loggedChange{}, map[string]int{}, log.Oldest, log.Truncated, log.Forgotten}
+	for _, e := range log.Entries {
+		c := loggedChange{LogEntry: e}
+		c.Path, c.PathBytes = relate(e.Path)
+		if e.From != nil {
+			c.From, c.FromBytes = relate(e.From)
+		}
+		r.Changes = append(r.Changes, c)
+		if e.What != "unknown" && e.What != "existed" {
+			r.Machines[e.Machine]++
+		}
+	}
+	return r
+}
+
+func printLog(w io.Writer, r logReport, withCounts bool) error {
+	if len(r.Changes) == 0 {
+		return nil
+	}
+	out := bufio.NewWriter(w)
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "SNAPSHOT\tCHANGE\tMACHINE\tTIME\tPATH")
+	for _, c := range r.Changes {
+		at := "-"
+		if !c.Time.IsZero() {
+			at = c.Time.Local().Format(time.DateTime)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", cli.Escape(cmp.Or(c.Snapshot, "-")), c.What, cli.Escape(c.Machine),
+			at, cli.Escape(c.describePath()))
+	}
+	if withCounts && len(r.Machines) > 0 {
+		fmt.Fprintln(table)
+		mostFirst := func(a, b string) int { return cmp.Or(r.Machines[b]-r.Machines[a], cmp.Compare(a, b)) }
+		for _, name := range slices.SortedFunc(maps.Keys(r.Machines), mostFirst) {
+			fmt.Fprintf(table, "%s: %s\n", cli.Escape(name), units.Count(r.Machines[name], "change"))
+		}
+	}
+	return cmp.Or(table.Flush(), out.Flush())
+}
+
+func (c loggedChange) describePath() string {
+	end := ""
+	if c.Dir {
+		end = "/"
+	}
+	switch path := c.Path + end; {
+	case c.From == c.Path:
+		return path + " (away and back)"
+	case c.From != "":
+		return path + " (from " + c.From + end + ")"
+	case c.LastIn != "":
+		return path + " (last in " + c.LastIn + ")"
+	case c.What == "unknown":
+		return path + " (a snapshot lacks this project)"
+	default:
+		return path
+	}
+}
+
+// printLogNotes says on stderr which changes the log lacks.
+func printLogNotes(cmd *cobra.Command, r logReport) {
+	switch {
+	case r.Oldest == "":
+		cli.PrintSuccess(cmd, "The log begins with the first snapshot, and there is none yet; 'lcfs snapshot create' takes one")
+	case r.Truncated:
+		cli.PrintSuccess(cmd, "The log ends at snapshot %s, as it has too many changes; name a smaller directory", r.Oldest)
+	case len(r.Changes) == 0:
+		cli.PrintSuccess(cmd, "No changes found; the search went back to snapshot %s", r.Oldest)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Forgotten)) {
+		cli.PrintSuccess(cmd, "%s has also removed %s that no snapshot has, somewhere in the volume; the masters had no room for the names",
+			name, units.Count(r.Forgotten[name], "file"))
+	}
+}
