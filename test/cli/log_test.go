@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -75,7 +76,12 @@ func TestLogOfFile(t *testing.T) {
 
 	h.run(t, "umount", laptop)
 	h.run(t, "key", "remove", "laptop", "--mount", owner)
-	h.run(t, "key", "rotate", "--mount", owner)
+	cluster.Wait(t, "the end of the key renewal", func() error {
+		if out, err := h.command("status", "--json", owner).Output(); !strings.Contains(string(out), "key_renewal") {
+			return err
+		}
+		return errors.New("it still runs")
+	})
 	wantLines(t, h.readLog(t, doc, "--by", " Laptop"), want[0], want[5])
 	reader := letIn(t, h, owner, "reader", "--read-only")
 	wantLines(t, h.readLog(t, reader+"/c/doc"), want...)

@@ -80,6 +80,7 @@ var optionAdvice = []struct{ commands, names, advice string }{
 		"leave it out: the command shows all, and --json has more details"},
 	{"mount", "snapshot at", aboutBrowsing},
 	{"log", "f follow tail", "the log follows renames by itself; 'lcfs events --follow' watches the cluster"},
+	{"log", "n limit lines max-count from after", "--since WHEN shortens the log, and so does head"},
 	{"log", "author machine host user", "write --by MACHINE"},
 	{"mount", "log log-file logfile", "with -f, a mount stays in the foreground and logs to stderr"},
 	{"drain", "cancel stop abort undo", aboutUndraining},
