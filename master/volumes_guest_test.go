@@ -120,7 +120,8 @@ var revealingProbes = []string{
 	`get{snapshot:$SNAPSHOT chunks:$CHUNK}`, `get_redo{chunk:$CHUNK offset:64 length:99}`,
 	`older{epoch:9 limit:99}`, `members{}`, `changes{from:$SNAPSHOT}`, `list_projects{}`,
 	`find_ruling{projects:$PROJECT}`, `stat_fs{project:$PROJECT}`, `set_lock{what:TEST lock{ino:$FILE length:1}}`,
-	`list_snapshots{}`,
+	`list_snapshots{}`, `list_edits{}`, `list_edits{since:$SNAPSHOT only:$FILE}`, `find_creators{inodes:$FILE}`,
+	`list_machines{}`,
 }
 
 // meddlingProbes would change something in a member's own volume, or tell nothing.
@@ -128,7 +129,7 @@ var meddlingProbes = []string{
 	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
-	`drop_temporary{tag:1}`, `hello{}`,
+	`drop_temporary{tag:1}`, `hello{}`, `flush_mounts{}`,
 	`command{close_chunk{chunk:$CHUNK}}`, `command{new_range{inodes:1}}`, `command{create_project{}}`,
 	`command{set_project{project:$PROJECT files:1}}`, `command{delete_project{project:$PROJECT}}`,
 	`command{reserve_room{project:$PROJECT need{files:1} want{files:1}}}`,
@@ -158,7 +159,8 @@ func (h *household) parseProbe(text string, snapshot uint64) *wire.Up {
 // isRevealedBy reports whether a message has anything of the household.
 func (h *household) isRevealedBy(d *wire.Down) bool {
 	member, raw := h.ring.Slots()[0].Member(), mustGet(proto.Marshal(d))
-	for _, secret := range [][]byte{h.mark, member[:], h.sid[:], protowire.AppendVarint(nil, h.projectID)} {
+	machine := protowire.AppendFixed64(nil, uint64(state.MachineOf(h.identity.ID)))
+	for _, secret := range [][]byte{h.mark, member[:], h.sid[:], machine, protowire.AppendVarint(nil, h.projectID)} {
 		if bytes.Contains(raw, secret) {
 			return true
 		}
@@ -219,7 +221,7 @@ func (in *intrusion) ask(up *wire.Up) (d *wire.Down) {
 	switch in.noteFields(up.ProtoReflect()); {
 	case up.GetCommand() != nil:
 		d = g.do(up.GetCommand())
-	case up.GetTakeTemporary() != nil:
+	case up.GetTakeTemporary() != nil || up.GetFlushMounts() != nil:
 		for g.say(up); d.GetFlush() == nil; d = g.awaitUnasked() {
 		}
 		d = g.request(&wire.Up{Body: &wire.Up_Flushed{Flushed: &wire.Flushed{Number: d.GetFlush().Number}}})
@@ -282,7 +284,9 @@ func (in *intrusion) run(t *testing.T) {
 	var snapshot uint64
 	mustGet(leader.settle(&state.TakeSnapshot{Name: "then"}))
 	leader.term.View(func(v *state.View) { snapshot = v.Snapshots()[len(v.Snapshots())-1].Number })
-	victim.must(commit(&meta.Commit{Inodes: []meta.Inode{victim.nextVersion(victim.file)},
+	changed := victim.nextVersion(victim.file)
+	changed.Mtime++
+	victim.must(commit(&meta.Commit{Inodes: []meta.Inode{changed},
 		Windows: []meta.Window{{Ino: victim.file, Index: 1, Auth: victim.mark}}}))
 	mustGet(leader.settle(&state.TakeSnapshot{Name: string(victim.mark), Scope: state.OnlyVolume(victim.volume)}))
 	before := victim.describeRows()

@@ -41,6 +41,9 @@
 // Trees (trees_test.go) are a fourth kind. Near and far mounts walk and rewrite one tree, so that
 // faults meet the prefetch of rows and leases. No mount may read an outdated name or size.
 //
+// In edits_test.go, one machine changes, compacts and reseals the files of another. The masters
+// must have edits for exactly the changes, as long as there is a snapshot.
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim

@@ -1,0 +1,53 @@
+package master
+
+import (
+	"slices"
+	"testing"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// TestMachineKeepsItsLabel has a machine come back without its key. The key is then renamed
+// and removed.
+func TestMachineKeepsItsLabel(t *testing.T) {
+	t.Parallel()
+	m, k, owner := startWithVolume(t)
+	key, k := inviteMember(t, m, k, owner)
+	boss, guest := newMount(t, m), newMount(t, m)
+	boss.helloAs(owner)
+	guest.helloAs(key)
+	isListed := func() bool {
+		d := projectMount{fakeMount: boss}.request(&wire.Up{Body: &wire.Up_ListMachines{ListMachines: &wire.ListMachines{}}})
+		return slices.ContainsFunc(d.GetMachines().GetMachines(), func(m *wire.Machine) bool {
+			return m.Id == uint64(state.MachineOf(guest.identity.ID)) && m.Label == k.Slots()[1].Label && m.Host == "here"
+		})
+	}
+	eventually(t, "the machine has no names", isListed)
+	guest.connect(&wire.Hello{})
+	k = mustGet(k.RenameSlot(owner, key.Recipient(), "laptop"))
+	boss.must(putKeyring(k))
+	eventually(t, "the machine has its old label", isListed)
+	boss.must(putKeyring(mustGet(k.Rotate(owner, k.Slots()[1].ID))))
+	if guest.fencedSoon(); !isListed() {
+		t.Error("the machine has lost its names")
+	}
+}
+
+func TestBadRequestsForEdits(t *testing.T) {
+	t.Parallel()
+	m, _, owner := startWithVolume(t)
+	f := projectMount{fakeMount: newMount(t, m)}
+	f.helloAs(owner)
+	m.leading.Load().term.ClusterReaches(state.WithEdits)
+	for want, q := range map[lcfs.Kind]*wire.ListEdits{
+		0:          {After: []byte("x"), Only: []uint64{1<<64 - 1, 0, 0}},
+		lcfs.Stale: {Since: 7},
+		lcfs.Limit: {Only: make([]uint64, state.MaxList+1)},
+	} {
+		if d := f.request(&wire.Up{Body: &wire.Up_ListEdits{ListEdits: q}}); lcfs.Kind(d.Kind) != want {
+			t.Errorf("got %v, want %v", d, want)
+		}
+	}
+}
