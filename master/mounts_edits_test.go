@@ -15,11 +15,11 @@ func TestMachineKeepsItsLabel(t *testing.T) {
 	t.Parallel()
 	m, k, owner := startWithVolume(t)
 	key, k := inviteMember(t, m, k, owner)
-	boss, guest := newMount(t, m), newMount(t, m)
+	boss, guest := projectMount{fakeMount: newMount(t, m)}, newMount(t, m)
 	boss.helloAs(owner)
 	guest.helloAs(key)
 	isListed := func() bool {
-		d := projectMount{fakeMount: boss}.request(&wire.Up{Body: &wire.Up_ListMachines{ListMachines: &wire.ListMachines{}}})
+		d := boss.request(&wire.Up{Body: &wire.Up_ListMachines{ListMachines: &wire.ListMachines{}}})
 		return slices.ContainsFunc(d.GetMachines().GetMachines(), func(m *wire.Machine) bool {
 			return m.Id == uint64(state.MachineOf(guest.identity.ID)) && m.Label == k.Slots()[1].Label && m.Host == "here"
 		})

@@ -129,7 +129,7 @@ type fileChange struct {
 	run   func(name string, a fs.Attr) error
 }
 
-// listChanges returns the changes to try. Those of content put the old mtime back.
+// listChanges returns the changes to try. A change of content puts the old mtime back.
 func (s *editing) listChanges() []fileChange {
 	files := s.m.files
 	setAttr := func(ino lcfs.Ino, c fs.Change) error {

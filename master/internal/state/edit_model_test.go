@@ -198,7 +198,8 @@ func isSuperseded(diary []subjectEdit, i int) bool {
 	at := slices.Index(row, e)
 	switch {
 	case e.Kind < EditUnlink:
-		return slices.ContainsFunc(row[at+1:], func(o subjectEdit) bool { return o.Machine == e.Machine && o.Kind == e.Kind })
+		return slices.ContainsFunc(row[at+1:],
+			func(o subjectEdit) bool { return o.Machine == e.Machine && o.Kind == e.Kind })
 	case at > 0 && len(row)-at >= maxNameEdits:
 		return true
 	case e.Kind == EditLink:
