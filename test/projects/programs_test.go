@@ -67,9 +67,12 @@ var programs = []program{sqliteProgram("delete"), sqliteWithReader(), {
 }, {
 	name: "git", needs: "git",
 	prepare: "git init -q --bare .; git config user.name test; git config user.email test@example.org",
+	// 'git commit' ignores a failed write of COMMIT_EDITMSG, and then calls the message empty.
 	commit: `for i in $(seq $N); do
 			head -c 262144 /dev/urandom >$LOCAL/file
-			git --work-tree=$LOCAL add file; git --work-tree=$LOCAL commit -qm more; echo committed
+			git --work-tree=$LOCAL add file; tree=$(git write-tree); parent=$(git rev-list --all -n 1)
+			commit=$(git commit-tree -m more ${parent:+-p $parent} $tree)
+			git update-ref HEAD $commit; echo committed
 		done`,
 	says:  "(unable to|couldn't|could not) write",
 	count: "git fsck --strict >&2; git rev-list --count HEAD",
