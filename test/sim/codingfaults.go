@@ -56,9 +56,9 @@ func (c *coding) killAtPoint(ctx context.Context, p *process) {
 	reached, release := c.trapAtPoints([]*process{p}, some...)
 	select {
 	case at := <-reached:
-		power := c.rnd.IntN(2) == 0
-		c.addToTrace("%s is killed at %s, power stays %v", p.name, at.point, power)
-		p.kill(power, c.lossSeed())
+		powerStays := c.rnd.IntN(2) == 0
+		c.addToTrace("%s is killed at %s, power stays %v", p.name, at.point, powerStays)
+		p.kill(powerStays, c.lossSeed())
 		release()
 		c.restartLater(ctx, p)
 	case <-time.After(3 * time.Second):

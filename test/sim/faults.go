@@ -76,9 +76,9 @@ func (s *simulation) lossSeed() uint64 { return s.rnd.Uint64() * s.rnd.Uint64N(3
 
 // crashAndRestart kills a process, or cuts its power, and starts it again later.
 func (s *simulation) crashAndRestart(ctx context.Context, p *process) {
-	power := s.rnd.IntN(2) == 0
-	s.addToTrace("%s is killed, power stays %v", p.name, power)
-	p.kill(power, s.lossSeed())
+	powerStays := s.rnd.IntN(2) == 0
+	s.addToTrace("%s is killed, power stays %v", p.name, powerStays)
+	p.kill(powerStays, s.lossSeed())
 	s.restartLater(ctx, p)
 }
 

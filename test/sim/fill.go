@@ -56,7 +56,7 @@ func (f *filling) fillFromAllMounts(outage bool, step func(i int, t *tenant) (in
 	if outage {
 		time.Sleep(f.randomDuration(50 * time.Millisecond))
 		p := f.masters[f.rnd.IntN(len(f.masters))]
-		f.addToTrace("%s is killed", p.name)
+		f.addToTrace("%s loses its power", p.name)
 		p.kill(false, 0)
 		time.Sleep(time.Second)
 		p.start()

@@ -88,16 +88,18 @@ func (p *process) awaitServing() {
 	}
 }
 
-// kill ends the process as kill -9 does, or as a power cut, after which the disk has lost
-// what the seed says. In truth it goes on for a moment, without network and on a disk that
-// nobody will look at again.
-func (p *process) kill(power bool, seed uint64) { p.killAndRevertTo(p.dirOnDisk(), power, seed) }
+// kill ends the process as kill -9 does if powerStays, and else as a power cut: peers then hear
+// nothing, and the disk has lost what the seed says. In truth the process goes on for a moment,
+// without network and on a disk that nobody will look at again.
+func (p *process) kill(powerStays bool, seed uint64) {
+	p.killAndRevertTo(p.dirOnDisk(), powerStays, seed)
+}
 
 // killAndRevertTo is kill, after which the process has what the directory from holds.
-func (p *process) killAndRevertTo(from string, power bool, seed uint64) {
-	p.host.kill(!power)
+func (p *process) killAndRevertTo(from string, powerStays bool, seed uint64) {
+	p.host.kill(!powerStays)
 	p.lives++
-	p.c.disk.Clone(from, p.dirOnDisk(), power, seed)
+	p.c.disk.Clone(from, p.dirOnDisk(), powerStays, seed)
 	p.cancel()
 	p.dead = true
 }
