@@ -192,10 +192,8 @@ func TestScheduledSnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotsMakeRoom writes more to a small disk than fits there, and deletes it. The snapshots
-// that were taken by themselves go, the oldest first, before the program hears that there is no
-// room. The one that a person took stays, with its files.
-func TestSnapshotsMakeRoom(t *testing.T) {
+// mountSmallDisk returns a directory that has a disk of a size such as 600m, or skips the test.
+func mountSmallDisk(t *testing.T, size string) string {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("a small disk needs root, to mount one")
 	}
@@ -203,7 +201,7 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 		t.Skip("slow")
 	}
 	disk := t.TempDir()
-	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=600m"); err != nil {
+	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size="+size); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -211,6 +209,14 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	return disk
+}
+
+// TestSnapshotsMakeRoom writes more to a small disk than fits there, and deletes it. The snapshots
+// that were taken by themselves go, the oldest first, before the program hears that there is no
+// room. The one that a person took stays, with its files.
+func TestSnapshotsMakeRoom(t *testing.T) {
+	disk := mountSmallDisk(t, "600m")
 	w := &checkedCluster{t: t}
 	w.m, w.stop = startNew(t, testConfig(t))
 	w.add(filepath.Join(disk, "cs"))

@@ -185,7 +185,16 @@ type Snapshots struct {
 	Yielded int `json:"yielded"`
 	// Temporary counts the snapshots that belong to a session. Bytes includes them; Total does not.
 	Temporary int `json:"temporary,omitempty"`
+	// Protected counts the scheduled snapshots that the setting protect covers.
+	Protected int `json:"protected,omitempty"`
+	// ShortOfSpace says that disks are nearly full, and that protected snapshots stay nevertheless.
+	ShortOfSpace bool `json:"short_of_space,omitempty"`
 }
+
+// RemedyForProtected is the remedy for Snapshots.ShortOfSpace. Its order matters: an intruder may
+// have filled the disks in order to have the snapshots deleted.
+const RemedyForProtected = "add a disk or a chunkserver; or first restore any damaged files, then delete " +
+	"needless files and the snapshots that have them, or run 'lcfs set protect=0'"
 
 // KeyRenewal is the progress of sealing all metadata with a new key of the volume. It exists while
 // mounts still accept records and names that are sealed with an older key.

@@ -13,12 +13,12 @@ func TestSet(t *testing.T) {
 	if got := h.run(t, "set"); !strings.HasPrefix(got, "replicas=3 ") || strings.Count(got, "\n") != 8 {
 		t.Errorf("the settings are\n%s", got)
 	}
-	if got := h.run(t, "set", "replicas=2", "erase-after=1m", "balance=fast"); got != "" {
+	if got := h.run(t, "set", "replicas=2", "erase-after=1m", "balance=fast", "protect= OFF"); got != "" {
 		t.Errorf("changing them says %q", got)
 	}
 	const want = `{"backup-every":"24h0m0s","backup-hold":"168h0m0s",` +
 		`"balance":"fast","coding":"off","coding-after":"24h0m0s","erase-after":"1m0s","min-replicas":"1",` +
-		`"replicas":"2","two-masters":"warn"}`
+		`"protect":"0s","replicas":"2","two-masters":"warn"}`
 	if got := h.run(t, "set", "--json"); got != want {
 		t.Errorf("then they are %s, not %s", got, want)
 	}
@@ -30,6 +30,8 @@ func TestSet(t *testing.T) {
 		"replicas=0":  "settings out of range",
 		"replicas=no": "want a number",
 		"balance=yes": "want gentle, fast, off",
+		"protect=on":  "want a time from 0 to 365d",
+		"protect=-1d": "want a time from 0 to 365d",
 		"copies=2":    `"copies" is not a setting`,
 	} {
 		if got := h.refused(t, 2, "set", setting); !strings.Contains(got, why) {

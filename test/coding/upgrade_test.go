@@ -43,6 +43,7 @@ func TestUpgrade(t *testing.T) {
 	r.keepReading()
 
 	r.wantWords(r.lcfs(1, "set", "coding=on"), "master-1 runs an lcfs older than 0.3")
+	r.wantWords(r.lcfs(1, "set", "protect=7d"), "master-1 runs an lcfs older than 0.4")
 	r.restart("master-1", "")
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
 	r.awaitHindrance("chunkserver-3", "chunkserver-4")

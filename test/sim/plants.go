@@ -15,6 +15,9 @@ var elsewhere = map[string][2]string{
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
+	// The simulation protects no snapshots.
+	"makeRoom ignores protect":     {"master", "TestProtectOnFullMaster"},
+	"the schedule ignores protect": {"master", "TestProtectOnFullMaster"},
 	// The simulation makes no offsite copies.
 	"offsite: no hold":                      {"master/internal/state", "TestOffsiteHold"},
 	"offsite: no redo":                      {"test/offsite", "TestRunReadsOpenChunk"},
@@ -194,6 +197,10 @@ var plants = []plant{
 		"if newestNote(notes) >= user {", "if newestNote(notes) >= user || PLANTED && table(key[0]) == meta.Extents {"},
 	{"what is put aside for a deleted snapshot is kept from older ones", state + "snapshot_history.go",
 		"if heir != 0 && (at == 0 ||", "if heir != 0 && !PLANTED && (at == 0 ||"},
+	{"makeRoom ignores protect", "master/internal/snapshots/space.go",
+		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
+	{"the schedule ignores protect", "master/internal/snapshots/protect.go",
+		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
 	{"chunks go that only snapshots have", state + "chunk.go",
 		"if c.IsHeld() {", "if c.IsHeld() || PLANTED && c.State == ChunkClosed && c.Live == 0 {"},
 

@@ -35,6 +35,7 @@ var actions = []action{
 	{"use up an allowance", 1, false, inAnyVolume((*rig).useUpAllowance)},
 	{"take a snapshot", 4, false, inAnyVolume((*rig).takeSnapshot)},
 	{"delete a snapshot", 2, false, inAnyVolume((*rig).dropSnapshot)},
+	{"protect snapshots", 2, false, (*rig).protectSnapshots},
 	{"clone a directory", 1, false, inAnyVolume((*rig).cloneDirectory)},
 	{"restore files", 1, false, inAnyVolume((*rig).restoreFiles)},
 	{"rotate the key", 2, false, inAnyVolume((*rig).rotateKey)},

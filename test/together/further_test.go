@@ -161,6 +161,7 @@ func (r *rig) fillDisks() {
 		r.Must(syscall.Statfs(r.disk, &disk))
 		r.resizeDisk(fmt.Sprint(int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize) + 1<<30))
 		defer r.resizeDisk(diskSize)
+		checkProtected := r.beginProtection()
 		var err error
 		for n := 0; err == nil; n++ {
 			err = writeSynced(fmt.Sprint(point, "/", n), content)
@@ -168,6 +169,7 @@ func (r *rig) fillDisks() {
 		if r.note("  %v", err); !errors.Is(err, syscall.ENOSPC) {
 			r.Fatal(err)
 		}
+		checkProtected()
 		r.lcfs("snapshot", "create", "--volume", passingVolume)
 		for _, v := range r.volumes {
 			v.checkFiles(v.anyMount())

@@ -121,13 +121,14 @@ var advice = []struct {
 }{
 	{`set replicas=(\d)`, func(r *rig, n string) { r.setReplicas(int(n[0] - '0')) }},
 	{`set two-masters=accept`, func(r *rig, _ string) { r.acceptTwoMasters() }},
-	{`set (balance=gentle)`, func(r *rig, setting string) { r.lcfs("set", setting) }},
+	{`set (balance=gentle|protect=0)`, func(r *rig, setting string) { r.lcfs("set", setting) }},
 	{`project set PATH --replicas (\d)`, func(r *rig, n string) { r.limitProjects(int(n[0] - '0')) }},
 	{`drain (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "drain") }},
 	{`server remove (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "server", "remove") }},
 	// Outside machine_test.go, all servers share one machine. test/package follows this advice.
 	{`cluster remove (\S+)`, func(r *rig, name string) { r.Fatalf("the status calls machine %s down", name) }},
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
+	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},

@@ -12,6 +12,7 @@ import (
 	"lcfs/master/internal/backups"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/report"
+	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -29,6 +30,7 @@ var times = map[string]time.Duration{
 	replicas.OptionCodingAfter: replicas.DefaultCodingAfter,
 	replicas.OptionBackupHold:  replicas.DefaultBackupHold,
 	backups.OptionEvery:        backups.DefaultEvery,
+	snapshots.OptionProtect:    0,
 }
 
 // Settings returns all settings of the cluster by name.
@@ -105,10 +107,13 @@ func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 	if on, ok := units.ParseSwitch(value); ok {
 		if word := map[bool]string{true: "on", false: "off"}[on]; slices.Contains(options[key], word) {
 			value = word
+		} else if key == snapshots.OptionProtect && !on {
+			value = "0"
 		}
 	}
 	var err error
 	ok, want := true, "a number"
+	_, isTime := times[key]
 	switch allowed := options[key]; {
 	case key == "replicas":
 		next.settings.Replicas, err = parseCount(value)
@@ -118,7 +123,7 @@ func (l *Leader) parseSetting(next *settingsChange, key, value string) error {
 		var d time.Duration
 		d, ok = units.ParseDuration(value)
 		next.settings.EraseAfter, want = int64(d), "a time such as 20s"
-	case times[key] != 0:
+	case isTime:
 		var d time.Duration
 		d, ok = parseAge(value)
 		next.options[key], want = d.String(), wantAge
@@ -141,6 +146,9 @@ func (l *Leader) checkChange(next *settingsChange) error {
 	coding, version, release := next.options[replicas.OptionCoding], state.WithSnapshots, "0.2"
 	if coding == "on" {
 		version, release = state.WithShards, "0.3"
+	}
+	if period, _ := parseAge(next.options[snapshots.OptionProtect]); period > 0 {
+		version, release = state.WithEdits, "0.4"
 	}
 	if len(next.options) > 0 && !l.Term.ClusterReaches(version) {
 		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s runs an lcfs older than %s, or does not answer",

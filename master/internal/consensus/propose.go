@@ -69,6 +69,10 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 // indefinitely for room on the disk.
 func (n *Node) MayWaitForRoom() bool { return n.log.MayWaitForRoom() }
 
+// IsReserveHalfUsed reports whether the disk is full, and half of the log's part for ProposeFreeing
+// is used.
+func (n *Node) IsReserveHalfUsed() bool { return n.log.IsReserveHalfUsed() }
+
 // replicateCommand gives a command to raft.
 func (n *Node) replicateCommand(cmd []byte) (wait func() (any, error)) {
 	f := n.raft.Apply(cmd, 0)

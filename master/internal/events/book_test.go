@@ -316,6 +316,21 @@ func TestPeople(t *testing.T) {
 	}
 }
 
+// TestProtected: each shortage of space beside protected snapshots is one event, with the remedy.
+func TestProtected(t *testing.T) {
+	_, leader := begin()
+	s := cluster(status.Alive)
+	for range 2 {
+		s.Snapshots.ShortOfSpace = true
+		expect(t, leader.see(s, time.Second))
+		expect(t, leader.see(s, time.Minute),
+			"disks are nearly full, and protected snapshots stay: "+status.RemedyForProtected)
+		s.Snapshots.ShortOfSpace = false
+		expect(t, leader.see(s, time.Second))
+		expect(t, leader.see(s, time.Minute))
+	}
+}
+
 // TestUndone: each time that a mount had to undo something is told, and once, though it goes on to
 // say so.
 func TestUndone(t *testing.T) {

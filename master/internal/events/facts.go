@@ -322,6 +322,12 @@ func (f *facts) addSnapshots() {
 		f.list = append(f.list, fact{subject: "yielded", value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
 			event: newEvent("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
 	}
+	protected := fact{subject: "protected", after: stays}
+	if f.Snapshots.ShortOfSpace {
+		protected.value, protected.event = "short", newEvent("snapshot-protected", "", "",
+			"disks are nearly full, and protected snapshots stay: %s", status.RemedyForProtected)
+	}
+	f.list = append(f.list, protected)
 }
 
 func newSnapshotEvent(kind, name, verb string) state.Event {

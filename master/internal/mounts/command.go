@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/master/internal/sessions"
+	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -98,7 +99,7 @@ func (q *commandPipeline) submit(p *proposal) {
 	if err == nil && q.lost.Load() {
 		err = lcfs.Errorf("propose", lcfs.Unknown, "the lead was lost while an earlier command was under way")
 	}
-	if err == nil && !p.onlyFreesSpace() && q.term.State.IsFull() && !q.wasApplied(p.command.Seq) {
+	if err == nil && q.lacksRoomFor(p) && !q.wasApplied(p.command.Seq) {
 		err = lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' state is full")
 	}
 	if err == nil && p.commit != nil {
@@ -111,7 +112,7 @@ func (q *commandPipeline) submit(p *proposal) {
 	if err != nil {
 		p.wait = func() (any, error) { return nil, err }
 	} else {
-		p.wait = q.term.Node.Submit(entry, p.onlyFreesSpace())
+		p.wait = q.term.Node.Submit(entry, p.mayUseReserve())
 	}
 }
 
@@ -122,11 +123,24 @@ func (q *commandPipeline) wasApplied(seq uint64) (yes bool) {
 	return yes
 }
 
-// onlyFreesSpace reports whether a command only closes, deletes or returns room. The log accepts
-// such a command even when its disk is nearly full.
-func (p *proposal) onlyFreesSpace() bool {
+// lacksRoomFor reports whether the master's disk is too full for a command. While snapshots are
+// protected, deletions may free nothing. So commits leave half of each reserve to the operator, who
+// has to remove an intruder's key or to delete snapshots.
+func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
+	if !p.mayUseReserve() {
+		return q.term.State.IsFull()
+	}
+	if p.commit != nil && (q.term.State.IsReserveHalfUsed() || q.term.Node.IsReserveHalfUsed()) {
+		q.term.View(func(v *state.View) { lacks = len(snapshots.ListProtected(v)) > 0 })
+	}
+	return lacks
+}
+
+// mayUseReserve reports whether the log accepts a command even when its disk is nearly full. Such a
+// command only closes, deletes or returns room, or may remove the member that fills the disk.
+func (p *proposal) mayUseReserve() bool {
 	switch b := p.command.Body.(type) {
-	case *wire.Command_CloseChunk, *wire.Command_EndSession, *wire.Command_DeleteProject:
+	case *wire.Command_CloseChunk, *wire.Command_EndSession, *wire.Command_DeleteProject, *wire.Command_PutKeyring:
 		return true
 	case *wire.Command_ReserveRoom:
 		return amountFromWire(b.ReserveRoom.Keep).Covers(amountFromWire(b.ReserveRoom.Want))

@@ -66,7 +66,7 @@ func TestRoomOnFullDisk(t *testing.T) {
 		{Bytes: 5, Files: 6}: false} {
 		r := &wire.ReserveRoom{Keep: keep, Need: keep, Want: want}
 		p := &proposal{command: &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: r}}}
-		if p.onlyFreesSpace() != frees {
+		if p.mayUseReserve() != frees {
 			t.Errorf("%v: frees is %v", r, !frees)
 		}
 	}

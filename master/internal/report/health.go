@@ -39,6 +39,7 @@ type diagnosis struct {
 	backups   backupFacts
 
 	damagedSnapshots []string // see replicas.Manager.DamagedSnapshots
+	idleProtection   bool     // see isProtectionIdle
 
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see OptionTwoMasters
@@ -51,7 +52,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
 		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
 		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
-		d.checkBackups(), d.checkDestinations())
+		d.checkBackups(), d.checkDestinations(), d.checkProtection())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})

@@ -138,7 +138,9 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo, d.noOptions = v.Option(OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.WithSnapshots
+		d.idleProtection = isProtectionIdle(v)
 	})
+	s.Snapshots.ShortOfSpace = s.Snapshots.Protected > 0 && r.Replicas.LowOnSpace()
 	s.Snapshots.Garbage = r.Replicas.Waiting()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()
 	if s.Coding.Chunks > 0 {
@@ -199,6 +201,7 @@ func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 }
 
 func sumSnapshots(v *state.View) (s status.Snapshots) {
+	s.Protected = len(snapshots.ListProtected(v))
 	for _, row := range v.Snapshots() {
 		switch s.Bytes += row.Bytes; {
 		case row.Going:

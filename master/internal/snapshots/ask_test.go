@@ -20,7 +20,7 @@ func TestLimits(t *testing.T) {
 	if err := manualLimit.check("", all, state.AllVolumes); err == nil {
 		t.Error("people can take one too many")
 	}
-	for range maxScheduled {
+	for range maxWithProtected + 1 {
 		all = append(all, state.Snapshot{Scheduled: true})
 	}
 	if len(all)+maxTemporary >= state.MaxSnapshots {

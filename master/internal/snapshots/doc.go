@@ -8,6 +8,9 @@
 //     continues where the last one stopped, and takes no snapshot twice.
 //   - A scheduled snapshot expires only because newer ones exist, never by time alone. A clock that
 //     jumps, or a cluster that was off for a month, costs no snapshot.
+//   - Full disks cost no protected snapshot (protect.go): writers get NoSpace instead. The schedule
+//     spares them, too, as far as the limit allows. Otherwise it would drop the last good snapshot
+//     a day after the damage. Protection follows from the state alone, without a clock.
 //   - Only a person deletes a manual snapshot.
 //   - A session drops only its own temporary snapshots (temporary.go). They are no part of the
 //     volume's history: they have a limit and a list of their own, and go first if disks run full.

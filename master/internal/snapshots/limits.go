@@ -13,6 +13,10 @@ const (
 	maxScheduled = state.MaxSnapshots/2 - 50
 	maxTemporary = 32
 	maxOfSession = 8 // temporary snapshots of one session
+
+	// maxWithProtected limits the scheduled snapshots together with those that only OptionProtect
+	// keeps. Some of these fit beside the largest schedule.
+	maxWithProtected = maxScheduled + 8
 )
 
 // A limit bounds the snapshots of one kind. It includes those that are still being freed, so that

@@ -104,12 +104,7 @@ func (m *Manager) makeRoomAndFollowSchedule(now time.Time) {
 // followSchedule takes and drops snapshots as the schedule requires at the given time.
 func (m *Manager) followSchedule(now time.Time) error {
 	schedule, all := m.readScheduleAndSnapshots()
-	var scheduled []state.Snapshot
-	for _, s := range all {
-		if s.Scheduled && !s.Going {
-			scheduled = append(scheduled, s)
-		}
-	}
+	scheduled := selectScheduled(all)
 	if n := len(scheduled); n > 0 && m.taken.IsZero() {
 		m.taken = time.Unix(0, scheduled[n-1].Taken)
 	}
@@ -120,7 +115,8 @@ func (m *Manager) followSchedule(now time.Time) error {
 		}
 		m.taken, scheduled = now.Round(0), append(scheduled, s) // the clock may be set back
 	}
-	for _, s := range expiredSnapshots(schedule, scheduled, now.Location()) {
+	expired := expiredSnapshots(schedule, scheduled, now.Location())
+	for _, s := range spareProtected(expired, m.listProtected(), len(scheduled)) {
 		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}

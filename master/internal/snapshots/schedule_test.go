@@ -34,6 +34,8 @@ type keeping struct {
 	list  []state.Snapshot
 	taken time.Time // as the present leader knows
 	first time.Time
+
+	protect time.Duration
 }
 
 func (k *keeping) look(now time.Time) (took bool) {
@@ -45,6 +47,9 @@ func (k *keeping) look(now time.Time) (took bool) {
 		k.list = append(k.list, state.Snapshot{Number: uint64(now.Unix()), Taken: now.UnixNano()})
 	}
 	old := expiredSnapshots(k.Schedule, k.list, now.Location())
+	if k.protect > 0 {
+		old = spareProtected(old, selectProtected(k.list, k.protect), len(k.list))
+	}
 	k.list = slices.DeleteFunc(k.list, func(s state.Snapshot) bool {
 		return slices.ContainsFunc(old, func(o state.Snapshot) bool { return o.Number == s.Number })
 	})

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"slices"
 	"time"
 
 	"lcfs/master/internal/state"
@@ -67,13 +68,16 @@ func (m *Manager) sinceFreed() time.Duration {
 	return time.Since(m.began) - time.Duration(m.freed.Load())
 }
 
-// wouldDroppingFreeEnough reports whether enough space becomes free when the scheduled, the
-// temporary and the already dropped snapshots go. Bytes are charged to the newest snapshot that
-// holds them, so bytes charged to a manual snapshot stay.
+// wouldDroppingFreeEnough reports whether enough space becomes free when all snapshots go that
+// are neither manual nor protected, or are already dropped. Bytes are charged to the newest
+// snapshot that holds them, so bytes charged to the other snapshots stay.
 func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
-	bytes, some := m.Room.Pinned(), false
+	bytes, some, protected := int64(0), false, m.listProtected()
+	if len(protected) == 0 { // the newest snapshot pins this garbage, too
+		bytes = m.Room.Pinned()
+	}
 	for _, s := range all {
-		if !s.IsManual() || s.Going {
+		if !s.IsManual() && !isAmong(s, protected) || s.Going {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
@@ -82,7 +86,7 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 
 // makeRoom drops the oldest temporary snapshot, or else the oldest scheduled one, if space is low
 // and none is about to become free anyway. That includes the masters' own disks, where the names
-// that only snapshots hold take space.
+// that only snapshots hold take space. Protected snapshots stay.
 func (m *Manager) makeRoom(now time.Time) error {
 	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
 	if !refused && !full && (!m.Room.LowOnSpace() || m.Room.Refilling()) {
@@ -97,6 +101,8 @@ func (m *Manager) makeRoom(now time.Time) error {
 		(!m.wouldDroppingFreeEnough(all) || m.sinceFreed() < tellEvery || m.Room.Erasing() && waited < eraseFor) {
 		return nil
 	}
+	protected := m.listProtected()
+	all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return isAmong(s, protected) })
 	var oldest *state.Snapshot
 	for i := range all {
 		if all[i].Going {

@@ -59,8 +59,9 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 			WithRemedy("try again when one is dropped")
 	case full != nil:
 		return "", full.WithRemedy("try again when one is freed")
-	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.wouldDroppingFreeEnough(all):
-		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
+	case m.Term.State.IsFull() || m.Room.LowOnSpace() && (m.wouldDroppingFreeEnough(all) || len(m.listProtected()) > 0):
+		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones.
+		// Each drop also lets writers wait for room, which beside protected snapshots never comes.
 		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full").WithRemedy("try again when there is room")
 	}
 	if _, err := m.dropTagged(sid, tag); err != nil {

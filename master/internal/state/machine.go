@@ -343,15 +343,34 @@ func overlayLimit(memory int64) (rows, size int) {
 	return int(min(400_000, max(2*flushRows, memory>>13))), int(min(256<<20, max(flushSize, memory>>4)))
 }
 
+// measureOverlay returns the rows and the bytes of values that the store lacks. The caller holds
+// mu.
+func (m *Machine) measureOverlay() (rows, size int) {
+	for _, g := range m.gens {
+		rows += len(g.nodes)
+		size += g.size
+	}
+	return rows, size
+}
+
+// IsReserveHalfUsed reports whether the disk is full, and the overlay is half way to the limit at
+// which Apply waits.
+func (m *Machine) IsReserveHalfUsed() bool {
+	if !m.IsFull() {
+		return false
+	}
+	mostRows, mostSize := overlayLimit(availableMemory())
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	rows, size := m.measureOverlay()
+	return rows >= mostRows/2 || size >= mostSize/2
+}
+
 // waitForFlush blocks Apply while the store does not keep up.
 func (m *Machine) waitForFlush() {
 	mostRows, mostSize := overlayLimit(availableMemory())
 	for {
-		rows, size := 0, 0
-		for _, g := range m.gens {
-			rows += len(g.nodes)
-			size += g.size
-		}
+		rows, size := m.measureOverlay()
 		late := time.Since(m.gens[0].since) >= maxAge && !m.noRoom.Load()
 		if rows == 0 || rows < mostRows && size < mostSize && !late {
 			return

@@ -27,7 +27,7 @@ func setCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set [KEY=VALUE…]", Short: "Show or change settings of the cluster",
 		Long:    "Shows the settings of the cluster, or changes some for good. At a terminal, the command asks before it lowers safety. Run this on a master.\n\n" + settingsHelp(),
-		Example: "  lcfs set\n  lcfs set replicas=3\n  lcfs set coding=on coding-after=7d\n  lcfs set coding=off",
+		Example: "  lcfs set\n  lcfs set replicas=3\n  lcfs set coding=on coding-after=7d\n  lcfs set coding=off\n  lcfs set protect=7d",
 		Args:    cli.ArgsBetween(0, 10, "KEY=VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			values, err := settings.ParseAssignments(cmd, args, settings.OfCluster)
@@ -104,9 +104,11 @@ func listRisks(old, values map[string]string) (risks []string) {
 	if every, ok := units.ParseDuration(values["backup-every"]); ok && every == 0 && old["backup-every"] != "0s" {
 		risks = append(risks, "The masters will write no backups by themselves.")
 	}
-	held, _ := units.ParseDuration(old["backup-hold"])
-	if hold, ok := units.ParseDuration(values["backup-hold"]); ok && hold >= 0 && hold < held {
+	if isShorterTime(old, values, "backup-hold") {
 		risks = append(risks, "With a shorter backup-hold, the cluster may erase chunks that its backups need.")
+	}
+	if isShorterTime(old, values, "protect") {
+		risks = append(risks, "The cluster may at once delete the snapshots that lose their protection.")
 	}
 	if strings.EqualFold(strings.TrimSpace(values["two-masters"]), "accept") && old["two-masters"] != "accept" {
 		risks = append(risks, "Two masters will count as HEALTHY, although the cluster stops if one fails.")
@@ -119,6 +121,14 @@ func findLowerCount(old, values map[string]string, key string) (int, bool) {
 	before, _ := strconv.Atoi(old[key])
 	n, err := strconv.Atoi(strings.TrimSpace(values[key]))
 	return n, err == nil && n >= 0 && n < before
+}
+
+// isShorterTime reports whether the new value of a setting is a time below the old one. "off" is 0.
+func isShorterTime(old, values map[string]string, key string) bool {
+	before, _ := units.ParseDuration(old[key])
+	d, isTime := units.ParseDuration(values[key])
+	on, isSwitch := units.ParseSwitch(values[key])
+	return (isTime || isSwitch && !on) && d >= 0 && d < before
 }
 
 func formatAssignments(values map[string]string) string {
@@ -149,5 +159,9 @@ func settingsHelp() string {
 	}
 	return b.String() + `
 Erasure coding needs 4 chunkservers with replicas=2, and 5 with replicas=3. A byte then takes 1.5 or 2 bytes on the
-disks, and less with more chunkservers. With coding=off the shards become copies again, if there is room for them.`
+disks, and less with more chunkservers. With coding=off the shards become copies again, if there is room for them.
+
+With protect=7d the cluster keeps every scheduled snapshot for 7 days, also those that the schedule would delete. If
+the disks fill up, programs get "No space left on device" instead. Beyond about 200 snapshots, the cluster thins them
+out evenly. 'lcfs snapshot delete' still works on a master.`
 }

@@ -24,7 +24,7 @@ func snapshotScheduleCommand() *cobra.Command {
 every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
 take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
 a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. To change
-the schedule, run this on a master.`,
+the schedule, run this on a master. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disks.`,
 		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off",
 		Args:    cli.ArgsBetween(0, 4, "KEY=VALUE, or 'off'"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -16,6 +16,9 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "snapshots: %d", s.Snapshots.Total)
+	if s.Snapshots.Protected > 0 {
+		fmt.Fprintf(w, " (%d protected)", s.Snapshots.Protected)
+	}
 	if s.Snapshots.Temporary > 0 {
 		fmt.Fprintf(w, " and %d temporary", s.Snapshots.Temporary)
 	}

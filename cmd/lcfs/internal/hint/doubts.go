@@ -58,7 +58,7 @@ func doubtBackupFile(cmd *cobra.Command, args []string) string {
 
 var (
 	fewBytes   = regexp.MustCompile(`^\d{1,4}$`)
-	fewMinutes = regexp.MustCompile(`^(backup-every|backup-hold|coding-after)=(\d|1[0-2])m$`)
+	fewMinutes = regexp.MustCompile(`^(backup-every|backup-hold|coding-after|protect)=(\d|1[0-2])m$`)
 )
 
 func doubtQuota(cmd *cobra.Command, _ []string) string {

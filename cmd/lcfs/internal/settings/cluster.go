@@ -36,6 +36,8 @@ var OfCluster = []Key{
 		"backup backups backup-interval backup-meta"},
 	{"backup-hold", "how long the cluster keeps old chunks for the newest backups", "7d 30d",
 		"backup-retention backup-keep"},
+	{"protect", "how long scheduled snapshots stay, even if the disks are full; 0: off", "7d 30d 0",
+		"protection protect-snapshots immutable snapshot-lock"},
 	{"two-masters", "warn or accept: whether a cluster with two masters is AT RISK or HEALTHY", "warn accept", ""},
 }
 

@@ -164,12 +164,17 @@ func (l *Store) SizeAfter(index uint64) (sum int64) {
 
 // IsInReserve reports whether the disk is full and the log has reached the last quarter of its last
 // segment. That quarter is reserved for commands that free space and for raft's own entries.
-func (l *Store) IsInReserve() bool {
+func (l *Store) IsInReserve() bool { return l.isInLastPart(4) }
+
+// IsReserveHalfUsed is IsInReserve for the last eighth.
+func (l *Store) IsReserveHalfUsed() bool { return l.isInLastPart(8) }
+
+func (l *Store) isInLastPart(parts int64) bool {
 	if !l.spares.lacksSpare() {
 		return false
 	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := len(l.segments)
-	return n == 0 || l.segments[n-1].end > l.segments[n-1].size/4*3
+	return n == 0 || l.segments[n-1].end > l.segments[n-1].size/parts*(parts-1)
 }

@@ -1,0 +1,159 @@
+package master
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"lcfs/fs"
+	"lcfs/internal/status"
+	"lcfs/internal/units"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/fault"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// protectedCluster has protect=7d, no schedule, and a volume with a second member.
+type protectedCluster struct {
+	*program
+	m      *Master
+	root   *fs.Root
+	member string
+}
+
+func newProtectedCluster(t *testing.T, m *Master) *protectedCluster {
+	c := &protectedCluster{program: newProgram(t, m), m: m}
+	id, err := keys.NewIdentity()
+	c.must(err)
+	c.root, c.member = c.volume.Root(t.Context()), id.Recipient()
+	c.must(c.volume.AddSlot(t.Context(), "laptop", c.member, id.MemberKey()))
+	c.setProtect("7d")
+	c.must(m.leading.Load().snapshots.SetSchedule(map[string]string{"hourly": "0", "daily": "0", "weekly": "0"}))
+	return c
+}
+
+func (c *protectedCluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *protectedCluster) setProtect(value string) {
+	c.t.Helper()
+	c.must(c.m.leading.Load().admin.ChangeSettings(map[string]string{"protect": value}))
+}
+
+// takeScheduled takes a scheduled snapshot that is so many days old.
+func (c *protectedCluster) takeScheduled(name string, days time.Duration) {
+	c.t.Helper()
+	taken := time.Now().Add(-days * units.Day)
+	entry, err := state.Encode(taken.UnixNano(), &state.TakeSnapshot{Name: name, Scheduled: true})
+	c.must(err)
+	_, err = c.m.self.Node.ProposeFreeing(c.t.Context(), entry)
+	c.must(err)
+}
+
+func (c *protectedCluster) wantSnapshots(want ...string) {
+	c.t.Helper()
+	if got := snapshotNames(c.m); !slices.Equal(got, want) {
+		c.t.Fatalf("the snapshots are %q, want %q", got, want)
+	}
+}
+
+// repeatUntilFull makes and syncs changes until one fails for lack of space.
+func (c *protectedCluster) repeatUntilFull(change func(i int) error) {
+	c.t.Helper()
+	i := 0
+	waitFor(c.t, "ENOSPC", func() bool {
+		i++
+		err := errors.Join(change(i), c.volume.Sync(c.t.Context()))
+		if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, lcfs.NoSpace) {
+			c.must(err)
+		}
+		return err != nil
+	})
+}
+
+// TestProtectOnFullChunkserver lets a client fill a small disk. Only the unprotected snapshot goes,
+// and the remedy of the status makes room.
+func TestProtectOnFullChunkserver(t *testing.T) {
+	t.Parallel()
+	const size = 72 << 20 // worth dropping a snapshot
+	disk, w := mountSmallDisk(t, "500m"), &checkedCluster{t: t}
+	w.m, w.stop = startNew(t, testConfig(t))
+	w.add(filepath.Join(disk, "cs"))
+	c := newProtectedCluster(t, w.m)
+	for i, name := range []string{"old", "good", "bad"} {
+		c.write(name, size)
+		c.takeScheduled(name, time.Duration(20-10*i))
+		c.remove(name)
+	}
+	junk := content("junk", 8<<20)
+	c.repeatUntilFull(func(i int) error { return c.root.WriteFile(fmt.Sprint(i), junk, 0o644) })
+	c.wantSnapshots("good", "bad")
+	s := c.m.leading.Load().reporter.Status()
+	if s.Snapshots.Protected != 2 ||
+		!slices.ContainsFunc(s.Reasons, func(r status.Reason) bool { return r.Remedy == status.RemedyForProtected }) {
+		t.Errorf("the status has %+v and %+v", s.Snapshots, s.Reasons)
+	}
+	if _, err := c.volume.TakeTemporarySnapshot(t.Context(), "x"); lcfs.KindOf(err) != lcfs.Limit {
+		t.Errorf("a temporary snapshot: %v", err)
+	}
+	c.must(c.volume.Rotate(t.Context(), c.member))
+	if got, err := c.root.ReadFile(".snapshots/good/good"); err != nil || !bytes.Equal(got, content("good", size)) {
+		t.Errorf("the snapshot has %d bytes of its file, %v", len(got), err)
+	}
+	c.setProtect("0")
+	c.write("after", len(junk))
+}
+
+// TestProtectOnFullMaster lets a client use up the master's disk, and all of the log that it may.
+// The snapshots stay, and the operator can still act.
+func TestProtectOnFullMaster(t *testing.T) {
+	t.Parallel()
+	disk, config, faults := mountSmallDisk(t, "8m"), testConfig(t), new(fault.Set)
+	config.Dir, config.Fault, config.SnapshotBytes = filepath.Join(disk, "m"), faults, 2<<20
+	m, stop := startNew(t, config)
+	(&checkedCluster{t: t, m: m, stop: stop}).add(t.TempDir()) // for the list of undone changes
+	c := newProtectedCluster(t, m)
+	defer func() {
+		c.must(syscall.Mount("", disk, "", syscall.MS_REMOUNT, "size=200m"))
+		waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
+	}()
+	const dirs = 100
+	for i := range dirs {
+		c.must(c.root.Mkdir(fmt.Sprint(i), 0o700))
+	}
+	c.must(c.volume.Sync(t.Context()))
+	c.takeScheduled("good", 1)
+	c.repeatUntilFull(func(i int) (err error) {
+		for j := 0; j < 100 && err == nil; j++ {
+			err = c.root.Symlink(fmt.Sprintf("%0200d", j), fmt.Sprintf("0/%0200d-%d", i, j))
+		}
+		return err
+	})
+	c.repeatUntilFull(func(i int) (err error) { // these commits may use the reserve
+		for j := 0; j < dirs && err == nil; j++ {
+			err = c.root.Chmod(fmt.Sprint(j), os.FileMode(0o700+i%8))
+		}
+		return err
+	})
+	waitFor(t, "a full disk", m.self.State.IsFull)
+	c.must(m.leading.Load().snapshots.SetSchedule(map[string]string{"hourly": "1"}))
+	tries := faults.Hits("state.checkpoint") // one each second
+	waitFor(t, "the leader to look for room", func() bool { return faults.Hits("state.checkpoint") > tries+7 })
+	if got := snapshotNames(m); len(got) < 2 || got[0] != "good" {
+		t.Fatalf("the snapshots are %q, want the good one and a new one", got)
+	}
+	c.must(c.volume.Rotate(t.Context(), c.member))
+	c.setProtect("off")
+	waitFor(t, "the snapshot to go", func() bool { return !slices.Contains(snapshotNames(m), "good") })
+}
