@@ -10,7 +10,7 @@ import (
 func TestSet(t *testing.T) {
 	h := newHome(t)
 	h.mount(t, "mnt")
-	if got := h.run(t, "set"); !strings.HasPrefix(got, "replicas=3 ") || strings.Count(got, "\n") != 8 {
+	if got := h.run(t, "set"); !strings.HasPrefix(got, "replicas=3 ") || strings.Count(got, "\n") != 9 {
 		t.Errorf("the settings are\n%s", got)
 	}
 	if got := h.run(t, "set", "replicas=2", "erase-after=1m", "balance=fast", "protect= OFF"); got != "" {
