@@ -74,12 +74,17 @@ func (c *protectedCluster) repeatUntilFull(change func(i int) error) {
 	i := 0
 	waitFor(c.t, "ENOSPC", func() bool {
 		i++
-		err := errors.Join(change(i), c.volume.Sync(c.t.Context()))
-		if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, lcfs.NoSpace) {
-			c.must(err)
-		}
-		return err != nil
+		return c.lacksSpace(errors.Join(change(i), c.volume.Sync(c.t.Context())))
 	})
+}
+
+// lacksSpace reports whether err is a lack of space. Any other error ends the test.
+func (c *protectedCluster) lacksSpace(err error) bool {
+	c.t.Helper()
+	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, lcfs.NoSpace) {
+		c.must(err)
+	}
+	return err != nil
 }
 
 // TestProtectOnFullChunkserver lets a client fill a small disk. Only the unprotected snapshot goes,
@@ -140,12 +145,18 @@ func TestProtectOnFullMaster(t *testing.T) {
 		}
 		return err
 	})
-	c.repeatUntilFull(func(i int) (err error) { // these commits may use the reserve
-		for j := 0; j < dirs && err == nil; j++ {
-			err = c.root.Chmod(fmt.Sprint(j), os.FileMode(0o700+i%8))
+	round := 0
+	changeModes := func(n int) { // such commits may use the reserve
+		round++
+		for j := range n {
+			c.lacksSpace(c.root.Chmod(fmt.Sprint(j), os.FileMode(0o700+round%64)))
 		}
-		return err
-	})
+		c.lacksSpace(c.volume.Sync(t.Context()))
+	}
+	waitFor(t, "half of the reserve", func() bool { changeModes(dirs); return m.self.Node.IsReserveHalfUsed() })
+	for n := dirs; n > 0; n-- { // ever smaller commits would fill the rest
+		changeModes(n)
+	}
 	waitFor(t, "a full disk", m.self.State.IsFull)
 	c.must(m.leading.Load().snapshots.SetSchedule(map[string]string{"hourly": "1"}))
 	tries := faults.Hits("state.checkpoint") // one each second
