@@ -25,29 +25,36 @@ type (
 //   - Unsupported: the mount shows no snapshots, or a master runs an older release.
 //   - Busy: snapshots were deleted during each of several tries.
 func (v *Volume) Log(ctx context.Context, q LogQuery) (Log, error) {
+	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (Log, error) {
+		return changelog.Read(ctx, changelog.Volume{Top: v.top, Snapshots: all, Edits: v.newEditReader(),
+			Open: v.openMoments, ListChanged: v.changedInodes}, q)
+	})
+}
+
+// readWithSnapshots calls read with the list of snapshots, and again if one was deleted meanwhile.
+func readWithSnapshots[T any](ctx context.Context, v *Volume, read func([]SnapshotInfo) (T, error)) (none T, _ error) {
 	if !v.ShowsSnapshots() {
-		return Log{}, ErrNoSnapshots
+		return none, ErrNoSnapshots
 	}
 	if err := persistWhatFits(ctx, v.ops); err != nil {
-		return Log{}, err
+		return none, err
 	}
 	const tries = 3
 	for range tries {
 		used, err := v.Snapshots(ctx)
 		if err != nil {
-			return Log{}, err
+			return none, err
 		}
-		log, failure := changelog.Read(ctx, changelog.Volume{Top: v.top, Snapshots: used, Edits: v.newEditReader(),
-			Open: v.openMoments, ListChanged: v.changedInodes}, q)
+		result, failure := read(used)
 		left, err := v.Snapshots(ctx)
 		if err != nil {
-			return Log{}, err
+			return none, err
 		}
 		if hasAllSnapshots(left, used) { // a deleted snapshot looks like one without files
-			return log, failure
+			return result, failure
 		}
 	}
-	return Log{}, lcfs.Errorf("read snapshots", lcfs.Busy, "snapshots were deleted meanwhile").WithRemedy("try again")
+	return none, lcfs.Errorf("read snapshots", lcfs.Busy, "snapshots were deleted meanwhile").WithRemedy("try again")
 }
 
 // hasAllSnapshots reports whether a later list begins with all snapshots of an earlier one.

@@ -1,12 +1,15 @@
 package fs
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/filecmp"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
 )
 
@@ -22,20 +25,41 @@ type contentSource struct {
 // sameBytes reports whether a file has the same bytes at two moments, at which it has one size. It
 // reads them only if the extents differ: compaction and new keys change extents, but no bytes. A
 // file that is damaged or gone counts as different.
-func sameBytes(ctx context.Context, at [2]contentSource, a ops.Attr) (equal bool, err error) {
-	var digests [2]seal.Digest
-	var files [2]filecmp.File
-	for i := 0; i < len(at) && err == nil; i++ {
-		digests[i], err = at[i].rows.RowsDigest(ctx, a.Ino)
-		files[i] = readableFile{at[i], ops.File{Ino: a.Ino, FID: a.FID}}
-	}
-	if equal = err == nil && digests[0] == digests[1]; err == nil && !equal {
-		equal, err = filecmp.Equal(ctx, files, a.Size)
+func sameBytes(ctx context.Context, at [2]contentSource, a ops.Attr) (bool, error) {
+	return sameFiles(ctx, at, [2]ops.Attr{a, a})
+}
+
+// sameFiles is sameBytes for two files.
+func sameFiles(ctx context.Context, at [2]contentSource, a [2]ops.Attr) (bool, error) {
+	equal, err := shareExtents(ctx, at, a)
+	if err == nil && !equal {
+		var files [2]filecmp.File
+		for i := range files {
+			files[i] = readableFile{at[i], ops.File{Ino: a[i].Ino, FID: a[i].FID}}
+		}
+		equal, err = filecmp.Equal(ctx, files, a[0].Size)
 	}
 	if kind := lcfs.KindOf(err); kind == lcfs.Corrupt || kind == lcfs.Stale {
 		return false, nil
 	}
 	return equal, err
+}
+
+// shareExtents reports whether two files of one size map the same stored bytes.
+func shareExtents(ctx context.Context, at [2]contentSource, a [2]ops.Attr) (equal bool, err error) {
+	var digests [2]seal.Digest
+	var extents [2][]meta.Extent
+	for i := 0; i < len(at) && err == nil; i++ {
+		if a[0].Ino == a[1].Ino {
+			digests[i], err = at[i].rows.RowsDigest(ctx, a[i].Ino)
+		} else {
+			_, extents[i], err = ops.ReadExtents(ctx, at[i].rows.View, a[i].Ino, lcfs.Range{Len: a[i].Size})
+		}
+	}
+	return err == nil && digests[0] == digests[1] && slices.EqualFunc(extents[0], extents[1], func(x, y meta.Extent) bool {
+		x.Origin, y.Origin = cmp.Or(x.Origin, a[0].FID), cmp.Or(y.Origin, a[1].FID)
+		return x == y
+	}), err
 }
 
 // readableFile implements filecmp.File.

@@ -43,7 +43,7 @@ var layers = []struct {
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units",
-		"internal/version", "internal/retention"}, sealed: true},
+		"internal/version", "internal/retention", "internal/undoplan"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {

@@ -62,6 +62,9 @@ var convertPoints = []string{"convert.created", "convert.filled", "convert.excha
 // csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.
 var csiPoints = []string{"csi.drafted", "csi.copied", "csi.filled", "csi.published", "csi.trashed"}
 
+// undoPoints are passed by 'lcfs undo'; test/undo kills that command there.
+var undoPoints = []string{"undo.drafted", "undo.stepped"}
+
 // pointsToTry is how many points a test tries: all for a long one.
 func pointsToTry() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
@@ -94,7 +97,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

@@ -284,21 +284,26 @@ func HasChanged(ctx context.Context, before, after Moment, sameBytes SameBytes, 
 }
 
 func haveSameXattrs(ctx context.Context, moments [2]Moment, ino lcfs.Ino) (bool, error) {
-	values := [2]map[string]string{{}, {}}
-	for i, m := range moments {
-		names, err := m.ListXattr(ctx, ino)
-		if err != nil {
-			return false, err
-		}
-		for _, name := range names {
-			value, err := m.GetXattr(ctx, ino, name)
-			if err != nil {
-				return false, err
-			}
-			values[i][name] = string(value)
-		}
+	was, err := ReadXattrs(ctx, moments[0], ino)
+	if err != nil {
+		return false, err
 	}
-	return maps.Equal(values[0], values[1]), nil
+	is, err := ReadXattrs(ctx, moments[1], ino)
+	return maps.Equal(was, is), err
+}
+
+// ReadXattrs returns the extended attributes of an inode.
+func ReadXattrs(ctx context.Context, m Moment, ino lcfs.Ino) (map[string]string, error) {
+	names, err := m.ListXattr(ctx, ino)
+	values := map[string]string{}
+	for _, name := range names {
+		value, err := m.GetXattr(ctx, ino, name)
+		if err != nil {
+			return nil, err
+		}
+		values[name] = string(value)
+	}
+	return values, err
 }
 
 // matchNames finds the moves among the names that exist at only one moment. It reports the

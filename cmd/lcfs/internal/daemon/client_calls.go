@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/fs"
+	"lcfs/internal/undoplan"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -104,6 +105,12 @@ func (c *Client) Log(ctx context.Context, q Request, query fs.LogQuery) (fs.Log,
 	q.Log = query
 	q.Log.Path = []byte(q.Path)
 	return fetch[fs.Log](ctx, c, "log", q)
+}
+
+// PlanUndo is fs.Volume.PlanUndo.
+func (c *Client) PlanUndo(ctx context.Context, q Request, undo undoplan.Request) (*undoplan.Plan, error) {
+	q.Undo = undo
+	return fetch[*undoplan.Plan](ctx, c, "plan-undo", q)
 }
 
 // Diff is fs.Volume.Diff.

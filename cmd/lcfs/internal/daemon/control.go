@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/internal/rundir"
+	"lcfs/internal/undoplan"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -72,7 +73,8 @@ type Request struct {
 	Binary *Binary  `json:"binary,omitempty"` // for replace
 	Paths  [][]byte `json:"paths,omitempty"`  // for warm; as bytes, because a name need not be UTF-8
 
-	Log fs.LogQuery `json:"log,omitzero"`
+	Log  fs.LogQuery      `json:"log,omitzero"`
+	Undo undoplan.Request `json:"undo,omitzero"`
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
@@ -195,6 +197,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"changes": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},
+	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Damaged(ctx, q.Path, q.Chunks)
 	},

@@ -4,6 +4,7 @@ import "github.com/spf13/cobra"
 
 // Commands returns the commands for files in a mount.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{cloneCommand(), restoreFilesCommand(), infoCommand(), verifyCommand(), syncCommand(),
+	return []*cobra.Command{cloneCommand(), restoreFilesCommand(), undoCommand(),
+		infoCommand(), verifyCommand(), syncCommand(),
 		warmCommand(), cacheCommand(), logCommand()}
 }

@@ -65,7 +65,8 @@ For the history of the cluster, see 'lcfs events'.`,
 			if err := completeLogQuery(cmd, &query); err != nil {
 				return err
 			}
-			path, err := chooseLogPath(args)
+			path, err := choosePath(args, "show the log",
+				"name a file or directory in a mount: 'lcfs log PATH'; 'lcfs events' has the cluster's history")
 			if err != nil {
 				return err
 			}
@@ -105,7 +106,8 @@ func completeLogQuery(cmd *cobra.Command, q *fs.LogQuery) error {
 	return nil
 }
 
-func chooseLogPath(args []string) (string, error) {
+// choosePath returns the argument, or else the working directory, or else the only mount.
+func choosePath(args []string, what, remedy string) (string, error) {
 	if len(args) > 0 {
 		return args[0], nil
 	}
@@ -115,8 +117,7 @@ func chooseLogPath(args []string) (string, error) {
 	if points := daemon.Places(); len(points) == 1 {
 		return points[0], nil
 	}
-	return "", cli.Fail("show the log", errors.New("the working directory lies in no mount"),
-		"name a file or directory in a mount: 'lcfs log PATH'; 'lcfs events' has the cluster's history")
+	return "", cli.Fail(what, errors.New("the working directory lies in no mount"), remedy)
 }
 
 // newLogReport counts the changes. It makes their paths relative to the requested directory, or to

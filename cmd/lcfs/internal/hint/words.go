@@ -123,7 +123,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 		"systemctl starts and stops lcfs-master and lcfs-chunkserver, which run 'lcfs master' and 'lcfs chunkserver'; a mount has 'lcfs mount' and 'lcfs umount'"},
 	{"upgrade|update|remount, cluster|server upgrade, self update",
 		"install the new package and restart the servers one by one; 'lcfs mount --replace DIR' renews a running mount"},
-	{"rollback|revert|undo|undelete|recover|trash, snapshot restore|rollback|revert", aboutRestoring},
+	{"rollback|revert|undelete|recover|trash, snapshot restore|rollback|revert", aboutRestoring},
 	{"snapshot mount|browse|clone|send|export|cat", aboutBrowsing},
 	{"snapshot hourly|daily|weekly", aboutRetention},
 	{"undrain|uncordon, drain cancel|stop, server undrain|uncordon", aboutUndraining},

@@ -36,6 +36,14 @@ func copyAttributes(from sourceFile, src, copied *os.File) error {
 // copyPermissions gives an open copy the owner, mode and extended attributes of its source, which
 // is open as src. The source's name may lead to another file by now.
 func copyPermissions(from sourceFile, src, copied *os.File) error {
+	if like := from.like; like != nil {
+		f, err := like.dir.openExpectedFile(like.name, like.Stat_t, unix.O_PATH)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		from, src = *like, f
+	}
 	path, mode := procFDPath(copied), from.Mode&0o7777
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
@@ -56,17 +64,49 @@ func copyPermissions(from sourceFile, src, copied *os.File) error {
 	return unix.Chmod(path, mode)
 }
 
-// copyXattrs copies extended attributes, including access control lists. For users other than root
-// it skips the attributes that only root may set.
-func copyXattrs(from sourceFile, src, path string) error {
-	list, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Listxattr(src, b) })
-	if errors.Is(err, unix.ENOTSUP) || len(list) == 0 && err == nil {
-		return nil
+// matchPermissions gives a file the owner, the mode and exactly the extended attributes of another.
+func matchPermissions(like, to sourceFile) error {
+	f, err := to.dir.openExpectedFile(to.name, to.Stat_t, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	src, err := like.dir.openExpectedFile(like.name, like.Stat_t, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	wanted, err := listXattrs(procFDPath(src))
+	if err != nil {
+		return err
+	}
+	names, err := listXattrs(procFDPath(f))
+	for _, name := range names {
+		if err == nil && !slices.Contains(wanted, name) {
+			err = unix.Removexattr(procFDPath(f), name)
+		}
 	}
 	if err != nil {
 		return err
 	}
-	names := strings.Split(strings.TrimSuffix(string(list), "\x00"), "\x00")
+	return copyPermissions(like, src, f)
+}
+
+func listXattrs(path string) ([]string, error) {
+	list, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Listxattr(path, b) })
+	if errors.Is(err, unix.ENOTSUP) {
+		return nil, nil
+	}
+	return strings.FieldsFunc(string(list), func(c rune) bool { return c == 0 }), err
+}
+
+// copyXattrs copies extended attributes, including access control lists. For users other than root
+// it skips the attributes that only root may set.
+func copyXattrs(from sourceFile, src, path string) error {
+	names, err := listXattrs(src)
+	if err != nil {
+		return err
+	}
 	if i := slices.Index(names, acls[0]); i >= 0 { // last, as it may forbid writing the others
 		names = append(slices.Delete(names, i, i+1), acls[0])
 	}

@@ -92,8 +92,9 @@ type sourceFile struct {
 	dir  *Dir
 	name string
 	*unix.Stat_t
-	dressed bool // the copy is created with its final owner and mode
-	exact   bool // Copier.Exact
+	dressed bool        // the copy is created with its final owner and mode
+	exact   bool        // Copier.Exact
+	like    *sourceFile // if set, the copy gets the permissions of this file
 }
 
 // copyEntry implements Copy. If top is set, the copy may inherit access control lists from to,

@@ -6,6 +6,8 @@
 // times, modes, access control lists and other extended attributes. It preserves owners if the user
 // may give files away.
 //
+// An Undoer carries out the plan of 'lcfs undo' (undo.go).
+//
 // GiveToGroup changes the group of a tree in place, for the CSI driver.
 //
 // A restore trusts that a file is unchanged only if it is the same inode with the same time of

@@ -1,0 +1,254 @@
+package filecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/process"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/cmd/lcfs/internal/treecopy"
+	"lcfs/internal/undoplan"
+	"lcfs/internal/units"
+)
+
+// undoRun holds the options and the state of one run of 'lcfs undo'.
+type undoRun struct {
+	cmd              *cobra.Command
+	request          undoplan.Request
+	dry, yes, asJSON bool
+	mount            string
+	plan             *undoplan.Plan
+	report           undoReport
+}
+
+func undoCommand() *cobra.Command {
+	u := &undoRun{}
+	u.cmd = &cobra.Command{
+		Use: "undo --by MACHINE --since WHEN [PATH]", Short: "Undo one machine's changes, and keep those of the others",
+		Long: `Brings back the files that one machine has changed, renamed or deleted, and sets aside those that it has
+created. A file that another machine has changed later stays as it is. PATH is a file or directory, which need not exist
+any more; the default is the working directory, or else the only mount. 'lcfs log' shows the names of machines.
+
+WHEN is a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest". The command
+undoes all changes of the machine since the last snapshot up to WHEN, also good ones.
+
+It first shows its plan, and asks. It deletes nothing: a file that is replaced or set aside gets ".until-" and the time
+added to its name. If it is interrupted, run it again. The exit status is 1 if a change stays, or if no snapshot has a
+version that the machine has destroyed; the plan names each of these.`,
+		Example: `  lcfs undo --by laptop --since 14:00 --dry-run /mnt/team
+  lcfs undo --by build-3 --since before-the-upgrade --yes`,
+		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := u.fetchPlan(cmd.Context(), args); err != nil {
+				return err
+			}
+			err := u.confirmAndUndo(cmd.Context())
+			if u.asJSON {
+				err = cmp.Or(err, cli.PrintJSON(cmd.OutOrStdout(), u.report))
+			}
+			return err
+		},
+	}
+	f := u.cmd.Flags()
+	f.StringVar(&u.request.Machine, "by", "", "the machine whose changes to undo")
+	f.StringVar(&u.request.Since, "since", "", "snapshot, time, or how long ago")
+	f.BoolVarP(&u.dry, "dry-run", "n", false, "only show the plan")
+	f.BoolVarP(&u.yes, "yes", "y", false, "do not ask")
+	f.BoolVar(&u.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
+	return u.cmd
+}
+
+func (u *undoRun) describeAction() string { return "undo the changes of " + u.request.Machine }
+
+func (u *undoRun) fail(status int, why, remedy string) error {
+	return &cli.Failure{What: u.describeAction(), Why: why, Remedy: remedy, Status: status}
+}
+
+// fetchPlan checks the options, and asks the mount's process for the plan.
+func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
+	r := &u.request
+	if r.Machine = strings.TrimSpace(r.Machine); r.Machine == "" {
+		return cli.UsageError(u.cmd, "--by is missing: 'lcfs log' names the machines; 'lcfs restore-files' undoes the changes of all")
+	}
+	if r.Since = strings.TrimSpace(r.Since); r.Since == "" {
+		return cli.UsageError(u.cmd, "--since is missing: it names a snapshot or a time before the damage, as in --since 14:00 or --since 2h")
+	}
+	r.Now = time.Now()
+	if at, err := cli.ParseSince(r.Since, r.Now); err == nil {
+		r.SinceTime = at
+	}
+	path, err := choosePath(args, u.describeAction(), "name a file or directory in a mount")
+	if err != nil {
+		return err
+	}
+	p, q, err := target.FindProcess(ctx, path)
+	if err != nil {
+		return err
+	}
+	u.mount, r.Path, p.OnSlow = q.Mount, undoplan.Path(q.Path), nil
+	defer cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
+		return "making the plan, " + units.RoughDuration(time.Since(r.Now))
+	})()
+	if u.plan, err = p.PlanUndo(ctx, q, *r); err != nil {
+		return cli.Fail(u.describeAction()+" in "+path, err, "")
+	}
+	u.report = newUndoReport(u.plan, u.mount, r.Machine, u.dry)
+	return nil
+}
+
+// confirmAndUndo shows the plan, asks, and carries the plan out.
+func (u *undoRun) confirmAndUndo(ctx context.Context) error {
+	out := u.cmd.OutOrStdout()
+	if u.asJSON {
+		out = u.cmd.ErrOrStderr()
+	}
+	if err := u.report.printPlan(out, u.dry && !u.asJSON); err != nil {
+		return err
+	}
+	if u.plan.Active {
+		u.cmd.PrintErrln("lcfs: warning: the machine is still changing files; stop it, or shut it out with 'lcfs key remove'")
+	}
+	if u.dry {
+		fmt.Fprintln(out, "nothing was changed (--dry-run)")
+		return u.explainRemains()
+	}
+	if len(u.plan.Stages) > 0 {
+		if err := u.askToProceed(ctx, out); err != nil {
+			return err
+		}
+		if u.request.Since != u.plan.Snapshot {
+			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
+		}
+		if err := u.runPlan(ctx); err != nil {
+			return err
+		}
+		fmt.Fprintln(out, "done")
+	}
+	if u.report.Done = true; u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
+		if u.hasLosses() {
+			fmt.Fprintln(out, "The files that were set aside may be all that is left of the lost versions.")
+		}
+		fmt.Fprintln(out, "Restart programs that had the files open, and check the result. Then remove the files that were set aside:\n  "+u.describeRemoval())
+	}
+	return u.explainRemains()
+}
+
+func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
+	var st unix.Statfs_t
+	switch {
+	case unix.Statfs(u.mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0:
+		return u.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
+	case u.plan.SnapshotsDir == "":
+		return u.fail(cli.ExitFailure, "directories show no snapshots", "run 'lcfs snapshot schedule dir=.snapshots' on a master")
+	case u.yes:
+	case !term.IsTerminal(int(os.Stdin.Fd())):
+		return u.fail(cli.ExitUsage, "there is no terminal to ask for confirmation", "run it with --yes")
+	case !cli.Confirm(ctx, out, "Undo these changes?"):
+		return u.fail(cli.ExitFailure, "nothing was changed", "")
+	}
+	return nil
+}
+
+// describeResume names the base, because a word such as "latest" or "2h" may soon mean another one.
+func (u *undoRun) describeResume() string {
+	return "run the command again with --since " + cli.QuoteForShell(u.plan.Snapshot)
+}
+
+func (u *undoRun) hasLosses() bool { return u.report.Counts[undoplan.Lost] > 0 || u.plan.Forgotten > 0 }
+
+// describeRemoval returns the command that removes the files which this run sets aside.
+func (u *undoRun) describeRemoval() string {
+	top := filepath.Join(u.mount, string(u.request.Path))
+	for _, c := range u.report.Changes {
+		for c.Aside != "" && top != u.mount && !strings.HasPrefix(c.Aside, top+"/") {
+			top = filepath.Dir(top)
+		}
+	}
+	return fmt.Sprintf("find %s -xdev -name '*%s%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(top), undoplan.AsideMark,
+		u.request.Now.Format(undoplan.AsideLayout))
+}
+
+// runPlan runs the steps, and makes them durable.
+func (u *undoRun) runPlan(ctx context.Context) error {
+	top, err := treecopy.Open(u.mount)
+	if err != nil {
+		return cli.Fail(u.describeAction(), err, "")
+	}
+	defer top.Close()
+	var ended atomic.Uint64
+	var mu sync.Mutex
+	var failures []error
+	parked := false // a good file may wait under a name like those that are set aside
+	undoer := &treecopy.Undoer{Copier: treecopy.NewCopier(nil), Top: top, Snapshots: u.plan.SnapshotsDir}
+	if undoer.Fault, err = process.ReadFaults(); err != nil {
+		return err
+	}
+	undoer.Ended = func(s undoplan.Step, err error) {
+		if ended.Add(1); err != nil {
+			mu.Lock()
+			defer mu.Unlock()
+			failures, parked = append(failures, err), parked || s.Action == undoplan.Move
+			u.report.Failed = append(u.report.Failed, failedStep{filepath.Join(u.mount, string(s.To.Path)), err.Error()})
+			if len(u.report.Failed) <= filesShown {
+				u.cmd.PrintErrln("lcfs: " + cli.OneLine(err))
+			}
+		}
+	}
+	all, began := uint64(0), time.Now()
+	for _, steps := range u.plan.Stages {
+		all += uint64(len(steps))
+	}
+	defer cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
+		return fmt.Sprintf("%d of %d steps%s", ended.Load(), all, cli.DescribeTimeLeft(time.Since(began), ended.Load(), all))
+	})()
+	unix.Umask(0)
+	switch err := undoer.RunStages(ctx, u.plan.Stages); {
+	case ctx.Err() != nil:
+		return u.fail(cli.ExitFailure, "interrupted", u.describeResume())
+	case len(u.report.Failed) > 0:
+		return u.fail(cli.ExitFailure, fmt.Sprintf("%d of %s failed", len(u.report.Failed), units.Count(all, "step")),
+			u.findRemedy(errors.Join(failures...), parked)+u.describeResume())
+	case err != nil:
+		return cli.Fail(u.describeAction(), err, u.describeResume())
+	}
+	return nil
+}
+
+// findRemedy returns the first half of a remedy that ends with another run.
+func (u *undoRun) findRemedy(err error, parked bool) string {
+	switch {
+	case errors.Is(err, unix.EDQUOT) && (parked || u.hasLosses()):
+		return "raise the quota, and "
+	case errors.Is(err, unix.EDQUOT):
+		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() + "), and "
+	case errors.Is(err, unix.ENOSPC):
+		return "make room as 'lcfs status' says, and "
+	case errors.Is(err, os.ErrPermission) && !cli.IsRoot():
+		return "mount the volume as root, and "
+	}
+	return ""
+}
+
+// explainRemains returns an error if the plan does not undo everything.
+func (u *undoRun) explainRemains() error {
+	n := u.report.Counts
+	if n[undoplan.Stays]+n[undoplan.Lost]+n[undoplan.Unknown] == 0 && u.plan.Forgotten == 0 {
+		return nil
+	}
+	return u.fail(cli.ExitFailure, "some changes cannot be undone, see above",
+		"'lcfs log FILE' shows a file's versions, and 'lcfs restore-files' brings one back")
+}

@@ -1,0 +1,276 @@
+package treecopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/fault"
+)
+
+// stepsBeside is the number of steps that run in parallel. Each mostly waits for the masters.
+const stepsBeside = 32
+
+// ErrChanged means that a step has not found the file that its plan expects.
+var ErrChanged = errors.New("it has changed since the plan was made")
+
+// Undoer carries out the plan of 'lcfs undo'. It follows no symbolic link, and overwrites no file.
+type Undoer struct {
+	*Copier
+	Top       *Dir   // of the mount
+	Snapshots string // the name under which directories show their snapshots
+	// Ended is called after each step, possibly by several goroutines at once.
+	Ended func(undoplan.Step, error)
+	Fault *fault.Set // the process can die at undo.drafted and undo.stepped
+
+	device  uint64   // of Top
+	made    sync.Map // the inode that a step has created, by undoplan.Path
+	unsafe  sync.Map // the paths of the directories that have not got their permissions
+	changed sync.Map // the inodes whose ctime a step has changed
+}
+
+// RunStages runs all steps, also after one has failed, and makes them durable. Once ctx ends, it
+// starts no further step.
+func (u *Undoer) RunStages(ctx context.Context, stages [][]undoplan.Step) error {
+	top, err := u.Top.statExisting(".")
+	if err != nil {
+		return err
+	}
+	u.device = top.Dev
+	running := make(chan struct{}, stepsBeside)
+	for _, steps := range stages {
+		var stage sync.WaitGroup
+		for i := 0; i < len(steps) && ctx.Err() == nil; i++ {
+			running <- struct{}{}
+			stage.Go(func() {
+				err := u.runStep(steps[i])
+				if err != nil && steps[i].Action == undoplan.Permit {
+					u.unsafe.Store(string(steps[i].To.Path), true)
+				}
+				_ = u.Fault.At("undo.stepped")
+				u.Ended(steps[i], err)
+				<-running
+			})
+		}
+		stage.Wait()
+	}
+	return u.Top.Sync()
+}
+
+func (u *Undoer) runStep(s undoplan.Step) error {
+	for dir := path.Dir(string(s.To.Path)); dir != "." && dir != "/"; dir = path.Dir(dir) {
+		if _, found := u.unsafe.Load(dir); found {
+			return u.Top.pathError("bring back", string(s.To.Path), errors.New("a directory above lacks its old permissions"))
+		}
+	}
+	var to, from, like sourceFile
+	defer func() {
+		for _, f := range []sourceFile{to, from, like} {
+			if f.dir != nil {
+				f.dir.Close()
+			}
+		}
+	}()
+	to, err := u.findFile(s.To, s.Action == undoplan.Permit)
+	if err == nil && s.From != (undoplan.File{}) {
+		from, err = u.findFile(s.From, true)
+	}
+	if err == nil && s.Like != nil {
+		like, err = u.findFile(*s.Like, true)
+		from.like = &like
+	}
+	switch {
+	case err != nil:
+		return err
+	case s.Action == undoplan.Move:
+		return u.moveFile(from, to, s.Inside)
+	case s.Action == undoplan.Permit && s.To.Ino != 0 && s.To.Mode != to.Mode:
+		return to.dir.pathError("set attributes of", to.name, ErrChanged)
+	case s.Action == undoplan.Permit:
+		u.changed.Store(to.Ino, true)
+		return to.dir.pathError("set attributes of", to.name, matchPermissions(like, to))
+	}
+	return u.createFile(s, from, to)
+}
+
+// findFile opens the directory of a name, and checks both against the plan. Stat_t is nil for a
+// free name. The caller closes the directory, also after an error.
+func (u *Undoer) findFile(want undoplan.File, mustExist bool) (f sourceFile, err error) {
+	whole := string(want.Path)
+	if want.Snapshot != "" {
+		whole = path.Join(u.Snapshots, want.Snapshot, whole)
+	}
+	above := path.Dir(whole)
+	if f.dir, err = u.Top.reachDir(above); err != nil {
+		return f, err
+	}
+	if want.Snapshot == "" && above != "." {
+		dir, err := f.dir.statExisting(".")
+		if err != nil || dir.Dev != u.device || dir.Ino != cmp.Or(want.Dir, u.findMade(undoplan.Path(above))) {
+			return f, cmp.Or(err, f.dir.pathError("open", "", ErrChanged))
+		}
+	}
+	f.name, f.exact = path.Base(whole), true
+	if f.Stat_t, err = f.dir.stat(f.name); err != nil {
+		return f, err
+	}
+	var ok bool
+	switch {
+	case f.Stat_t == nil:
+		ok = want.Ino == 0 && !mustExist
+	case want.Path == "":
+		ok = true
+	case want.Snapshot != "":
+		ok = f.Ino&ownBits == want.Ino
+	case want.Ino == 0:
+		ok = mustExist && f.Ino == u.findMade(want.Path)
+	default:
+		ok = u.isUnchanged(f.Stat_t, want.Version)
+	}
+	if !ok {
+		err = f.dir.pathError("find", f.name, ErrChanged)
+	}
+	return f, err
+}
+
+// reachDir opens a directory far below d, for calls that need no right to read it.
+func (d *Dir) reachDir(below string) (*Dir, error) {
+	at := d
+	for name := range strings.SplitSeq(below, "/") {
+		f, err := at.OpenFile(name, unix.O_PATH|unix.O_DIRECTORY, 0)
+		if at != d {
+			at.Close()
+		}
+		if err != nil {
+			return nil, err
+		}
+		at = at.newSubdir(name, f)
+	}
+	return at, nil
+}
+
+func (u *Undoer) findMade(at undoplan.Path) uint64 {
+	value, _ := u.made.Load(at)
+	ino, _ := value.(uint64)
+	return ino
+}
+
+// isUnchanged reports whether a file is the planned version. The names in a directory may change.
+func (u *Undoer) isUnchanged(is *unix.Stat_t, want undoplan.Version) bool {
+	_, ours := u.changed.Load(is.Ino)
+	return is.Ino == want.Ino && (is.Mode&unix.S_IFMT == unix.S_IFDIR ||
+		is.Size == want.Size && is.Mtim.Nano() == want.Mtime && (ours || is.Ctim.Nano() == want.Ctime))
+}
+
+// moveFile renames a file to a free name.
+func (u *Undoer) moveFile(from, to sourceFile, inside []undoplan.Version) error {
+	if inside != nil {
+		planned := map[uint64]undoplan.Version{}
+		for _, v := range inside {
+			planned[v.Ino] = v
+		}
+		if err := u.checkContent(from, planned); err != nil {
+			return err
+		}
+	}
+	return u.renameUnchanged(from, to.dir, to.name, unix.RENAME_NOREPLACE)
+}
+
+// renameUnchanged renames a file, and takes that back if another program has changed or replaced
+// the file since it was examined.
+func (u *Undoer) renameUnchanged(f sourceFile, dir *Dir, name string, flags uint) error {
+	u.changed.Store(f.Ino, true)
+	if err := unix.Renameat2(f.dir.Fd(), f.name, dir.Fd(), name, flags); err != nil {
+		return f.dir.pathError("rename", f.name, err)
+	}
+	is, err := dir.stat(name)
+	if err != nil || is == nil || u.isUnchanged(is, undoplan.Version{Ino: f.Ino, Size: f.Size, Mtime: f.Mtim.Nano()}) {
+		return err
+	}
+	if err := unix.Renameat2(dir.Fd(), name, f.dir.Fd(), f.name, flags); err != nil {
+		return dir.pathError("move back the changed file", name, err)
+	}
+	return f.dir.pathError("rename", f.name, ErrChanged)
+}
+
+// checkContent fails if a directory contains anything but the planned versions.
+func (u *Undoer) checkContent(f sourceFile, planned map[uint64]undoplan.Version) error {
+	dir, err := f.dir.openExpectedDir(f.name, f.Stat_t)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	names, err := dir.listNames()
+	for i := 0; i < len(names) && err == nil; i++ {
+		sub := sourceFile{dir: dir, name: names[i]}
+		switch sub.Stat_t, err = dir.stat(sub.name); {
+		case err != nil || sub.Stat_t == nil:
+		case !u.isUnchanged(sub.Stat_t, planned[sub.Ino]):
+			err = dir.pathError("set aside", sub.name, ErrChanged)
+		case sub.Mode&unix.S_IFMT == unix.S_IFDIR && !planned[sub.Ino].Leaves:
+			err = u.checkContent(sub, planned)
+		}
+	}
+	return err
+}
+
+// createFile runs a step that creates a name. The file gets that name only when it is complete.
+func (u *Undoer) createFile(s undoplan.Step, from, to sourceFile) error {
+	dir, aside := to.dir, string(s.Aside)
+	err := u.createDraft(s, from, dir)
+	if errors.Is(err, unix.EEXIST) {
+		return err
+	}
+	draft, missing := dir.statExisting(aside)
+	if missing != nil {
+		return cmp.Or(err, missing)
+	}
+	_ = u.Fault.At("undo.drafted")
+	if err == nil && to.Stat_t != nil {
+		err = u.renameUnchanged(to, dir, aside, unix.RENAME_EXCHANGE)
+	} else if err == nil {
+		err = dir.pathError("make", to.name, unix.Renameat2(dir.Fd(), aside, dir.Fd(), to.name, unix.RENAME_NOREPLACE))
+	}
+	if err == nil {
+		u.made.LoadOrStore(s.To.Path, draft.Ino)
+	} else if is, e := dir.statExisting(aside); e == nil && is.Ino == draft.Ino && is.Mtim == draft.Mtim {
+		_ = os.Remove(dir.procPath(aside)) // otherwise it goes with the files that are set aside
+	}
+	return err
+}
+
+func (u *Undoer) createDraft(s undoplan.Step, from sourceFile, dir *Dir) error {
+	switch name := string(s.Aside); s.Action {
+	case undoplan.Copy:
+		return u.copyNonDirectory(from, dir, name, true)
+	case undoplan.Link:
+		u.changed.Store(from.Ino, true)
+		first := &firstCopy{is: inode{from.Dev, from.Ino}, path: from.dir.procPath(from.name)}
+		return dir.pathError("link", name, u.addHardLink(first, dir, name))
+	case undoplan.MakeDir:
+		made, err := dir.createDir(name)
+		if err != nil {
+			return err
+		}
+		defer made.Close()
+		is, err := made.statExisting(".")
+		if err != nil {
+			return err
+		}
+		u.made.Store(s.To.Path, is.Ino) // by its name, another user could slip in another directory
+		if from.like == nil {
+			return nil
+		}
+		removeInheritedACLs(procFDPath(made.f))
+		from.like.Mode |= 0o700
+		return made.pathError("set attributes of", "", copyPermissions(from, nil, made.f))
+	}
+	return errors.New("the mount plans a step that this lcfs does not know; use the mount's version")
+}

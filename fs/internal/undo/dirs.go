@@ -1,0 +1,210 @@
+package undo
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"lcfs/fs/internal/edits"
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
+)
+
+// enterDir plans a directory that has its final place. route is the rest of the way to Path; on
+// that way, the walk changes only as much as it must to get there.
+func (p *planner) enterDir(f *folder, route []string) {
+	f.entered = true
+	if fault := p.findFault(f); fault != "" {
+		p.addItem(undoplan.Unknown, f.at, true).Reason = fault
+		f.keeps, p.found = true, true
+		return
+	}
+	if len(route) > 0 {
+		p.planName(place{f, route[0]}, route[1:])
+		return
+	}
+	p.planPermissions(f.at, entry{f.inos[0], true})
+	names := slices.Collect(maps.Keys(f.entries))
+	for _, dir := range f.inos {
+		names = slices.AppendSeq(names, maps.Keys(p.inDir[dir]))
+	}
+	slices.Sort(names)
+	p.fetchNewEntries(f)
+	for _, name := range slices.Compact(names) {
+		p.planName(place{f, name}, nil)
+	}
+}
+
+// findFault returns the reason for which the planner cannot judge a directory, or "".
+func (p *planner) findFault(f *folder) string {
+	if len(f.at.listNamesUpward()) >= maxDepth {
+		return "it lies too deep"
+	}
+	for _, dir := range f.inos {
+		whole := dir == p.Top || p.isProjectTop(inodeAt{base, dir}) || p.isProjectTop(inodeAt{p.present, dir})
+		for moment := range p.Moments {
+			if moment != base && moment != p.present && !whole {
+				continue
+			}
+			if fault := p.listDir(moment, dir).fault; fault != "" {
+				return fault
+			}
+		}
+	}
+	return ""
+}
+
+func (p *planner) isProjectTop(dir inodeAt) bool {
+	a := p.readAttr(dir.moment, dir.ino)
+	if a == nil {
+		return false
+	}
+	above := p.readAttr(dir.moment, a.Parent)
+	return above == nil || above.Project() != a.Project()
+}
+
+// fetchNewEntries reads the inodes in a directory that the base does not have there.
+func (p *planner) fetchNewEntries(f *folder) {
+	var inos []lcfs.Ino
+	for name, e := range f.entries {
+		if p.listDir(base, f.inos[0]).entries[name] != e {
+			inos = append(inos, e.ino)
+		}
+	}
+	p.fetchAttrs(base, inos)
+	p.fetchAttrs(p.present, inos)
+}
+
+// planName plans one name, and all below it.
+func (p *planner) planName(at place, route []string) {
+	if p.err = cmp.Or(p.err, p.ctx.Err()); p.err != nil {
+		return
+	}
+	v, now := p.judgeName(at.in.inos, at.name), at.entry()
+	if len(v.occupants) == 0 {
+		return
+	}
+	p.found = p.found || len(route) == 0
+	switch {
+	case v.occupants[0].link != nil && asideName.MatchString(at.name):
+		p.strays = append(p.strays, stray{at: at, entry: now, isAside: true})
+		p.checkAside(at, v.occupants[len(v.occupants)-1])
+	case !v.touched || v.wanted >= 0 && v.occupants[v.wanted].entry == now:
+		p.keepEntry(at, v, route)
+	case v.wanted >= 0 && v.occupants[v.wanted].isDir:
+		p.restoreDir(at, v, route)
+	case len(route) > 0:
+		p.keepEntry(at, v, route)
+	case v.wanted >= 0:
+		p.restoreFile(at, v)
+	case now.ino != 0 && v.later != nil:
+		p.addConflict(at, now.isDir, v.later)
+		fallthrough
+	default:
+		p.leaveName(at, v, route)
+	}
+}
+
+// leaveName plans the present occupant of a name that does not get its old inode back.
+func (p *planner) leaveName(at place, v verdict, route []string) {
+	if len(route) == 0 && p.isStray(v.occupants[len(v.occupants)-1]) {
+		p.strays = append(p.strays, stray{at: at, entry: at.entry()})
+	} else {
+		p.keepEntry(at, v, route)
+	}
+}
+
+// keepEntry plans the content and the permissions of an inode that keeps its name.
+func (p *planner) keepEntry(at place, v verdict, route []string) {
+	now := at.entry()
+	if now.ino == 0 {
+		return
+	}
+	p.settleName(at)
+	switch {
+	case now.isDir && (len(route) > 0 || p.mustSearch(now.ino)):
+		p.enterDir(p.loadFolder(now.ino, at), route)
+	case !now.isDir && len(route) == 0:
+		p.repairFile(at, v.occupants)
+	}
+}
+
+// settleName records that a name has its final file.
+func (p *planner) settleName(at place) { p.settled[at], at.in.keeps = true, true }
+
+// restoreDir gives a name back to a directory.
+func (p *planner) restoreDir(at place, v verdict, route []string) {
+	want, now := v.occupants[v.wanted], v.occupants[len(v.occupants)-1]
+	alive := p.isAlive(want.ino)
+	if !alive && at.entry().isDir && p.mayStandIn(at, v) {
+		p.standInForDir(p.loadFolder(now.ino, at), v, route)
+		return
+	}
+	from, movable := p.findStray(want.ino)
+	later, blocked := p.findObstacle(at, v)
+	switch last := p.findLast(want.ino, isKind(edits.Unlink)); {
+	case blocked:
+		p.addConflict(at, true, later)
+		if alive && len(route) == 0 && at.entry().isDir && p.isCulpritsOwn(now.ino) {
+			p.settleName(at) // others use it in place of the old one, so it keeps its content
+			return
+		}
+	case movable:
+		p.moveBack(from, at)
+		p.keepEntry(at, v, route)
+		return
+	case p.isByOther(last):
+		p.addConflict(at, true, last)
+	case alive:
+		p.addConflict(at, true, nil).Reason = "it has been moved, and cannot move back"
+	default:
+		p.standInForDir(p.makeDir(at, v), v, route)
+		return
+	}
+	p.leaveName(at, v, route)
+}
+
+// mayStandIn reports whether the live directory under a name may get the files of the deleted one.
+// Another machine's directory must not show them to more users.
+func (p *planner) mayStandIn(at place, v verdict) bool {
+	now := v.occupants[len(v.occupants)-1]
+	is := p.readAttr(p.present, now.ino)
+	switch {
+	case is == nil || !p.isNew(now.ino):
+		return false
+	case p.isCulpritsOwn(now.ino) && p.findLast(now.ino, isKind(edits.Permissions), p.isByOther) == nil:
+		return true
+	}
+	old, like := p.findDirPermissions(at, v)
+	return (p.isByOther(now.link) || p.isCulpritsOwn(now.ino)) && (like == nil || p.isAsClosedAs(now.ino, old))
+}
+
+// makeDir creates a directory in place of a deleted one.
+func (p *planner) makeDir(at place, v verdict) *folder {
+	p.vacateName(at)
+	step := undoplan.Step{Action: undoplan.MakeDir, To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)}
+	item := p.addItem(undoplan.ComesBack, at, true)
+	if old, like := p.findDirPermissions(at, v); like != nil {
+		step.Like, item.Snapshot = like, like.Snapshot
+		p.addLosses(at, true, p.listLaterWork(edits.Permissions, old)...)
+		if p.isProjectTop(old) {
+			p.addConflict(at, true, nil).Reason = "it comes back without its project; see 'lcfs project create'"
+		}
+	} else if made := p.inferCreation(v.occupants[v.wanted].ino); p.isByOther(made) {
+		p.addLosses(at, true, made)
+	}
+	p.early = append(p.early, step)
+	return &folder{at: at, inos: []lcfs.Ino{0}, entries: map[string]entry{}}
+}
+
+// standInForDir restores the content of deleted directories into a new one with their name.
+func (p *planner) standInForDir(f *folder, v verdict, route []string) {
+	for _, o := range v.occupants {
+		if o.isDir && !p.isAlive(o.ino) && p.isTouched(o) && !p.restored[o.ino] {
+			f.inos, p.restored[o.ino] = append(f.inos, o.ino), true
+		}
+	}
+	p.settleName(f.at)
+	p.planStandInPermissions(f, v)
+	p.enterDir(f, route)
+}

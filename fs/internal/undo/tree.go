@@ -1,0 +1,137 @@
+package undo
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
+)
+
+// folder is a directory of the tree that the steps so far have left.
+type folder struct {
+	at      place      // of the top: the zero place
+	inos    []lcfs.Ino // as listOccupants takes them
+	entries map[string]entry
+	entered bool // the walk has been here, so the folder does not move any more
+	keeps   bool // the folder has more than junk
+}
+
+// place is a name in a folder.
+type place struct {
+	in   *folder
+	name string
+}
+
+func (at place) entry() entry { return at.in.entries[at.name] }
+
+func (at place) listNamesUpward() (names []string) {
+	for ; at.in != nil; at = at.in.at {
+		names = append(names, at.name)
+	}
+	return names
+}
+
+func (at place) path() undoplan.Path { return joinBackward(at.listNamesUpward()) }
+
+func joinBackward(names []string) undoplan.Path {
+	slices.Reverse(names)
+	return undoplan.Path(strings.Join(names, "/"))
+}
+
+// tree is the planner's picture of the live tree. It has only the directories that were needed.
+type tree struct {
+	*history
+	folders map[lcfs.Ino]*folder
+	places  map[lcfs.Ino][]place
+}
+
+// loadFolder returns the folder of the live directory at a place.
+func (t *tree) loadFolder(ino lcfs.Ino, at place) *folder {
+	if t.folders[ino] == nil {
+		f := &folder{at: at, inos: []lcfs.Ino{ino}, entries: maps.Clone(t.listDir(t.present, ino).entries)}
+		t.folders[ino] = f
+		for _, name := range slices.Sorted(maps.Keys(f.entries)) {
+			e := f.entries[name]
+			if e.isDir && (e.ino == t.Top || len(t.places[e.ino]) > 0) { // it has moved between two reads
+				delete(f.entries, name)
+				f.keeps = true
+				continue
+			}
+			t.places[e.ino] = append(t.places[e.ino], place{f, name})
+		}
+	}
+	return t.folders[ino]
+}
+
+// loadAncestors loads a live directory and those above it, if the mount shows them.
+func (t *tree) loadAncestors(dir lcfs.Ino) {
+	var missing []lcfs.Ino
+	for t.folders[dir] == nil {
+		a := t.readAttr(t.present, dir)
+		if a == nil || a.Parent == dir || len(missing) > maxDepth {
+			return
+		}
+		missing, dir = append(missing, dir), a.Parent
+	}
+	for _, dir := range slices.Backward(missing) {
+		if at := t.places[dir]; len(at) > 0 {
+			t.loadFolder(dir, at[0])
+		}
+	}
+}
+
+// findPlaces returns the names of a live inode. It may miss old hard links.
+func (t *tree) findPlaces(ino lcfs.Ino) []place {
+	for _, dir := range t.guessDirs(inodeAt{t.present, ino}) {
+		t.loadAncestors(dir)
+	}
+	return t.places[ino]
+}
+
+// moveEntry renames an entry in the picture.
+func (t *tree) moveEntry(from, to place) {
+	e := from.entry()
+	delete(from.in.entries, from.name)
+	to.in.entries[to.name] = e
+	t.places[e.ino][slices.Index(t.places[e.ino], from)] = to
+	if f := t.folders[e.ino]; f != nil {
+		f.at = to
+	}
+}
+
+// reserveAside returns a free name under which a file can be set aside.
+func (t *tree) reserveAside(at place) place {
+	suffix := undoplan.AsideMark + t.Now.Format(undoplan.AsideLayout)
+	for n, end := len(at.in.entries), suffix; ; n++ {
+		cut := min(len(at.name), lcfs.MaxName-len(end))
+		for cut > 0 && cut < len(at.name) && !utf8.RuneStart(at.name[cut]) {
+			cut--
+		}
+		aside := place{at.in, at.name[:cut] + end}
+		if _, taken := at.in.entries[aside.name]; !taken {
+			at.in.entries[aside.name] = entry{}
+			return aside
+		}
+		end = fmt.Sprintf(".%d%s", n, suffix)
+	}
+}
+
+// describeFile returns a place with the file that a step will find there.
+func (t *tree) describeFile(at place) undoplan.File {
+	if at.in == nil {
+		return undoplan.File{Version: t.describeVersion(t.Top)}
+	}
+	return undoplan.File{Path: at.path(), Dir: uint64(at.in.inos[0]), Version: t.describeVersion(at.entry().ino)}
+}
+
+func (t *tree) describeVersion(ino lcfs.Ino) undoplan.Version {
+	v := undoplan.Version{Ino: uint64(ino)}
+	if a := t.readAttr(t.present, ino); a != nil {
+		v.Size, v.Mtime, v.Ctime, v.Mode = a.Size, a.Mtime, a.Ctime, a.Mode
+	}
+	return v
+}

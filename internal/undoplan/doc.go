@@ -1,0 +1,4 @@
+// Package undoplan holds the plan of 'lcfs undo'. The mount's process makes the plan
+// (fs/internal/undo), and sends it as JSON. The command shows its items, and carries out its steps
+// with system calls (treecopy.Undoer).
+package undoplan
