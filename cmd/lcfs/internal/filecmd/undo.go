@@ -33,6 +33,7 @@ type undoRun struct {
 	mount            string
 	plan             *undoplan.Plan
 	report           undoReport
+	hasSetAside      atomic.Bool
 }
 
 func undoCommand() *cobra.Command {
@@ -134,6 +135,10 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
 		}
 		if err := u.runPlan(ctx); err != nil {
+			if u.hasSetAside.Load() { // the next run marks its files with another time
+				fmt.Fprintln(out, "Once a later run is done and checked, remove the files that this run has set aside:\n  "+
+					u.describeRemoval())
+			}
 			return err
 		}
 		fmt.Fprintln(out, "done")
@@ -149,11 +154,15 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 
 func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
 	var st unix.Statfs_t
+	var is unix.Stat_t
+	snapshots := filepath.Join(u.mount, u.plan.SnapshotsDir)
 	switch {
 	case unix.Statfs(u.mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0:
 		return u.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
 	case u.plan.SnapshotsDir == "":
 		return u.fail(cli.ExitFailure, "directories show no snapshots", "run 'lcfs snapshot schedule dir=.snapshots' on a master")
+	case unix.Lstat(snapshots, &is) == nil && treecopy.IsPresent(&is):
+		return u.fail(cli.ExitFailure, "the ordinary file or directory "+snapshots+" hides the snapshots", "rename it")
 	case u.yes:
 	case !term.IsTerminal(int(os.Stdin.Fd())):
 		return u.fail(cli.ExitUsage, "there is no terminal to ask for confirmation", "run it with --yes")
@@ -170,6 +179,16 @@ func (u *undoRun) describeResume() string {
 
 func (u *undoRun) hasLosses() bool { return u.report.Counts[undoplan.Lost] > 0 || u.plan.Forgotten > 0 }
 
+// asideSuffix ends the names of the files that this run sets aside.
+func (u *undoRun) asideSuffix() string {
+	return undoplan.AsideMark + u.request.Now.Format(undoplan.AsideLayout)
+}
+
+// setsAside reports whether a step replaces a file, or moves one out of the way.
+func (u *undoRun) setsAside(s undoplan.Step) bool {
+	return s.Aside != "" && s.To.Ino != 0 || strings.HasSuffix(string(s.To.Path), u.asideSuffix())
+}
+
 // describeRemoval returns the command that removes the files which this run sets aside.
 func (u *undoRun) describeRemoval() string {
 	top := filepath.Join(u.mount, string(u.request.Path))
@@ -178,8 +197,7 @@ func (u *undoRun) describeRemoval() string {
 			top = filepath.Dir(top)
 		}
 	}
-	return fmt.Sprintf("find %s -xdev -name '*%s%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(top), undoplan.AsideMark,
-		u.request.Now.Format(undoplan.AsideLayout))
+	return fmt.Sprintf("find %s -xdev -name '*%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(top), u.asideSuffix())
 }
 
 // runPlan runs the steps, and makes them durable.
@@ -198,11 +216,15 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 		return err
 	}
 	undoer.Ended = func(s undoplan.Step, err error) {
+		if err == nil && u.setsAside(s) {
+			u.hasSetAside.Store(true)
+		}
 		if ended.Add(1); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			failures, parked = append(failures, err), parked || s.Action == undoplan.Move
-			u.report.Failed = append(u.report.Failed, failedStep{filepath.Join(u.mount, string(s.To.Path)), err.Error()})
+			path := filepath.Join(u.mount, string(s.To.Path))
+			u.report.Failed = append(u.report.Failed, failedStep{path, err.Error()})
 			if len(u.report.Failed) <= filesShown {
 				u.cmd.PrintErrln("lcfs: " + cli.OneLine(err))
 			}
@@ -231,7 +253,7 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 // findRemedy returns the first half of a remedy that ends with another run.
 func (u *undoRun) findRemedy(err error, parked bool) string {
 	switch {
-	case errors.Is(err, unix.EDQUOT) && (parked || u.hasLosses()):
+	case errors.Is(err, unix.EDQUOT) && (parked || u.hasLosses() || !u.hasSetAside.Load()):
 		return "raise the quota, and "
 	case errors.Is(err, unix.EDQUOT):
 		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() + "), and "

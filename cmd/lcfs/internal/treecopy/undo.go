@@ -91,7 +91,7 @@ func (u *Undoer) runStep(s undoplan.Step) error {
 		return err
 	case s.Action == undoplan.Move:
 		return u.moveFile(from, to, s.Inside)
-	case s.Action == undoplan.Permit && s.To.Ino != 0 && s.To.Mode != to.Mode:
+	case s.Action == undoplan.Permit && s.To.Ino != 0 && u.hasNewPermissions(to.Stat_t, s.To.Version):
 		return to.dir.pathError("set attributes of", to.name, ErrChanged)
 	case s.Action == undoplan.Permit:
 		u.changed.Store(to.Ino, true)
@@ -128,7 +128,7 @@ func (u *Undoer) findFile(want undoplan.File, mustExist bool) (f sourceFile, err
 	case want.Path == "":
 		ok = true
 	case want.Snapshot != "":
-		ok = f.Ino&ownBits == want.Ino
+		ok = !IsPresent(f.Stat_t) && f.Ino&ownBits == want.Ino
 	case want.Ino == 0:
 		ok = mustExist && f.Ino == u.findMade(want.Path)
 	default:
@@ -139,6 +139,9 @@ func (u *Undoer) findFile(want undoplan.File, mustExist bool) (f sourceFile, err
 	}
 	return f, err
 }
+
+// IsPresent reports whether a file of a mount belongs to the present, and not to the snapshots.
+func IsPresent(is *unix.Stat_t) bool { return is.Ino <= ownBits }
 
 // reachDir opens a directory far below d, for calls that need no right to read it.
 func (d *Dir) reachDir(below string) (*Dir, error) {
@@ -167,6 +170,13 @@ func (u *Undoer) isUnchanged(is *unix.Stat_t, want undoplan.Version) bool {
 	_, ours := u.changed.Load(is.Ino)
 	return is.Ino == want.Ino && (is.Mode&unix.S_IFMT == unix.S_IFDIR ||
 		is.Size == want.Size && is.Mtim.Nano() == want.Mtime && (ours || is.Ctim.Nano() == want.Ctime))
+}
+
+// hasNewPermissions reports whether another program has changed a file's permissions since the
+// plan. Once the names in a directory have changed too, only its mode can tell.
+func (u *Undoer) hasNewPermissions(is *unix.Stat_t, want undoplan.Version) bool {
+	_, ours := u.changed.Load(is.Ino)
+	return is.Mode != want.Mode || !ours && is.Mtim.Nano() == want.Mtime && is.Ctim.Nano() != want.Ctime
 }
 
 // moveFile renames a file to a free name.
