@@ -74,6 +74,7 @@ func TestRansomware(t *testing.T) {
 		m.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, contentOf(i), 0o644)))
 	}
 	since, want := m.takeSnapshot(), m.describeTree("alice", "")
+	began := time.Now()
 	stopAlice, stopBob := m.keepWorking("alice"), m.keepWorking("bob")
 	for i := range files + rewritten {
 		m.must(attackFile(m.path("laptop", nameOf(i)), (i+i/100)%5))
@@ -85,9 +86,10 @@ func TestRansomware(t *testing.T) {
 		}
 	}
 	m.MustRun(t, "sync", m.mounts["laptop"])
+	t.Logf("the attack takes %v", time.Since(began))
 	m.MustRun(t, "key", "remove", "--mount", m.mounts["alice"], "laptop")
 
-	began := time.Now()
+	began = time.Now()
 	r := m.runUndo("alice", "team", since, "--yes")
 	t.Logf("%d files in %v: %v", files, time.Since(began), r.Counts)
 	want = slices.Concat(want, stopAlice(), stopBob())
