@@ -76,9 +76,18 @@ func TestRansomware(t *testing.T) {
 	since, want := m.takeSnapshot(), m.describeTree("alice", "")
 	began := time.Now()
 	stopAlice, stopBob := m.keepWorking("alice"), m.keepWorking("bob")
-	for i := range files + rewritten {
-		m.must(attackFile(m.path("laptop", nameOf(i)), (i+i/100)%5))
+	const threads = 20
+	var attack sync.WaitGroup
+	for first := range threads {
+		attack.Go(func() {
+			for i := first; i < files+rewritten; i += threads {
+				if err := attackFile(m.path("laptop", nameOf(i)), (i+i/100)%5); err != nil {
+					t.Error(err)
+				}
+			}
+		})
 	}
+	attack.Wait()
 	for i := files; i < files+rewritten; i++ {
 		m.must(os.WriteFile(m.path("bob", nameOf(i)), []byte("bob"), 0o644))
 		if want[slices.Index(want, nameOf(i)+"="+string(contentOf(i)))] = nameOf(i) + "=bob"; (i+i/100)%5 == 3 {

@@ -107,6 +107,9 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if u.plan, err = p.PlanUndo(ctx, q, *r); err != nil {
 		return cli.Fail(u.describeAction()+" in "+path, err, "")
 	}
+	if r.SinceTime.After(r.Now) && r.Since != u.plan.Snapshot {
+		return cli.UsageError(u.cmd, "--since %q lies in the future", r.Since)
+	}
 	u.report = newUndoReport(u.plan, u.mount, r.Machine, u.dry)
 	return nil
 }
@@ -235,7 +238,8 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 		all += uint64(len(steps))
 	}
 	defer cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
-		return fmt.Sprintf("%d of %d steps%s", ended.Load(), all, cli.DescribeTimeLeft(time.Since(began), ended.Load(), all))
+		return fmt.Sprintf("%d of %d steps%s", ended.Load(), all,
+			cli.DescribeTimeLeft(time.Since(began), ended.Load(), all))
 	})()
 	unix.Umask(0)
 	switch err := undoer.RunStages(ctx, u.plan.Stages); {

@@ -22,6 +22,7 @@ type Dir struct {
 	name  string
 
 	depth  int      // below the directory of Open
+	plain  bool     // new files inherit nothing here, and no other user can change that; false if unknown
 	marked []string // cached result of namesContaining; nil before the first call
 }
 

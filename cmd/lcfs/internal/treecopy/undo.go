@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -15,8 +16,12 @@ import (
 	"lcfs/pkg/fault"
 )
 
-// stepsBeside is the number of steps that run in parallel. Each mostly waits for the masters.
-const stepsBeside = 32
+const (
+	stepsBeside = 32 // steps that run in parallel; each mostly waits for the masters
+	// stepsInRun steps in a row go to one goroutine. So the goroutines seldom wait for the same
+	// directory, and each reuses those that it has opened.
+	stepsInRun = 64
+)
 
 // ErrChanged means that a step has not found the file that its plan expects.
 var ErrChanged = errors.New("it has changed since the plan was made")
@@ -47,15 +52,10 @@ func (u *Undoer) RunStages(ctx context.Context, stages [][]undoplan.Step) error 
 	running := make(chan struct{}, stepsBeside)
 	for _, steps := range stages {
 		var stage sync.WaitGroup
-		for i := 0; i < len(steps) && ctx.Err() == nil; i++ {
+		for run := range slices.Chunk(steps, min(len(steps)/stepsBeside+1, stepsInRun)) {
 			running <- struct{}{}
 			stage.Go(func() {
-				err := u.runStep(steps[i])
-				if err != nil && steps[i].Action == undoplan.Permit {
-					u.unsafe.Store(string(steps[i].To.Path), true)
-				}
-				_ = u.Fault.At("undo.stepped")
-				u.Ended(steps[i], err)
+				u.runSteps(ctx, run)
 				<-running
 			})
 		}
@@ -64,20 +64,43 @@ func (u *Undoer) RunStages(ctx context.Context, stages [][]undoplan.Step) error 
 	return u.Top.Sync()
 }
 
-func (u *Undoer) runStep(s undoplan.Step) error {
+// stepRunner runs some steps of one stage.
+type stepRunner struct {
+	*Undoer
+	dirs map[string]*Dir // by their paths below Top; checked against the plan
+}
+
+func (u *Undoer) runSteps(ctx context.Context, steps []undoplan.Step) {
+	const mostOpen = 8
+	r := stepRunner{u, map[string]*Dir{}}
+	defer r.closeDirs()
+	for i := 0; i < len(steps) && ctx.Err() == nil; i++ {
+		err := r.runStep(steps[i])
+		if err != nil && steps[i].Action == undoplan.Permit {
+			u.unsafe.Store(string(steps[i].To.Path), true)
+		}
+		_ = u.Fault.At("undo.stepped")
+		u.Ended(steps[i], err)
+		if len(r.dirs) > mostOpen {
+			r.closeDirs()
+		}
+	}
+}
+
+func (u stepRunner) closeDirs() {
+	for _, dir := range u.dirs {
+		dir.Close()
+	}
+	clear(u.dirs)
+}
+
+func (u stepRunner) runStep(s undoplan.Step) error {
 	for dir := path.Dir(string(s.To.Path)); dir != "." && dir != "/"; dir = path.Dir(dir) {
 		if _, found := u.unsafe.Load(dir); found {
 			return u.Top.pathError("bring back", string(s.To.Path), errors.New("a directory above lacks its old permissions"))
 		}
 	}
-	var to, from, like sourceFile
-	defer func() {
-		for _, f := range []sourceFile{to, from, like} {
-			if f.dir != nil {
-				f.dir.Close()
-			}
-		}
-	}()
+	var from, like sourceFile
 	to, err := u.findFile(s.To, s.Action == undoplan.Permit)
 	if err == nil && s.From != (undoplan.File{}) {
 		from, err = u.findFile(s.From, true)
@@ -101,36 +124,31 @@ func (u *Undoer) runStep(s undoplan.Step) error {
 }
 
 // findFile opens the directory of a name, and checks both against the plan. Stat_t is nil for a
-// free name. The caller closes the directory, also after an error.
-func (u *Undoer) findFile(want undoplan.File, mustExist bool) (f sourceFile, err error) {
+// free name.
+func (u stepRunner) findFile(want undoplan.File, mustExist bool) (f sourceFile, err error) {
 	whole := string(want.Path)
 	if want.Snapshot != "" {
 		whole = path.Join(u.Snapshots, want.Snapshot, whole)
 	}
-	above := path.Dir(whole)
-	if f.dir, err = u.Top.reachDir(above); err != nil {
+	if f.dir, err = u.findDir(path.Dir(whole), want); err != nil {
 		return f, err
 	}
-	if want.Snapshot == "" && above != "." {
-		dir, err := f.dir.statExisting(".")
-		if err != nil || dir.Dev != u.device || dir.Ino != cmp.Or(want.Dir, u.findMade(undoplan.Path(above))) {
-			return f, cmp.Or(err, f.dir.pathError("open", "", ErrChanged))
-		}
-	}
 	f.name, f.exact = path.Base(whole), true
+	if want.Ino == 0 && !mustExist {
+		return f, nil // RENAME_NOREPLACE checks that the name is free
+	}
 	if f.Stat_t, err = f.dir.stat(f.name); err != nil {
 		return f, err
 	}
 	var ok bool
 	switch {
 	case f.Stat_t == nil:
-		ok = want.Ino == 0 && !mustExist
 	case want.Path == "":
 		ok = true
 	case want.Snapshot != "":
 		ok = !IsPresent(f.Stat_t) && f.Ino&ownBits == want.Ino
 	case want.Ino == 0:
-		ok = mustExist && f.Ino == u.findMade(want.Path)
+		ok = f.Ino == u.findMade(want.Path)
 	default:
 		ok = u.isUnchanged(f.Stat_t, want.Version)
 	}
@@ -142,6 +160,29 @@ func (u *Undoer) findFile(want undoplan.File, mustExist bool) (f sourceFile, err
 
 // IsPresent reports whether a file of a mount belongs to the present, and not to the snapshots.
 func IsPresent(is *unix.Stat_t) bool { return is.Ino <= ownBits }
+
+// findDir returns the directory of a planned name.
+func (u stepRunner) findDir(below string, want undoplan.File) (*Dir, error) {
+	if dir := u.dirs[below]; dir != nil {
+		return dir, nil
+	}
+	dir, err := u.Top.reachDir(below)
+	if err != nil {
+		return nil, err
+	}
+	if want.Snapshot == "" {
+		is, err := dir.statExisting(".")
+		if err != nil || is.Dev != u.device ||
+			below != "." && is.Ino != cmp.Or(want.Dir, u.findMade(undoplan.Path(below))) {
+			dir.Close()
+			return nil, cmp.Or(err, dir.pathError("open", "", ErrChanged))
+		}
+		_, err = unix.Getxattr(procFDPath(dir.f), acls[1], nil)
+		dir.plain = errors.Is(err, unix.ENODATA) && is.Mode&unix.S_ISGID == 0 && int(is.Uid) == os.Geteuid()
+	}
+	u.dirs[below] = dir
+	return dir, nil
+}
 
 // reachDir opens a directory far below d, for calls that need no right to read it.
 func (d *Dir) reachDir(below string) (*Dir, error) {
@@ -197,7 +238,7 @@ func (u *Undoer) moveFile(from, to sourceFile, inside []undoplan.Version) error 
 // the file since it was examined.
 func (u *Undoer) renameUnchanged(f sourceFile, dir *Dir, name string, flags uint) error {
 	u.changed.Store(f.Ino, true)
-	if err := unix.Renameat2(f.dir.Fd(), f.name, dir.Fd(), name, flags); err != nil {
+	if err := renamePlanned(f.dir, f.name, dir, name, flags); err != nil {
 		return f.dir.pathError("rename", f.name, err)
 	}
 	is, err := dir.stat(name)
@@ -208,6 +249,14 @@ func (u *Undoer) renameUnchanged(f sourceFile, dir *Dir, name string, flags uint
 		return dir.pathError("move back the changed file", name, err)
 	}
 	return f.dir.pathError("rename", f.name, ErrChanged)
+}
+
+func renamePlanned(from *Dir, name string, to *Dir, newName string, flags uint) error {
+	err := unix.Renameat2(from.Fd(), name, to.Fd(), newName, flags)
+	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.ENOENT) {
+		return ErrChanged
+	}
+	return err
 }
 
 // checkContent fails if a directory contains anything but the planned versions.
@@ -246,7 +295,7 @@ func (u *Undoer) createFile(s undoplan.Step, from, to sourceFile) error {
 	if err == nil && to.Stat_t != nil {
 		err = u.renameUnchanged(to, dir, aside, unix.RENAME_EXCHANGE)
 	} else if err == nil {
-		err = dir.pathError("make", to.name, unix.Renameat2(dir.Fd(), aside, dir.Fd(), to.name, unix.RENAME_NOREPLACE))
+		err = dir.pathError("make", to.name, renamePlanned(dir, aside, dir, to.name, unix.RENAME_NOREPLACE))
 	}
 	if err == nil {
 		u.made.LoadOrStore(s.To.Path, draft.Ino)
@@ -259,7 +308,7 @@ func (u *Undoer) createFile(s undoplan.Step, from, to sourceFile) error {
 func (u *Undoer) createDraft(s undoplan.Step, from sourceFile, dir *Dir) error {
 	switch name := string(s.Aside); s.Action {
 	case undoplan.Copy:
-		return u.copyNonDirectory(from, dir, name, true)
+		return u.copyNonDirectory(from, dir, name, !dir.plain || from.like != nil)
 	case undoplan.Link:
 		u.changed.Store(from.Ino, true)
 		first := &firstCopy{is: inode{from.Dev, from.Ino}, path: from.dir.procPath(from.name)}
