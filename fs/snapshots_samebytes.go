@@ -56,10 +56,11 @@ func shareExtents(ctx context.Context, at [2]contentSource, a [2]ops.Attr) (equa
 			_, extents[i], err = ops.ReadExtents(ctx, at[i].rows.View, a[i].Ino, lcfs.Range{Len: a[i].Size})
 		}
 	}
-	return err == nil && digests[0] == digests[1] && slices.EqualFunc(extents[0], extents[1], func(x, y meta.Extent) bool {
+	isSame := func(x, y meta.Extent) bool {
 		x.Origin, y.Origin = cmp.Or(x.Origin, a[0].FID), cmp.Or(y.Origin, a[1].FID)
 		return x == y
-	}), err
+	}
+	return err == nil && digests[0] == digests[1] && slices.EqualFunc(extents[0], extents[1], isSame), err
 }
 
 // readableFile implements filecmp.File.

@@ -29,8 +29,8 @@ type Plan struct {
 	Items []Item // for people, sorted by path
 	// Stages run one after another. The steps of one stage do not depend on one another.
 	Stages [][]Step
-	// Forgotten counts the names in the whole volume that the machine has removed, that no snapshot
-	// has, and that the masters had no room to record.
+	// Forgotten counts the changes in the whole volume that the masters had no room to record, and
+	// that may concern the machine. Most are removals of files that no snapshot has.
 	Forgotten int64
 	Active    bool // the machine has changed files while the plan was made
 }

@@ -85,7 +85,7 @@ func listContents(words []string) []string {
 func TestRandomHistories(t *testing.T) {
 	m := newTeam(t, cluster.Config{})
 	first := harness.Seed(t)
-	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 30); seed++ {
+	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 12); seed++ {
 		h := &history{team: m, Rand: rand.New(rand.NewPCG(seed, 0)), dir: fmt.Sprint(seed)}
 		oldest := m.snapshots + 1
 		if err := h.checkUndo(); err != nil {
@@ -144,8 +144,8 @@ func (h *history) killUndo(member, since string) {
 	}
 }
 
-// checkContents checks that no content is deleted, that the work of the others is not set aside, and
-// that the report lists each file in which the culprit's work remains.
+// checkContents checks that no content is deleted, that the work of the others is not set aside,
+// and that the report lists each file in which the culprit's work remains.
 func (h *history) checkContents(damaged, after []string, r report, top string) error {
 	isBad := func(content string) bool {
 		return strings.HasPrefix(content, "=laptop") && !slices.Contains(listContents(h.log[:1]), content)

@@ -108,3 +108,19 @@ func (m *team) checkStory(s story, member, since string) {
 		m.Errorf("%s: the second run has more to do:\n%s", dir, again.said)
 	}
 }
+
+// TestOneFile names a renamed file by its old name, and another by its new one.
+func TestOneFile(t *testing.T) {
+	m := newTeam(t, cluster.Config{})
+	m.runScript("alice", "", "put a 1; put b 2; put c 3")
+	since := m.takeSnapshot()
+	m.runScript("laptop", "", "mv a a.l; put b x; mv b b.l; rm c")
+	m.runUndo("alice", "a", since, "--yes")
+	m.runUndo("alice", "b.l", since, "--yes")
+	if got := strings.Join(m.describeTree("bob", ""), " "); got != "a=1 b.l~=x b=2" {
+		t.Errorf("the tree has %s", got)
+	}
+	if said, err := m.undoCommand("alice", "", "2099-01-01").CombinedOutput(); !strings.Contains(string(said), "future") {
+		t.Errorf("%v: %s", err, said)
+	}
+}

@@ -39,7 +39,9 @@ func newTeam(t *testing.T, config cluster.Config) *team {
 		invitation, wait := harness.StartInviter(t, m.Command("key", "invite", "--mount", m.Mounts[0], "--label", name))
 		m.MustRun(t, append([]string{"mount", "--join", invitation, "--state-dir", filepath.Join(m.Dir, name, "keys"),
 			point}, m.VolumeFlags...)...)
-		t.Cleanup(func() { _ = m.Command("umount", point).Run() }) // a removed member reports an error
+		// a removed member reports an error
+		harness.RunAtEnd(t, `timeout 20 "$0" umount "$1" 2>/dev/null || umount -l "$1" 2>/dev/null || true`,
+			m.Command().Path, point)
 		_, err := wait()
 		m.must(err)
 		m.mounts[name] = point

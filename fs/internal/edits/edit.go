@@ -39,7 +39,7 @@ type Edit struct {
 type List struct {
 	Edits []Edit // sorted by Order, then by Kind
 	// Forgotten counts, for each machine, the names that it has removed, that no snapshot has, and
-	// for whose edits the masters had no room.
+	// for whose edits the masters had no room. Under machine 0, it counts all other dropped edits.
 	Forgotten map[MachineID]int64
 	// First is the number of the first snapshot since which the masters record edits.
 	First uint64

@@ -21,6 +21,9 @@ func (p *planner) enterDir(f *folder, route []string) {
 	}
 	if len(route) > 0 {
 		p.planName(place{f, route[0]}, route[1:])
+		if len(route) == 1 {
+			p.planOldName(place{f, route[0]})
+		}
 		return
 	}
 	p.planPermissions(f.at, entry{f.inos[0], true})
@@ -32,6 +35,14 @@ func (p *planner) enterDir(f *folder, route []string) {
 	p.fetchNewEntries(f)
 	for _, name := range slices.Compact(names) {
 		p.planName(place{f, name}, nil)
+	}
+}
+
+// planOldName lets Path name a file by the name that the culprit has given it in its directory.
+func (p *planner) planOldName(at place) {
+	old := p.findLast(at.entry().ino, isKind(edits.Unlink), p.isByCulprit)
+	if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name && !p.settled[at] {
+		p.planName(place{at.in, old.Name}, nil)
 	}
 }
 
@@ -182,7 +193,8 @@ func (p *planner) mayStandIn(at place, v verdict) bool {
 // makeDir creates a directory in place of a deleted one.
 func (p *planner) makeDir(at place, v verdict) *folder {
 	p.vacateName(at)
-	step := undoplan.Step{Action: undoplan.MakeDir, To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)}
+	step := undoplan.Step{Action: undoplan.MakeDir, To: p.describeFile(at),
+		Aside: undoplan.Path(p.reserveAside(at).name)}
 	item := p.addItem(undoplan.ComesBack, at, true)
 	if old, like := p.findDirPermissions(at, v); like != nil {
 		step.Like, item.Snapshot = like, like.Snapshot

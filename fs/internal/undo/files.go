@@ -124,7 +124,8 @@ func (p *planner) restoreFile(at place, v verdict) {
 	switch {
 	case blocked || later != nil:
 		p.addFileConflict(at, later, s)
-		p.addLosses(at, false, slices.DeleteFunc(s.lost, func(e *edits.Edit) bool { return later != nil && e.Order == later.Order })...)
+		isLater := func(e *edits.Edit) bool { return later != nil && e.Order == later.Order }
+		p.addLosses(at, false, slices.DeleteFunc(s.lost, isLater)...)
 		p.leaveName(at, v, nil)
 	case movable:
 		p.moveBack(from, at)
@@ -213,7 +214,8 @@ func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 	if p.findLast(s.ino, isEarlier, p.isByCulprit) != nil { // another machine has worked on top of the damage
 		p.addConflict(at, false, p.findLast(s.ino, isEarlier))
 	}
-	step := undoplan.Step{Action: undoplan.Copy, From: *s.file, To: p.describeFile(at), Aside: undoplan.Path(aside.name)}
+	step := undoplan.Step{Action: undoplan.Copy, From: *s.file, To: p.describeFile(at),
+		Aside: undoplan.Path(aside.name)}
 	if first, ok := p.copies[s.inodeAt]; ok && p.readAttr(s.moment, s.ino).Nlink > 1 {
 		step.Action, step.From = undoplan.Link, first
 		p.linking = append(p.linking, step)
@@ -237,7 +239,8 @@ func (p *planner) choosePermissions(step undoplan.Step, at place, s source, want
 		if !p.isByOther(last) || !p.isAlive(ino) || len(p.findPlaces(ino)) == 0 {
 			continue
 		}
-		if ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil || p.isAsClosedAs(ino, old) {
+		if ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil ||
+			p.isAsClosedAs(ino, old) {
 			return copyStep{step, ino}
 		}
 		lost = append(lost, last)

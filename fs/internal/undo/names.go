@@ -121,7 +121,8 @@ func (h *history) isStray(o occupant) bool {
 		return false
 	}
 	if o.isDir {
-		return !h.isCulpritsOwn(o.ino) || o.unlink != h.findLast(o.ino, isKind(edits.Unlink)) || !h.hadWantedNames(o.ino)
+		isLastName := o.unlink == h.findLast(o.ino, isKind(edits.Unlink))
+		return !h.isCulpritsOwn(o.ino) || !isLastName || !h.hadWantedNames(o.ino)
 	}
 	return h.findLast(o.ino, isKind(edits.Content), h.isByOther, func(e *edits.Edit) bool {
 		return e.Order > o.link.Order && (o.unlink == nil || e.Order < o.unlink.Order)

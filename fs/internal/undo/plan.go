@@ -57,7 +57,7 @@ func MakePlan(ctx context.Context, cfg Config) (*undoplan.Plan, error) {
 		p = walkTree(h, pinned)
 	}
 	plan := p.assemblePlan()
-	plan.Active = active
+	plan.Active, plan.Forgotten = active, list.Forgotten[0]
 	for _, id := range cfg.Culprit {
 		plan.Forgotten += list.Forgotten[id]
 	}
@@ -125,7 +125,7 @@ type planner struct {
 	found     bool // the walk has reached Path
 
 	items []undoplan.Item
-	// The steps, in the order of their stages. Those in early and in late depend on one another.
+	// The steps, by stages. Only in early and in late does their order matter.
 	early                  []undoplan.Step
 	copying                []copyStep
 	linking, tidying, late []undoplan.Step

@@ -127,6 +127,9 @@ func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
 			v.totals.countForgotten(e.Machine, 1)
 		}
 	}
+	if !row.transient { // this gap can mislead an undo for any machine
+		v.totals.countForgotten(0, 1)
+	}
 	return gone
 }
 

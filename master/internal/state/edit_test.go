@@ -176,7 +176,8 @@ func TestFalseResealsAreBounded(t *testing.T) {
 	}
 	w.m.View(func(v *View) {
 		got, _ := readRow(v.r, editTotalsKey(s, a.Number), parseRecord[editTotals])
-		if got.Bytes > 17<<20 || len(got.Forgotten) == 0 {
+		if got.Bytes > 17<<20 ||
+			!slices.ContainsFunc(got.Forgotten, func(f forgottenNames) bool { return f.Machine == 0 }) {
 			t.Errorf("the totals are %+v, with an allowance of 4 MiB", got)
 		}
 	})

@@ -204,7 +204,7 @@ func printLogNotes(cmd *cobra.Command, r logReport) {
 		cli.PrintSuccess(cmd, "No changes found; the search went back to snapshot %s", r.Oldest)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Forgotten)) {
-		cli.PrintSuccess(cmd, "%s has also removed %s that no snapshot has, somewhere in the volume; the masters had no room for the names",
+		cli.PrintSuccess(cmd, "%s has also changed or removed %s somewhere in the volume; the masters had no room to record that",
 			name, units.Count(r.Forgotten[name], "file"))
 	}
 }

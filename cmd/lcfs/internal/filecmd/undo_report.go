@@ -107,8 +107,8 @@ func (r *undoReport) printPlan(w io.Writer, whole bool) error {
 		}
 	}
 	if r.Forgotten > 0 {
-		fmt.Fprintf(out, "  %-11s %s that no snapshot has, anywhere in the volume; the masters had no room for the names\n",
-			"lost", units.Count(r.Forgotten, "file"))
+		fmt.Fprintf(out, "  %-11s %s anywhere in the volume, which the masters had no room to record\n",
+			"unknown", units.Count(r.Forgotten, "change"))
 	}
 	if len(counts) == 0 {
 		counts = []string{"nothing to undo"}
