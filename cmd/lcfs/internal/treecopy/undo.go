@@ -134,21 +134,19 @@ func (u stepRunner) findFile(want undoplan.File, mustExist bool) (f sourceFile, 
 		return f, err
 	}
 	f.name, f.exact = path.Base(whole), true
-	if want.Ino == 0 && !mustExist {
-		return f, nil // RENAME_NOREPLACE checks that the name is free
-	}
 	if f.Stat_t, err = f.dir.stat(f.name); err != nil {
 		return f, err
 	}
 	var ok bool
 	switch {
 	case f.Stat_t == nil:
+		ok = want.Ino == 0 && !mustExist
 	case want.Path == "":
 		ok = true
 	case want.Snapshot != "":
 		ok = !IsPresent(f.Stat_t) && f.Ino&ownBits == want.Ino
 	case want.Ino == 0:
-		ok = f.Ino == u.findMade(want.Path)
+		ok = mustExist && f.Ino == u.findMade(want.Path)
 	default:
 		ok = u.isUnchanged(f.Stat_t, want.Version)
 	}
