@@ -38,6 +38,7 @@ var actions = []action{
 	{"protect snapshots", 2, false, (*rig).protectSnapshots},
 	{"clone a directory", 1, false, inAnyVolume((*rig).cloneDirectory)},
 	{"restore files", 1, false, inAnyVolume((*rig).restoreFiles)},
+	{"undo a guest's damage", 4, false, inAnyVolume((*rig).undoDamage)},
 	{"rotate the key", 2, false, inAnyVolume((*rig).rotateKey)},
 	{"add and remove a key", 1, false, inAnyVolume((*rig).lendKey)},
 	{"invite a machine", 2, false, inAnyVolume((*rig).inviteMachine)},

@@ -192,9 +192,9 @@ func (r *rig) takeSnapshot() {
 }
 
 // takeSnapshotOf expects the snapshot to have these volumes, also the programs' unsynced bytes.
-func (r *rig) takeSnapshotOf(volumes []*rig, flags ...string) {
+func (r *rig) takeSnapshotOf(volumes []*rig, flags ...string) (name string) {
 	r.taken++
-	name := fmt.Sprint("snapshot-", r.taken)
+	name = fmt.Sprint("snapshot-", r.taken)
 	r.pause(func() {
 		for {
 			var answer struct{ Without []string }
@@ -211,6 +211,7 @@ func (r *rig) takeSnapshotOf(volumes []*rig, flags ...string) {
 			})
 		}
 	})
+	return name
 }
 
 // chooseSnapshot takes a snapshot if there is none.
