@@ -49,6 +49,12 @@ func newCluster(t testing.TB) Config {
 // clusterIn starts the cluster whose data a directory has.
 func clusterIn(t testing.TB, dir string) Config {
 	t.Helper()
+	return startCluster(t, dir)()
+}
+
+// startCluster is clusterIn for several machines: each call of enrol gives a new certificate.
+func startCluster(t testing.TB, dir string) (enrol func() Config) {
+	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	if testing.Verbose() {
 		out := &output{w: t.Output()}
@@ -58,14 +64,16 @@ func clusterIn(t testing.TB, dir string) Config {
 	cluster, err := embedded.Start(bg, embedded.Config{Dir: dir, Replicas: 1, Log: log})
 	must(t, err)
 	t.Cleanup(func() { must(t, cluster.Stop()) })
-	token, err := cluster.ClientToken()
-	must(t, err)
-	identity, _, err := client.Network{}.Enrol(bg, token, lcfs.RoleClient, "", "", "")
-	must(t, err)
-	key, err := keys.NewIdentity()
-	must(t, err)
-	return Config{Masters: []string{cluster.Addr()}, Network: cluster.Network(), Identity: identity, Keys: key,
-		Log: log}
+	return func() Config {
+		token, err := cluster.ClientToken()
+		must(t, err)
+		identity, _, err := client.Network{}.Enrol(bg, token, lcfs.RoleClient, "", "", "")
+		must(t, err)
+		key, err := keys.NewIdentity()
+		must(t, err)
+		return Config{Masters: []string{cluster.Addr()}, Network: cluster.Network(), Identity: identity, Keys: key,
+			Log: log}
+	}
 }
 
 // output is a test's, until it ends. Volumes that the test has not closed may go on for a moment.

@@ -18,6 +18,9 @@ var elsewhere = map[string][2]string{
 	// The simulation protects no snapshots.
 	"makeRoom ignores protect":     {"master", "TestProtectOnFullMaster"},
 	"the schedule ignores protect": {"master", "TestProtectOnFullMaster"},
+	// The simulation undoes no machine's changes.
+	"undo overwrites a later change":        {"fs", "TestUndoKeepsLaterChanges"},
+	"undo ignores a later change of a name": {"fs", "TestUndoKeepsLaterChanges"},
 	// The simulation makes no offsite copies.
 	"offsite: no hold":                      {"master/internal/state", "TestOffsiteHold"},
 	"offsite: no redo":                      {"test/offsite", "TestRunReadsOpenChunk"},
@@ -201,6 +204,10 @@ var plants = []plant{
 		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
 	{"the schedule ignores protect", "master/internal/snapshots/protect.go",
 		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
+	{"undo overwrites a later change", "fs/internal/undo/files.go",
+		"case p.isByOther(later):", "case p.isByOther(later) && !PLANTED:"},
+	{"undo ignores a later change of a name", "fs/internal/undo/strays.go",
+		"return later, true", "if !PLANTED { return later, true }"},
 	{"chunks go that only snapshots have", state + "chunk.go",
 		"if c.IsHeld() {", "if c.IsHeld() || PLANTED && c.State == ChunkClosed && c.Live == 0 {"},
 

@@ -1,0 +1,95 @@
+package fs
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"lcfs/fs/internal/ops"
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+)
+
+// TestUndoKeepsLaterChanges has one machine damage files. Another machine then changes some of them
+// again, which the plan must leave alone.
+func TestUndoKeepsLaterChanges(t *testing.T) {
+	enrol := startCluster(t, t.TempDir())
+	cfg := enrol()
+	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
+	v := openVolume(t, cfg)
+	laptop := openVolume(t, addMember(t, v, enrol(), "laptop"))
+	files := map[string]lcfs.Ino{}
+	for _, name := range []string{"cut", "cut again", "deleted", "deleted again", "made again"} {
+		files[name] = storeFile(t, v, name, "good")
+	}
+	truncate := func(by *Volume, name string, size int64) {
+		_, err := by.ops.SetAttr(bg, files[name], ops.Change{Size: &size})
+		must(t, err)
+	}
+	takeSnapshot(t, v, "s")
+	truncate(laptop, "cut", 2)
+	truncate(laptop, "cut again", 2)
+	must(t, laptop.ops.Unlink(bg, lcfs.RootIno, "deleted"))
+	must(t, laptop.ops.Unlink(bg, lcfs.RootIno, "made again"))
+	must(t, laptop.ops.Unlink(bg, lcfs.RootIno, "deleted again"))
+	storeFile(t, laptop, "deleted again", "noise")
+	must(t, laptop.Close(bg))
+	must(t, v.ops.Unlink(bg, lcfs.RootIno, "deleted again"))
+	truncate(v, "cut again", 1)
+	storeFile(t, v, "made again", "later")
+
+	plan, err := v.PlanUndo(bg, undoplan.Request{Machine: "laptop", Since: "s", Now: time.Now()})
+	must(t, err)
+	var got []string
+	for _, item := range plan.Items {
+		got = append(got, fmt.Sprintf("%s:%s:%s", item.Path, item.Outcome, item.Machine))
+	}
+	want := []string{"cut:replace:", "cut again:conflict:creator", "deleted:restore:",
+		"deleted again:conflict:creator", "made again:conflict:creator"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the plan lists %q, want %q", got, want)
+	}
+	for _, step := range slices.Concat(plan.Stages...) {
+		if step.To.Path != "cut" && step.To.Path != "deleted" {
+			t.Errorf("a step changes %q", step.To.Path)
+		}
+	}
+	must(t, v.Close(bg))
+}
+
+func TestChooseBase(t *testing.T) {
+	at := func(clock string) time.Time {
+		parsed, _ := time.Parse(time.DateTime, "2026-12-20 "+clock) // zero if it is no time
+		return parsed
+	}
+	all := []SnapshotInfo{{Name: "first", Taken: at("13:00:00")}, {Name: "hourly", Taken: at("14:00:05")},
+		{Name: "12:00:00", Taken: at("14:00:40")}, {Name: "last", Taken: at("15:01:00")}}
+	const none = -1
+	for since, want := range map[string]int{
+		"hourly":   1,
+		"Latest":   3,
+		"nonsense": none,
+		"12:00:00": 2, // a name comes before a time
+		"12:59:59": none,
+		"13:00:00": 0,
+		"13:59:00": 0,
+		"14:00:00": 1, // the first of that minute
+		"14:00:01": 0,
+		"14:00:40": 2,
+		"15:00:00": 2,
+		"16:00:00": 3,
+	} {
+		got, err := chooseBase(all, since, at(since))
+		if lcfs.KindOf(err) == lcfs.NotFound {
+			got, err = none, nil
+		}
+		if got != want || err != nil {
+			t.Errorf("since %s: snapshot %d (%v), want %d", since, got, err, want)
+		}
+	}
+	if _, err := chooseBase(nil, "latest", time.Time{}); lcfs.KindOf(err) != lcfs.NotFound {
+		t.Errorf("without snapshots: %v", err)
+	}
+}
