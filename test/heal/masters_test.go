@@ -33,11 +33,13 @@ func TestDamagedLog(t *testing.T) {
 		t.Fatalf("no log in %s, %v", dir, err)
 	}
 	w.Change(segments[0], func(b []byte) []byte {
-		b[len(bytes.TrimRight(b, "\x00"))/2] ^= 4
+		b[len(bytes.TrimRight(b, "\x00"))/2&^7] ^= 4 // a multiple of 8 is no padding, which has no checksum
 		return b
 	})
-	out, err := w.Command("master", "--data-dir", dir, "--listen", "127.0.0.1:0", "--gossip", "", "--http",
-		"").CombinedOutput()
+	master := w.Command("master", "--data-dir", dir, "--listen", "127.0.0.1:0", "--gossip", "", "--http", "")
+	limited := exec.Command("timeout", append([]string{"2m"}, master.Args...)...) // in case it starts
+	limited.Env = master.Env
+	out, err := limited.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "damaged at offset") ||
 		!strings.Contains(string(out), "'lcfs drain'") {
 		t.Errorf("a master with a damaged log: %v\n%s", err, out)
