@@ -3,6 +3,7 @@ package ops_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -99,5 +100,39 @@ func TestCompactElsewhere(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		old = now
+	}
+}
+
+// TestCompactRemovedFile: no commit moves the bytes of a removed file, although the mount still
+// knows its extents.
+func TestCompactRemovedFile(t *testing.T) {
+	for _, openElsewhere := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t).withData(t)
+			m := w.mount(t, false)
+			if !openElsewhere {
+				m.grantVolumeLease()
+			}
+			ino := m.create(t, root, "file", meta.TypeFile|0o644)
+			f, err := m.Open(bg, ino, false)
+			must(t, err)
+			must(t, m.Write(bg, f, 0, []byte("content")))
+			m.Release(ino)
+			must(t, m.SyncAll(bg))
+			list, _, err := m.store.Extents(bg, ino, lcfs.Range{Len: 100})
+			must(t, err)
+			if openElsewhere {
+				_, err := w.mount(t, false).Open(bg, ino, false)
+				must(t, err)
+			}
+			must(t, m.Unlink(bg, root, "file"))
+			before := w.cluster.Count()
+			m.Compact(&wire.Compact{Chunks: []uint64{uint64(list[0].Chunk)},
+				Windows: []*wire.WindowRef{{Ino: uint64(ino)}}})
+			time.Sleep(10 * time.Second)
+			if now := w.cluster.Count(); now.Reads != before.Reads || now.Opened != before.Opened {
+				t.Errorf("open elsewhere: %v; the chunks saw %+v before, and now %+v", openElsewhere, before, now)
+			}
+		})
 	}
 }

@@ -30,10 +30,11 @@ const (
 	smallExtent = 64 << 10 // bytes; shorter extents are small
 	fewSmall    = 16       // a shorter run of small extents is not worth joining
 	// after a run, pause this many times as long as the run took, to leave room for programs
-	breaks    = 8
-	mostBreak = 5 * time.Second // the longest pause
-	mostBytes = 4 << 20         // bytes in one run
-	mostRows  = 1000            // extents in one run
+	breaks     = 8
+	mostBreak  = 5 * time.Second // the longest pause
+	mostBytes  = 4 << 20         // bytes in one run
+	mostRows   = 1000            // extents in one run
+	mostRounds = 10              // of one window, before the next window has its turn
 	// windows compacted in parallel: with small files, most of the time is spent waiting
 	compactAtOnce = 8
 )
@@ -132,15 +133,22 @@ func (d *defragmenter) defragmentLoop(ctx context.Context) {
 }
 
 // defragmentWindow reseals the runs of extents in one window of a file. A run that changes
-// meanwhile is left for the next round. A window that keeps changing is queued again.
+// meanwhile is left for the next round. A window that keeps changing is queued again, but not one
+// in which no round has had any effect.
 func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
-	for range 10 {
+	var first [][]meta.Extent
+	for round := range mostRounds {
 		rec, runs, later, err := d.findRunsToReseal(ctx, w)
 		if err != nil || len(runs) == 0 && !later {
 			return err
 		}
 		if len(runs) == 0 {
 			break
+		}
+		if round == 0 {
+			first = runs
+		} else if round == mostRounds-1 && slices.EqualFunc(runs, first, slices.Equal) {
+			return nil
 		}
 		ctx, err := d.withReplicas(ctx, rec.Project())
 		if err != nil {
@@ -212,23 +220,28 @@ func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, off int6
 func (d *defragmenter) findRunsToReseal(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent,
 	later bool, err error) {
 	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
-	if w.chunks == nil { // count first: a copy of thousands of extents is costly
-		err = d.db.ViewBytes(ctx, func(tx *metadata.Tx) error {
-			n, err := tx.Inode(w.ino)
-			later = err == nil &&
-				shouldPostpone(n.Rows(r.Off), time.Duration(d.db.Now()-n.Rec.Mtime), time.Since(w.noted))
+	isTooEarly := func(rows int) bool {
+		return w.chunks == nil && shouldPostpone(rows, time.Duration(d.db.Now()-rec.Mtime), time.Since(w.noted))
+	}
+	var extents []meta.Extent
+	err = d.db.ViewBytes(ctx, func(tx *metadata.Tx) error {
+		extents, later = nil, false
+		n, err := tx.Inode(w.ino)
+		if err != nil || inoIfUnused(tx, n) != 0 { // a commit would skip the removed file
 			return err
-		})
-		if later || err != nil {
-			return rec, nil, later, err
 		}
+		rec = n.Rec
+		if later = isTooEarly(n.Rows(r.Off)); !later { // count first: a copy of thousands of extents is costly
+			extents, err = tx.Extents(n, r)
+			later = isTooEarly(len(extents))
+		}
+		return err
+	})
+	if later || err != nil {
+		return rec, nil, later, err
 	}
-	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, w.ino, r)
-	if w.chunks != nil || err != nil {
-		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
-	}
-	if shouldPostpone(len(extents), time.Duration(d.db.Now()-rec.Mtime), time.Since(w.noted)) {
-		return rec, nil, true, nil
+	if w.chunks != nil {
+		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, nil
 	}
 	old, err := d.skipUnsynced(ctx, extents)
 	return rec, smallRunsOf(old), len(extents) >= manyRows && len(old) < len(extents), err

@@ -55,7 +55,7 @@ func (m *mount) describeTree(t testing.TB) map[string]string {
 	return out
 }
 
-func planReseal(t testing.TB, what string, got, want map[string]string) {
+func checkSameTree(t testing.TB, what string, got, want map[string]string) {
 	t.Helper()
 	if maps.Equal(got, want) {
 		return
@@ -117,7 +117,7 @@ func TestTurns(t *testing.T) {
 		must(t, random.Check(m.Volume))
 		must(t, random.Check(other.Volume))
 	}
-	planReseal(t, "the other mount", other.describeTree(t), m.describeTree(t))
+	checkSameTree(t, "the other mount", other.describeTree(t), m.describeTree(t))
 }
 
 // TestRefused refuses commits now and then, and ends the session: changes are lost, and reported,
@@ -162,7 +162,7 @@ func TestRefused(t *testing.T) {
 				calm.Store(true)
 				for m.SyncAll(bg) != nil { // each reports one of the files that have lost something
 				}
-				planReseal(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
+				checkSameTree(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
 			})
 		}
 	}
@@ -405,7 +405,7 @@ func testLossBelow(t *testing.T) {
 	}
 	m.create(t, root, "c", meta.TypeFile)
 	must(t, m.SyncNames(bg, root))
-	planReseal(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
+	checkSameTree(t, "the mount", m.describeTree(t), w.mount(t, false).describeTree(t))
 }
 
 // TestOvertaken has others change a directory again and again before a mount does: from the second
