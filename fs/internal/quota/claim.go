@@ -40,7 +40,7 @@ func (rs *Rooms) TryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	return rs.tryClaim(id, need)
 }
 
-// tryClaim is Try with mu held.
+// tryClaim is TryClaim with mu held.
 func (rs *Rooms) tryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	if ruling, known := rs.rulings[id]; known && ruling == 0 || need == (lcfs.Amount{}) {
 		return Claim{Amount: need, Project: id}, true
@@ -50,6 +50,9 @@ func (rs *Rooms) tryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 		return Claim{}, false
 	}
 	r.spare, r.claimed, r.taken, r.used = r.spare.Sub(need), r.claimed.Add(need), r.taken.Add(need), now
+	if r.isLow() {
+		wait.Wake(rs.due)
+	}
 	return Claim{Amount: need, Project: id, rooms: rs, room: r}, true
 }
 
@@ -70,7 +73,7 @@ type Need struct {
 	Overdraw bool
 }
 
-// ClaimFreeRoom is like Try, but asks the masters for free room if the spare room is too small.
+// ClaimFreeRoom is like TryClaim, but asks the masters for free room if the spare room is too small.
 func (rs *Rooms) ClaimFreeRoom(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim, ok bool, err error) {
 	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, true, nil
@@ -80,9 +83,9 @@ func (rs *Rooms) ClaimFreeRoom(ctx context.Context, id lcfs.ProjectID, need Need
 	return rs.requestRoom(ctx, r, request{need: need.Amount, overdraw: need.Overdraw})
 }
 
-// ClaimAfterFlush claims room after Ask has failed. It flushes the mount's changes in the project,
-// and has the leader recall other mounts' room and free removed files. If the project is full even
-// then, the claim has the room that is left for this mount, which may be none.
+// ClaimAfterFlush claims room after ClaimFreeRoom has failed. It flushes the mount's changes in the
+// project, and has the leader recall other mounts' room and free removed files. If the project is
+// full even then, the claim has the room that is left for this mount, which may be none.
 func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Need) (Claim, error) {
 	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, nil
@@ -115,7 +118,7 @@ func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Ne
 }
 
 // ExpectRoom says that the mount holds a removed file of a project for a moment longer, although no
-// program has the file open. Until the call of released, Take does not find the project full.
+// program has the file open. Until the call of released, no claim finds the project full.
 func (rs *Rooms) ExpectRoom(id lcfs.ProjectID) (released func()) {
 	r, leave := rs.pinRoom(id)
 	rs.mu.Lock()

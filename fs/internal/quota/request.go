@@ -16,7 +16,7 @@ const (
 
 // request describes one ReserveRoom.
 type request struct {
-	need     lcfs.Amount // for the operation that waits; zero: the request only returns room
+	need     lcfs.Amount // for the operation that waits; zero for a return or a refill
 	exact    bool        // give up the spare room, and ask for none
 	freed    bool        // the leader has freed the removed files, so less than need may be all there is
 	overdraw bool        // as in Need
@@ -59,7 +59,7 @@ func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim
 		r.spare = lcfs.Amount{}
 	}
 	session, pending, spare, taken, step := rs.session, r.claimed, r.spare, r.taken, r.spareToRequest(q)
-	r.holds = true
+	r.holds, r.low = true, lowMarks{}
 	rs.mu.Unlock()
 	pending.Bytes += rs.uncommittedBytes(r)
 	settled := rs.settledCosts(r)
@@ -96,6 +96,9 @@ func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim
 	if r.allowance.applyAnswer(answer, settled); q.cost.Bytes > 0 {
 		return Claim{}, r.allowance.spendBeyondCredit(q.cost), nil
 	}
+	if held == want && !q.exact {
+		r.setLowMarks(step)
+	}
 	if c, ok := rs.tryClaim(r.id, q.need); ok {
 		return c, true, nil
 	}
@@ -119,10 +122,10 @@ func (r *room) spareToRequest(q request) lcfs.Amount {
 		return lcfs.Amount{}
 	}
 	step := r.step
-	if q.need.Bytes > 0 {
+	if q.need.Bytes > 0 || r.spare.Bytes < r.low.spare.Bytes {
 		r.step.Bytes = min(2*max(step.Bytes, q.need.Bytes), lastStep.Bytes)
 	}
-	if q.need.Files > 0 {
+	if q.need.Files > 0 || r.spare.Files < r.low.spare.Files {
 		r.step.Files = min(2*max(step.Files, q.need.Files), lastStep.Files)
 	}
 	return step

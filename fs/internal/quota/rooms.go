@@ -47,7 +47,7 @@ type Rooms struct {
 	master      Master
 	data        Data
 	sendJournal func()
-	recalled    chan struct{} // wakes Run
+	due         chan struct{} // wakes Run
 
 	mu      sync.Mutex
 	of      map[lcfs.ProjectID]*room
@@ -66,6 +66,7 @@ type room struct {
 	claimed lcfs.Amount // by the open claims
 	taken   lcfs.Amount // by all claims so far
 	step    lcfs.Amount
+	low     lowMarks
 	written map[lcfs.Ino]*growth
 
 	allowance allowance // lasts as long as the spare room
@@ -83,9 +84,9 @@ type room struct {
 	returning bool
 }
 
-// New returns the Rooms of a mount. Call Join before any other method, and start Run.
+// New returns the Rooms of a mount. Call Connect before any other method, and start Run.
 func New(m Master) *Rooms {
-	return &Rooms{master: m, recalled: make(chan struct{}, 1), of: map[lcfs.ProjectID]*room{},
+	return &Rooms{master: m, due: make(chan struct{}, 1), of: map[lcfs.ProjectID]*room{},
 		rulings: map[lcfs.ProjectID]lcfs.ProjectID{}}
 }
 
@@ -106,7 +107,7 @@ func (rs *Rooms) Reset() {
 	rs.session++
 	clear(rs.rulings) // the masters may have gone back to a backup
 	for _, r := range rs.of {
-		r.spare, r.allowance.credit = lcfs.Amount{}, 0
+		r.spare, r.low, r.allowance.credit = lcfs.Amount{}, lowMarks{}, 0
 	}
 }
 
@@ -130,14 +131,14 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 		return
 	}
 	r := rs.findOrCreate(id) // the reservation may be that of the previous process
-	r.recalled, r.holds, r.step = true, true, lcfs.Amount{}
-	wait.Wake(rs.recalled)
+	r.recalled, r.holds, r.step, r.low = true, true, lcfs.Amount{}, lowMarks{}
+	wait.Wake(rs.due)
 }
 
-// Run returns room that is idle or recalled, until ctx ends.
+// Run returns room that is idle or recalled, and refills room that runs low, until ctx ends.
 func (rs *Rooms) Run(ctx context.Context) error {
-	var returning sync.WaitGroup
-	defer returning.Wait()
+	var asking sync.WaitGroup
+	defer asking.Wait()
 	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -145,10 +146,13 @@ func (rs *Rooms) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-		case <-rs.recalled:
+		case <-rs.due:
 		}
 		for _, r := range rs.roomsDueForReturn() {
-			returning.Go(func() { rs.returnRoom(ctx, r) })
+			asking.Go(func() { rs.returnRoom(ctx, r) })
+		}
+		for _, r := range rs.roomsDueForRefill() {
+			asking.Go(func() { rs.refillRoom(ctx, r) })
 		}
 	}
 }
@@ -187,6 +191,6 @@ func (rs *Rooms) returnRoom(ctx context.Context, r *room) {
 	defer rs.mu.Unlock()
 	r.returning = false
 	if r.recalled && err == nil { // after an error, the next tick tries again
-		wait.Wake(rs.recalled)
+		wait.Wake(rs.due)
 	}
 }

@@ -47,8 +47,8 @@ func (w *world) Do(_ context.Context, c *wire.Command) (*wire.Result, error) {
 		w.held = min(k.Keep.Bytes, free)
 	}
 	w.requests++
-	r := &wire.Result{Reservation: &wire.Reservation{Held: &wire.Amount{Bytes: w.held}, Others: others,
-		MetadataLeft: w.metadataLeft}}
+	r := &wire.Result{Reservation: &wire.Reservation{Held: &wire.Amount{Bytes: w.held, Files: k.Want.Files},
+		Others: others, MetadataLeft: w.metadataLeft}}
 	then := w.answering
 	w.answering = nil
 	w.mu.Unlock()
@@ -252,4 +252,37 @@ func TestOverdraftOfAllowance(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Far from the quota, only the first write of a busy program waits for the masters.
+func TestRoomArrivesBeforeItIsNeeded(t *testing.T) {
+	for name, each := range map[string]struct{ bytes, cost int64 }{"data": {1 << 20, 1}, "metadata": {1, 1 << 16}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1<<40)
+			w.write(1)
+			for i := range 1000 {
+				c, ok := w.rooms.TryClaim(project, lcfs.Amount{Bytes: each.bytes})
+				if !ok || !w.rooms.TrySpend(project, Cost{Bytes: each.cost}) {
+					t.Fatalf("%s: write %d has to wait", name, i)
+				}
+				c.End()
+				synctest.Wait()
+			}
+			if w.requests > 40 {
+				t.Errorf("%s: %d requests", name, w.requests)
+			}
+		})
+	}
+}
+
+func TestRecallEndsRefills(t *testing.T) {
+	for range 100 { // the refill and the return race for the turn
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1<<40)
+			w.write(1)
+			w.write(firstStep.Bytes)
+			w.rooms.Recall(project)
+			w.checkUsage(1+firstStep.Bytes, 0)
+		})
+	}
 }
