@@ -83,7 +83,7 @@ type Chunk struct {
 // is not of these keys' volume, domain and epoch; VersionMismatch if the suite is unknown.
 func (k *Keys) Chunk(h Header, blockSize int) (*Chunk, error) {
 	fail := func(kind lcfs.Kind, err error) (*Chunk, error) {
-		return nil, &lcfs.Error{Op: "open chunk", Kind: kind, Chunk: h.Chunk, Err: err}
+		return nil, &lcfs.Error{Op: "open", Kind: kind, Chunk: h.Chunk, Err: err}
 	}
 	if h.VID != [16]byte(k.vid[:]) || h.D != k.d || h.E != k.e {
 		return fail(lcfs.Corrupt, errOtherKeys)

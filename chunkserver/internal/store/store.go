@@ -153,7 +153,7 @@ func (s *Store) Get(id lcfs.ChunkID) (*Replica, error) {
 	r := s.replicas[id]
 	s.mu.RUnlock()
 	if r == nil {
-		return nil, &lcfs.Error{Op: "find chunk", Kind: lcfs.NotFound, Chunk: id}
+		return nil, &lcfs.Error{Op: "find", Kind: lcfs.NotFound, Chunk: id}
 	}
 	return r, nil
 }

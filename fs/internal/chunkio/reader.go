@@ -177,10 +177,10 @@ func (r *Reader) chunkKey(row *wire.ChunkRow, epoch uint32) (*seal.Chunk, lcfs.C
 		return nil, id, err
 	}
 	if h.Chunk != id {
-		return nil, id, &lcfs.Error{Op: "read chunk", Kind: lcfs.Corrupt, Chunk: id}
+		return nil, id, &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Chunk: id}
 	}
 	if epoch != 0 && h.E != epoch {
-		return nil, id, &lcfs.Error{Op: "read chunk", Kind: lcfs.Corrupt, Chunk: id, Err: fmt.Errorf(
+		return nil, id, &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Chunk: id, Err: fmt.Errorf(
 			"the masters say that it is sealed with key %d of the volume, but the file was written with key %d", h.E, epoch)}
 	}
 	k, err := r.cfg.Keys(h.D, h.E)

@@ -228,14 +228,14 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	}
 	n, o := c.nodes[rec.Ino], c.opens[rec.Ino]
 	if o != nil && o.fid != (lcfs.FID{}) && o.fid != rec.FID {
-		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: errOther}
+		return &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: errOther}
 	}
 	if n != nil && !n.gone && (n != own && !n.hasNoPendingChanges() || n.Rec.V > rec.V) {
 		return nil // the cached record is newer
 	}
 	keys, err := c.rowKeysOf(&rec)
 	if err != nil {
-		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
+		return &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
 	checked := at
 	if forgotAt := c.forgotten.momentOf(rec.Ino); at < forgotAt {
@@ -261,7 +261,7 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 		err = lcfs.Errorf("verify", lcfs.Corrupt, "not the root directory of this volume")
 	}
 	if err != nil {
-		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
+		return &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
 	c.observeTime(rec.Ctime)
 	if o != nil {

@@ -60,7 +60,7 @@ func (f *fetcher) fetchChunkRow(ctx context.Context, id lcfs.ChunkID, fresh bool
 		return nil, err
 	}
 	if len(rows.Chunks) != 1 || rows.Chunks[0].Id != uint64(id) {
-		return nil, &lcfs.Error{Op: "find chunk", Kind: lcfs.NotFound, Chunk: id}
+		return nil, &lcfs.Error{Op: "find", Kind: lcfs.NotFound, Chunk: id}
 	}
 	f.cache.mu.Lock()
 	f.chunks.put(rows.Chunks)

@@ -38,7 +38,7 @@ func (c *cache) refuseContradiction(rec *meta.Inode, at uint64, own *Node) error
 	default:
 		return nil
 	}
-	err := &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: why}
+	err := &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: why}
 	c.endSession(err)
 	return err
 }
