@@ -24,8 +24,7 @@ import (
 const (
 	maxMessage   = 16 << 20 // of the control plane, in bytes
 	enrolTimeout = 10 * time.Second
-	// connectTimeout limits a connection attempt. With Network.Master it limits only the TCP part,
-	// as the master may be busy.
+	// connectTimeout limits a connection attempt, or only its TCP part with patientHandshake.
 	connectTimeout = 3 * time.Second
 	electionTime   = 5 * time.Second // reachable masters elect a leader within this time
 )
@@ -48,6 +47,10 @@ func connectBackoffOption(limit, first, later time.Duration) grpc.DialOption {
 		Backoff: backoff.Config{BaseDelay: first, Multiplier: 1.6, Jitter: 0.2, MaxDelay: later}})
 }
 
+// patientHandshake lets the handshake take long, as the master may be busy or the line slow. The
+// deadline of each call still holds. Retries cannot replace this: each one begins a new handshake.
+var patientHandshake = connectBackoffOption(time.Minute, spareEvery, spareEvery)
+
 // DialMaster returns a connection to the master at addr (HOST:PORT). It connects on first use, and
 // again after a failure. The master must show a certificate of id's cluster. The caller closes the
 // connection. Streams to a master in this process bypass the network.
@@ -60,7 +63,7 @@ func (n Network) DialMaster(addr string, id *pki.Identity) (*grpc.ClientConn, er
 // Search replaces a failed connection anyway, and a spare connection is in no hurry.
 func (n Network) Master(id *pki.Identity) func(addr string) (Conn, error) {
 	return func(addr string) (Conn, error) {
-		return n.dialMaster(addr, id, connectBackoffOption(time.Minute, spareEvery, spareEvery))
+		return n.dialMaster(addr, id, patientHandshake)
 	}
 }
 
@@ -217,8 +220,8 @@ func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enro
 
 func askMaster[Q, R any](ctx context.Context, n Network, master string, ca [32]byte, call enrolmentCall[Q, R],
 	req Q) (*R, error) {
-	conn, err := grpc.NewClient("passthrough:///"+master,
-		masterDialOptions(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)...)
+	opts := masterDialOptions(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)
+	conn, err := grpc.NewClient("passthrough:///"+master, append(opts, patientHandshake)...)
 	if err != nil {
 		return nil, lcfs.E("connect to master", lcfs.Invalid, err)
 	}

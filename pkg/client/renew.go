@@ -69,7 +69,7 @@ func (n Network) fetchRenewedIdentity(ctx context.Context, id *pki.Identity, mas
 }
 
 func (n Network) renewAt(ctx context.Context, addr string, id *pki.Identity, csr []byte) (*wire.RenewReply, error) {
-	conn, err := n.DialMaster(addr, id)
+	conn, err := n.dialMaster(addr, id, patientHandshake)
 	if err != nil {
 		return nil, err
 	}

@@ -65,8 +65,6 @@ func NotJoinedError(volumeDir string) error {
 // precheckVolume refuses a token for another volume, and leaves it unused. It ignores all other
 // faults: the enrolment reports them, and a machine that has joined needs no valid token.
 func precheckVolume(ctx context.Context, t pki.Token, wanted string) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
 	t.Masters = ReachableMasters(ctx, t.Masters)
 	r, err := client.Network{}.Precheck(ctx, t, nil)
 	if err != nil && lcfs.KindOf(err) != lcfs.VersionMismatch {
