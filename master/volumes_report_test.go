@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/access"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -124,5 +125,24 @@ func TestFaultOfVolumeHasNoName(t *testing.T) {
 		{Health: status.Healthy, Volume: "payroll", What: "payroll"}}}, lcfs.FirstVolume)
 	if len(s.Reasons) != 2 || s.Reasons[0].Health != s.Health || strings.Contains(fmt.Sprint(s.Reasons), "payroll") {
 		t.Errorf("the reasons are %+v", s.Reasons)
+	}
+}
+
+// TestFollowerKnowsDestroyedVolume checks that a follower's refusal is final, except for a volume
+// that may be too new for it. A mount may know no other master.
+func TestFollowerKnowsDestroyedVolume(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	newServer(t, m, "cs-1", 1)
+	h := newHousehold(t, m, "payroll")
+	mustGet(destroyAsOperator(t, m, h.volume))
+	follower := access.NewGate(m.self, func() bool { return false })
+	if err := follower.CheckMember(lcfs.RoleClient, h.identity.ID); lcfs.KindOf(err) != lcfs.Unauthenticated {
+		t.Errorf("a member of a destroyed volume gets %v", err)
+	}
+	behind, _ := startNew(t, testConfig(t)) // has the state from just before the volume
+	follower = access.NewGate(behind.self, func() bool { return false })
+	if err := follower.CheckMember(lcfs.RoleClient, h.identity.ID); lcfs.KindOf(err) != lcfs.Unavailable {
+		t.Errorf("a member of a new volume gets %v", err)
 	}
 }

@@ -27,15 +27,21 @@ func (a *admission) checkVolumeOf(name string) error {
 		name).WithRemedy("check --volume, or get a token for that volume")
 }
 
-// checkVolume refuses a client whose volume is gone. Only the leader's word is final, because
-// another master may have yet to hear of a new volume.
+// checkVolume refuses a client whose volume is gone. A follower's word is final, too, unless the
+// volume may be newer than its state.
 func (g *Gate) checkVolume(client string) error {
 	const op = "identify peer"
-	switch n := lcfs.VolumeOfClient(client); {
-	case n == lcfs.FirstVolume || hasVolume(g.self, n):
+	n := lcfs.VolumeOfClient(client)
+	if n == lcfs.FirstVolume {
 		return nil
-	case !g.leads():
-		return lcfs.Errorf(op, lcfs.Unavailable, "the volume is destroyed, or %s has yet to hear of it", g.self.ID)
+	}
+	var exists, isFuture bool
+	g.self.State.View(func(v *state.View) { exists, isFuture = v.HasVolume(n), v.IsFutureVolume(n) })
+	switch {
+	case exists:
+		return nil
+	case isFuture && !g.leads():
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s has yet to hear of the volume", g.self.ID)
 	}
 	return lcfs.Errorf(op, lcfs.Unauthenticated, "the volume is destroyed, or the masters have gone back to before it").
 		WithRemedy("ask the cluster's operator")

@@ -101,6 +101,9 @@ func (v *View) VolumeNamed(name string) (Volume, bool) {
 // HasVolume reports whether a volume exists and is not destroyed. The first one always does.
 func (v *View) HasVolume(n lcfs.VolumeNumber) bool { return v.r.hasVolume(n) }
 
+// IsFutureVolume reports whether a later command may still create a volume with this number.
+func (v *View) IsFutureVolume(n lcfs.VolumeNumber) bool { return uint64(n) >= v.r.m.totals.NextRange }
+
 // HasHadVolumes reports whether a further volume exists or has existed.
 func (v *View) HasHadVolumes() bool { return v.r.m.totals.format >= volumeFormat }
 
