@@ -40,13 +40,17 @@ lcfs mount --replace hr; lcfs umount hr; lcfs mount hr; grep secret hr/pay; lcfs
 : a user mounts a part of a volume
 mkdir -p 'ci/a b/c'; lcfs mount --volume ci --subdir '/a b/' new; rmdir new/c; none ls 'ci/a b'; lcfs umount new
 
+: a volume inside another gets a warning, before fusermount3 refuses it to a user
+mkdir ci/in; fails 'members can read' lcfs mount --volume hr ci/in
+ln -s "$(type -P lcfs)" mount.lcfs
+fails 'members can read' ./mount.lcfs "$(cat .local/share/lcfs/address):/" ci/in -o volume=hr
+
 : a new volume takes the name
 passphrase | lcfs key recovery --volume hr >recovery
 cp "$LCFS_STATE_DIR"/volumes/hr/*/volume.key first.key
 lcfs backup file; lcfs volume destroy hr --yes
 fails destroyed lcfs mount hr
 status=0; lcfs mount --foreground hr || status=$?; test $status = 5     # systemd does not restart it
-ln -s "$(type -P lcfs)" mount.lcfs
 fails "destroyed.*fstab" ./mount.lcfs "$(cat .local/share/lcfs/address):/" hr -o volume=hr
 lcfs volume create hr | says 'old key' lcfs mount --volume hr --join - hr
 none ls hr; cmp first.key "$LCFS_STATE_DIR"/volumes/hr/earlier-*/*/volume.key

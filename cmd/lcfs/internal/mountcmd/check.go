@@ -86,8 +86,17 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 
 // confirmDoubtfulMount asks before a mount that is valid, but seldom meant.
 func (o *mountOptions) confirmDoubtfulMount(cmd *cobra.Command) error {
+	unattended := o.foreground || o.Show.Source != ""
 	switch outer := daemon.MountAround(o.point); {
-	case o.foreground || o.Show.Source != "" || cmd.Flags().Changed("data-dir") || o.offsite.mountsCopy:
+	case o.offsite.mountsCopy:
+	case outer != "" && (o.Volume != "" || o.keysFrom != ""):
+		doubt := fmt.Sprintf("%s lies inside the mount %s. While it is unmounted, programs write their files into "+
+			"the outer volume, whose members can read them. Mount volumes beside one another.", o.point, outer)
+		if !unattended {
+			return cli.ConfirmDoubt(cmd, doubt)
+		}
+		cmd.PrintErrln("lcfs: warning: " + cli.EscapeMessage(doubt))
+	case unattended || cmd.Flags().Changed("data-dir"):
 	case outer != "":
 		return cli.ConfirmDoubt(cmd, fmt.Sprintf("%s is a directory of the mount %s, so you can use it as it is. "+
 			"This mounts a whole volume on top of it.", o.point, outer))
