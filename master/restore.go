@@ -126,6 +126,9 @@ func (r *restoration) beginIncarnation(m *state.Machine, owner *keys.Identity) (
 		return old, lcfs.Errorf(restoring, lcfs.VersionMismatch, "the cluster had version %d, this lcfs knows %d",
 			version, state.NewestVersion)
 	}
+	if m.View(func(v *state.View) { err = v.CheckProjects() }); err != nil {
+		return old, err
+	}
 	k, err := keys.ParseKeyring(ring.Data)
 	if err == nil { // the root key must sign no slot that a forger has added
 		err = k.Verify(cmp.Or(owner.Volume, k.VID()), 0, 0)

@@ -157,6 +157,33 @@ func TestRestoreForgedRows(t *testing.T) {
 	}
 }
 
+func TestRestoreCircleOfProjects(t *testing.T) {
+	t.Parallel()
+	rows, owner := makeLostCluster(t, 2)
+	type project struct{ key, id, outer byte }
+	var deepest []project // a further volume is a project, too
+	for n := range byte(lcfs.MaxProjectDepth + 1) {
+		deepest = append(deepest, project{n + 1, n + 1, n})
+	}
+	for name, projects := range map[string][]project{
+		"sound":                   deepest,
+		"inside itself":           {{1, 1, 1}},
+		"inside one another":      {{1, 1, 2}, {2, 2, 3}, {3, 3, 2}},
+		"circle once it is saved": {{1, 2, 2}, {2, 2, 0}},
+	} {
+		forged := maps.Clone(rows)
+		for _, p := range projects {
+			forged[string([]byte{'J', 8: p.key})] = []byte{1, 8: p.id, 16: p.outer, 121: 0}
+		}
+		err := RestoreCopy(t.Context(), testConfig(t), owner, OffsiteCopy{WriteRows: forged.write})
+		if name == "sound" {
+			mustRestore(t, err)
+		} else if lcfs.KindOf(err) != lcfs.Corrupt {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 // TestRestoreKeepsUnmarkedState has a master that has lost its id file.
 func TestRestoreKeepsUnmarkedState(t *testing.T) {
 	c := testConfig(t)

@@ -155,6 +155,28 @@ var valueChecks = [256]func([]byte) error{
 	tOption:         checkWith(parseRecord[SetOption]),
 }
 
+// CheckProjects refuses a restored state whose projects lie inside one another in a circle: a walk
+// to the outermost project would never end. Kind Corrupt.
+func (v *View) CheckProjects() error {
+	sound := true
+	outer := map[lcfs.ProjectID]lcfs.ProjectID{}
+	v.r.scan(tableKey(tProject), nil, func(key, val []byte) bool {
+		p := mustParse(key, val, parseRecord[Project])
+		outer[p.ID], sound = p.Outer, p.ID != 0 && bytes.Equal(key, projectKey(p.ID))
+		return sound
+	})
+	for id := range outer {
+		for range lcfs.MaxProjectDepth + 1 { // a further volume is a project, too
+			id = outer[id]
+		}
+		sound = sound && id == 0
+	}
+	if !sound {
+		return lcfs.Errorf("check projects", lcfs.Corrupt, "the rows of the projects contradict one another")
+	}
+	return nil
+}
+
 // optionsOfCluster has the prefixes of the options that describe a cluster's machines, tokens and
 // destinations. The other options are settings.
 var optionsOfCluster = []string{"host ", "pair/", "client/", "key/", "seat/", "uses/", "offsite/"}
