@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // logger passes raft's log lines to slog, one level lower: a peer that does not answer is an error
@@ -26,6 +29,9 @@ func (l logger) Log(level hclog.Level, msg string, args ...any) {
 		to = slog.LevelInfo
 	case hclog.Info:
 		to = slog.LevelDebug
+	}
+	if strings.HasPrefix(msg, "heartbeat timeout reached") && slices.Contains(args, any(raft.ServerID(""))) {
+		to = slog.LevelDebug // no leader was lost: every start begins like this
 	}
 	if !l.to.Enabled(context.Background(), to) {
 		return

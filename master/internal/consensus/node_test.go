@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -243,6 +245,21 @@ func TestSingleNodeRestarts(t *testing.T) {
 		t.Fatalf("bootstrapped twice: %v", err)
 	}
 	checkRestarts(t, &l, dir, n, m)
+}
+
+// TestLoneStartIsQuiet checks that a normal start logs nothing that looks like a fault.
+func TestLoneStartIsQuiet(t *testing.T) {
+	var said strings.Builder
+	c := testConfig(t, new(lan), "m1", t.TempDir())
+	c.Log = slog.New(slog.NewTextHandler(&said, nil))
+	n := openNode(t, c, new(tally))
+	if err := n.Bootstrap(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "leading", isLeading(n))
+	if err := n.Close(); err != nil || strings.Contains(said.String(), "heartbeat") {
+		t.Errorf("%v; the log has: %s", err, &said)
+	}
 }
 
 // checkRestarts ends the only master and starts it again, once with the state that it kept and once
