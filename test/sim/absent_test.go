@@ -35,8 +35,11 @@ func checkAbsentMount(t *testing.T, c *cluster) {
 	_, err = f.WriteAt([]byte("pending"), 0)
 	must(t, err)
 	s.cutOff(away.ip)
-	time.Sleep(20 * time.Second)
-	for i := range 2 { // one leader after another
+	// A mount gives a silent leader up after 5 to 7 s, depending on the phase of its keep-alives,
+	// and then finds the next one. A leader that waited for the absent mount would take 10 s.
+	const limit = 8 * time.Second
+	time.Sleep(20500 * time.Millisecond) // until just after a keep-alive
+	for i := range 2 {                   // one leader after another
 		leader := c.masters[i%len(c.masters)]
 		leader.kill(false, 0)
 		if len(c.masters) == 1 {
@@ -45,7 +48,7 @@ func checkAbsentMount(t *testing.T, c *cluster) {
 		}
 		began := time.Now()
 		must(t, here.Mkdir(fmt.Sprint("shared/", i)))
-		if waited := time.Since(began); waited > 5*time.Second {
+		if waited := time.Since(began); waited > limit {
 			t.Errorf("after change %d of the leader a mount waits for %v", i+1, waited)
 		}
 		if len(c.masters) > 1 {
