@@ -286,3 +286,29 @@ func TestRecallEndsRefills(t *testing.T) {
 		})
 	}
 }
+
+// The answer to a refill brings no room that the masters have taken back meanwhile.
+func TestOutdatedRefills(t *testing.T) {
+	for name, outdate := range map[string]func(w *world){
+		"late":                func(*world) { time.Sleep(trustFor) },
+		"of an ended session": func(w *world) { w.rooms.Reset() },
+		"behind a recall":     func(w *world) { w.rooms.Recall(project) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1<<40)
+			open, _, _ := w.rooms.ClaimFreeRoom(t.Context(), project, Need{Amount: lcfs.Amount{Bytes: 1}})
+			defer open.End() // never idle
+			answered := make(chan struct{})
+			w.answering = func() {
+				outdate(w)
+				close(answered)
+			}
+			w.write(firstStep.Bytes)
+			<-answered
+			synctest.Wait()
+			if _, ok := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 1}); ok {
+				t.Errorf("the mount uses the room of an answer that is %s", name)
+			}
+		})
+	}
+}
