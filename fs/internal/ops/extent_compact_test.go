@@ -136,3 +136,49 @@ func TestCompactRemovedFile(t *testing.T) {
 		})
 	}
 }
+
+// TestCompactWindowsOfOneFile: the windows move in parallel, so their updates meet in one commit.
+func TestCompactWindowsOfOneFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const windows = 32
+		w := newWorld(t).withData(t)
+		commit := w.Refuse
+		w.Refuse = func(c *meta.Commit) lcfs.Kind {
+			time.Sleep(time.Millisecond) // further updates gather meanwhile
+			return commit(c)
+		}
+		m := w.mount(t, false)
+		ino := m.create(t, root, "file", meta.TypeFile|0o644)
+		f, err := m.Open(bg, ino, false)
+		must(t, err)
+		c := &wire.Compact{}
+		for i := range uint32(windows) {
+			must(t, m.Write(bg, f, int64(i)*lcfs.WindowSize, []byte{byte(i)}))
+			c.Windows = append(c.Windows, &wire.WindowRef{Ino: uint64(ino), Index: i})
+		}
+		must(t, m.SyncAll(bg))
+		all := lcfs.Range{Len: windows * lcfs.WindowSize}
+		old, _, err := m.store.Extents(bg, ino, all)
+		must(t, err)
+		for _, e := range old {
+			c.Chunks = append(c.Chunks, uint64(e.Chunk))
+		}
+		m.Compact(c)
+		time.Sleep(time.Minute)
+		if n := w.cluster.Count().Reads; n != windows {
+			t.Errorf("%d reads for %d windows", n, windows)
+		}
+		cold := w.mount(t, false)
+		now, _, err := cold.store.Extents(bg, ino, all)
+		must(t, err)
+		f, err = cold.Open(bg, ino, false)
+		must(t, err)
+		for i, e := range old {
+			got := []byte{0xff}
+			_, err := cold.Read(bg, f, e.Off, got)
+			if must(t, err); got[0] != byte(i) || now[i].Chunk == e.Chunk {
+				t.Errorf("window %d has %v in chunk %s, and was in chunk %s", i, got, now[i].Chunk, e.Chunk)
+			}
+		}
+	})
+}

@@ -247,10 +247,10 @@ func (d *defragmenter) findRunsToReseal(ctx context.Context, w window) (rec meta
 	return rec, smallRunsOf(old), len(extents) >= manyRows && len(old) < len(extents), err
 }
 
-// shouldPostpone reports whether a window is left for later. quiet is the time since the last write
-// to the file, and waited the time since the window was first queued.
+// shouldPostpone reports whether a window is left for later. quiet is the time since the file's
+// mtime, which may lie in the future, and waited the time since the window was first queued.
 func shouldPostpone(rows int, quiet, waited time.Duration) bool {
-	return rows >= manyRows && quiet < resting && (rows < busyRows || rows <= pageRows && waited < burst)
+	return rows >= manyRows && quiet.Abs() < resting && (rows < busyRows || rows <= pageRows && waited < burst)
 }
 
 // skipUnsynced leaves out small extents whose bytes the replicas may not have synced yet. The
@@ -303,22 +303,21 @@ func runsOf(extents []meta.Extent, chosen func(meta.Extent) bool) (runs [][]meta
 }
 
 // planReseal plans an update that only reseals bytes, and returns the number of rows that the
-// update needs. rows is 0 if the file has changed in that range, or if the commit has other updates
-// of the file.
+// update needs. rows is 0 if the file has changed in that range, or if another update in the commit
+// may change the same window.
 func planReseal(tx *metadata.Tx, n *metadata.Node, updates []filedata.FileUpdate,
 	c filedata.FileUpdate) (p fileChange, rows int, err error) {
-	others := 0
-	for i := range updates {
-		if updates[i].Ino == c.Ino {
-			others++
+	r, inWindow := Span(c.Instead), 0
+	for _, u := range updates {
+		if u.Ino == c.Ino && (u.Instead == nil || u.Instead[0].Off/lcfs.WindowSize == r.Off/lcfs.WindowSize) {
+			inWindow++
 		}
 	}
-	r := Span(c.Instead)
 	old, err := tx.Extents(n, r)
 	for i, e := range old {
 		old[i] = e.Slice(e.Range().Intersect(r))
 	}
-	if err != nil || others > 1 || !slices.Equal(old, c.Instead) {
+	if err != nil || inWindow > 1 || !slices.Equal(old, c.Instead) {
 		return p, 0, err
 	}
 	return fileChange{n: n, extents: c.Extents}, len(old) + len(c.Extents), nil

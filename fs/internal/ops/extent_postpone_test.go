@@ -13,6 +13,7 @@ func TestDefragmentingWaits(t *testing.T) {
 	}{
 		{manyRows, resting, 0, false},
 		{manyRows, 0, time.Hour, true},
+		{manyRows, -time.Hour, 0, false}, // a program has set the mtime
 		{busyRows, 0, burst / 2, true},
 		{busyRows, 0, burst, false},
 		{pageRows + 1, 0, 0, false},
