@@ -23,6 +23,9 @@ const (
 	lastRest  = time.Minute
 )
 
+// errNoEffect is for passes whose inodes stay old without an error: Renew skips a removed file.
+var errNoEffect = errors.New("as many inodes are left as before; a mount may have a removed file open")
+
 // Config configures a Worker. All fields are required.
 type Config struct {
 	// Older lists inodes that are sealed under an earlier epoch; see package session.
@@ -66,9 +69,15 @@ func (w *Worker) Progress() Progress {
 // Run reseals inodes until none is older than the current epoch. It returns an error if ctx ends
 // first. Kind Unsupported means that the masters are of an older release.
 func (w *Worker) Run(ctx context.Context) error {
+	lastEpoch, lastDone := uint32(0), 0
 	for pause := firstRest; ; {
 		epoch := w.cfg.Epoch()
 		found, failed, err := w.runPass(ctx, epoch)
+		done := found - failed
+		if err == nil && failed == 0 && epoch == lastEpoch && found > 0 && found == lastDone {
+			failed, err = found, errNoEffect
+		}
+		lastEpoch, lastDone = epoch, done
 		switch {
 		case found == 0 && err == nil && w.cfg.Epoch() == epoch:
 			return nil
