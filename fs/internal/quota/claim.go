@@ -73,7 +73,7 @@ type Need struct {
 	Overdraw bool
 }
 
-// ClaimFreeRoom is like TryClaim, but asks the masters for free room if the spare room is too small.
+// ClaimFreeRoom is like TryClaim, but asks the masters for free room if too little is spare.
 func (rs *Rooms) ClaimFreeRoom(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim, ok bool, err error) {
 	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, true, nil
