@@ -19,7 +19,7 @@
 //
 // The masters may take a reservation away 10 s after the last request, so the spare room expires
 // after 8 s. A mount returns its room after 5 s without a claim, or when the leader recalls it.
-// Far from the quota, it asks for more before the spare room runs out (refill.go).
+// Far from the quota, it asks for more before the spare room runs out (topup.go).
 //
 // # Metadata
 //
@@ -29,7 +29,7 @@
 //
 // # Goroutines and locks
 //
-// Run returns and refills room, each with at most one goroutine for a project. Rooms.mu guards all
+// Run returns and tops up room, each with at most one goroutine for a project. Rooms.mu guards all
 // fields, is taken after the lock of package metadata, and is never held over a call. room.turn
 // admits one request at a time. Its holder waits only for the masters, and no flush waits for room.
 // So mounts cannot block one another for good.

@@ -16,7 +16,7 @@ const (
 
 // request describes one ReserveRoom.
 type request struct {
-	need     lcfs.Amount // for the operation that waits; zero for a return or a refill
+	need     lcfs.Amount // for the operation that waits; zero for a return or a top-up
 	exact    bool        // give up the spare room, and ask for none
 	freed    bool        // the leader has freed the removed files, so less than need may be all there is
 	overdraw bool        // as in Need

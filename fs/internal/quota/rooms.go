@@ -135,7 +135,7 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 	wait.Wake(rs.due)
 }
 
-// Run returns room that is idle or recalled, and refills room that runs low, until ctx ends.
+// Run returns room that is idle or recalled, and tops up room that runs low, until ctx ends.
 func (rs *Rooms) Run(ctx context.Context) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -151,8 +151,8 @@ func (rs *Rooms) Run(ctx context.Context) error {
 		for _, r := range rs.roomsDueForReturn() {
 			asking.Go(func() { rs.returnRoom(ctx, r) })
 		}
-		for _, r := range rs.roomsDueForRefill() {
-			asking.Go(func() { rs.refillRoom(ctx, r) })
+		for _, r := range rs.roomsDueForTopUp() {
+			asking.Go(func() { rs.topUpRoom(ctx, r) })
 		}
 	}
 }

@@ -275,8 +275,8 @@ func TestRoomArrivesBeforeItIsNeeded(t *testing.T) {
 	}
 }
 
-func TestRecallEndsRefills(t *testing.T) {
-	for range 100 { // the refill and the return race for the turn
+func TestRecallEndsTopUps(t *testing.T) {
+	for range 100 { // the top-up and the return race for the turn
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1<<40)
 			w.write(1)
@@ -287,8 +287,8 @@ func TestRecallEndsRefills(t *testing.T) {
 	}
 }
 
-// The answer to a refill brings no room that the masters have taken back meanwhile.
-func TestOutdatedRefills(t *testing.T) {
+// The answer to a top-up brings no room that the masters have taken back meanwhile.
+func TestOutdatedTopUps(t *testing.T) {
 	for name, outdate := range map[string]func(w *world){
 		"late":                func(*world) { time.Sleep(trustFor) },
 		"of an ended session": func(w *world) { w.rooms.Reset() },

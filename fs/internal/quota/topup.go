@@ -7,9 +7,9 @@ import (
 )
 
 // A request waits behind the journal, and for the masters' disks. So a mount that is far from the
-// quota refills its room in the background, when half of the spare room or of the credit is used.
+// quota tops up its room in the background, when half of the spare room or of the credit is used.
 
-// lowMarks are the amounts below which a room is refilled. The zero value asks for no refill.
+// lowMarks are the amounts below which a room is topped up. The zero value asks for no top-up.
 type lowMarks struct {
 	spare  lcfs.Amount
 	credit int64
@@ -23,14 +23,14 @@ func (r *room) setLowMarks(step lcfs.Amount) {
 	}
 }
 
-// isLow reports whether the room needs a refill. mu is held.
+// isLow reports whether the room needs a top-up. mu is held.
 func (r *room) isLow() bool {
 	return !r.spare.Covers(r.low.spare) || max(r.allowance.credit, 0) < r.low.credit
 }
 
-// roomsDueForRefill returns the rooms to refill now, and takes their turns. So no refill follows
+// roomsDueForTopUp returns the rooms to top up now, and takes their turns. So no top-up follows
 // the return of a room.
-func (rs *Rooms) roomsDueForRefill() (list []*room) {
+func (rs *Rooms) roomsDueForTopUp() (list []*room) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.of {
@@ -50,8 +50,8 @@ func (r *room) tryTakeTurn() bool {
 	}
 }
 
-// refillRoom asks for the next step of spare room, and ends the turn that roomsDueForRefill took.
-func (rs *Rooms) refillRoom(ctx context.Context, r *room) {
+// topUpRoom asks for the next step of spare room, and ends the turn that roomsDueForTopUp took.
+func (rs *Rooms) topUpRoom(ctx context.Context, r *room) {
 	_, _, _ = rs.sendReservation(ctx, r, request{}) // the operation that lacks room asks again
 	<-r.turn
 }
