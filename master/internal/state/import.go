@@ -166,7 +166,7 @@ func (v *View) CheckProjects() error {
 		return sound
 	})
 	for id := range outer {
-		for range lcfs.MaxProjectDepth + 1 { // a further volume is a project, too
+		for steps := 0; sound && id != 0 && steps < lcfs.MaxProjects; steps++ {
 			id = outer[id]
 		}
 		sound = sound && id == 0

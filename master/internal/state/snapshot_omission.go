@@ -86,7 +86,7 @@ func (h *history) newestSnapshotWithPart(s uint64, p inodePart, created []byte) 
 		if at, _ := slices.BinarySearch(moves, s); at > 0 { // earlier snapshots have the inode elsewhere
 			o.Since = max(o.Since, moves[at-1]+1)
 		}
-		if s = h.previousSnapshot(o.Since, p.ino); s == 0 {
+		if s = h.previousSnapshot(min(o.Since, s), p.ino); s == 0 { // a restored row may be forged
 			return 0
 		}
 	}
