@@ -44,7 +44,9 @@ func TestRansomwarePage(t *testing.T) {
 		t.Error("the laptop still has its key")
 	}
 	h.shellIn(t, team, `test "$(cat docs/a.until-* docs/b.locked.until-* ransom.until-*/note)" = xxpay`)
-	h.typeOnTerminal(t, team, adapt(tidy))
+	wantText(t, h.typeOnTerminal(t, team, regexp.MustCompile(`(?m)^  lcfs undo .*`).FindString(said)), "nothing to undo")
+	pattern := regexp.MustCompile(`'\*\.until-.*'`)
+	h.typeOnTerminal(t, team, pattern.ReplaceAllString(adapt(tidy), pattern.FindString(said)))
 	h.shellIn(t, team, `diff -r . ../want`)
 	h.run(t, "umount", team)
 }

@@ -99,7 +99,6 @@ func (p *planner) planName(at place, route []string) {
 	switch {
 	case v.occupants[0].link != nil && asideName.MatchString(at.name):
 		p.strays = append(p.strays, stray{at: at, entry: now, isAside: true})
-		p.checkAside(at, v.occupants[len(v.occupants)-1])
 	case !v.touched || v.wanted >= 0 && v.occupants[v.wanted].entry == now:
 		p.keepEntry(at, v, route)
 	case v.wanted >= 0 && v.occupants[v.wanted].isDir:

@@ -30,6 +30,7 @@
 //   - Another machine changes a file during the planning: the planner reads each live inode once,
 //     and then reads the edits again. A file with a new edit stays.
 //   - It changes a file after that: each step names the version that it expects, and fails.
+//   - A program writes to a file that is set aside: the next run lists the file (aside.go).
 //   - A snapshot expires: its steps fail, and the next plan uses another snapshot.
 //   - A snapshot lacks a project, or a directory is damaged: the directory is listed as unknown.
 //   - The masters forge edits: the plan is wrong, but uses only verified files, and deletes none.

@@ -113,7 +113,10 @@ func (p *planner) restoreFile(at place, v verdict) {
 	s := p.findSource(at, v.occupants[:v.wanted+1])
 	from, movable := p.findStray(want.ino)
 	movable = movable && (!p.isSpoiled(want.ino) || s.file == nil)
-	if !movable && s.file != nil && p.hasContentOf(at.entry().ino, s.inodeAt) && p.isNew(at.entry().ino) {
+	// A write to a damaged file that an earlier run has replaced does not make that file good.
+	replaced := asideName.MatchString(from.name) && p.findLast(want.ino, isKind(edits.Content), p.isByCulprit) != nil
+	if (!movable || replaced) && s.file != nil &&
+		p.hasContentOf(at.entry().ino, s.inodeAt) && p.isNew(at.entry().ino) {
 		p.acceptCopy(at, s, v)
 		return
 	}

@@ -116,7 +116,9 @@ func (p *planner) judgeStrays() {
 	}
 	for _, s := range strays {
 		switch origin, vacated := p.origins[s.at]; {
-		case s.isAside || junk[s.at.in.at]: // it goes with its directory
+		case s.isAside:
+			p.checkAside(s)
+		case junk[s.at.in.at]: // it goes with its directory
 		case vacated && junk[s.at]:
 			p.addItem(undoplan.IsSetAside, origin, s.isDir).Aside = s.at.path()
 			p.early[s.step].Inside = p.listContent(s.entry)
@@ -143,14 +145,6 @@ func (p *planner) pinChain(ino lcfs.Ino, at place) {
 			return
 		}
 		ino, at = next.ino, next.at
-	}
-}
-
-// checkAside lists a file that a program has kept open, and has written after an earlier run.
-func (p *planner) checkAside(at place, now occupant) {
-	last := p.findLast(now.ino, isKind(edits.Content), p.isByOther)
-	if last != nil && now.unlink == nil && now.link != nil && last.Order > now.link.Order {
-		p.addConflict(at, false, last)
 	}
 }
 

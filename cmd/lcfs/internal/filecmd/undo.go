@@ -150,7 +150,9 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		if u.hasLosses() {
 			fmt.Fprintln(out, "The files that were set aside may be all that is left of the lost versions.")
 		}
-		fmt.Fprintln(out, "Restart programs that had the files open, and check the result. Then remove the files that were set aside:\n  "+u.describeRemoval())
+		fmt.Fprintln(out, "Restart programs that had the files open. Save their work from the .until- files that this lists:\n  "+
+			u.describeCheck())
+		fmt.Fprintln(out, "Check the result. Then remove the files that were set aside:\n  "+u.describeRemoval())
 	}
 	return u.explainRemains()
 }
@@ -192,15 +194,27 @@ func (u *undoRun) setsAside(s undoplan.Step) bool {
 	return s.Aside != "" && s.To.Ino != 0 || strings.HasSuffix(string(s.To.Path), u.asideSuffix())
 }
 
-// describeRemoval returns the command that removes the files which this run sets aside.
-func (u *undoRun) describeRemoval() string {
+// findAsideTop returns a directory around all files that this run sets aside.
+func (u *undoRun) findAsideTop() string {
 	top := filepath.Join(u.mount, string(u.request.Path))
 	for _, c := range u.report.Changes {
 		for c.Aside != "" && top != u.mount && !strings.HasPrefix(c.Aside, top+"/") {
 			top = filepath.Dir(top)
 		}
 	}
-	return fmt.Sprintf("find %s -xdev -name '*%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(top), u.asideSuffix())
+	return top
+}
+
+// describeCheck returns the command that lists later writes to the files which this run sets aside.
+func (u *undoRun) describeCheck() string {
+	return fmt.Sprintf("lcfs undo --by %s --since %s --dry-run %s", cli.QuoteForShell(u.request.Machine),
+		cli.QuoteForShell(u.plan.Snapshot), cli.QuoteForShell(u.findAsideTop()))
+}
+
+// describeRemoval returns the command that removes the files which this run sets aside.
+func (u *undoRun) describeRemoval() string {
+	return fmt.Sprintf("find %s -xdev -name '*%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(u.findAsideTop()),
+		u.asideSuffix())
 }
 
 // runPlan runs the steps, and makes them durable.
@@ -260,7 +274,8 @@ func (u *undoRun) findRemedy(err error, parked bool) string {
 	case errors.Is(err, unix.EDQUOT) && (parked || u.hasLosses() || !u.hasSetAside.Load()):
 		return "raise the quota, and "
 	case errors.Is(err, unix.EDQUOT):
-		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() + "), and "
+		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() +
+			") if --dry-run lists none of them, and "
 	case errors.Is(err, unix.ENOSPC):
 		return "make room as 'lcfs status' says, and "
 	case errors.Is(err, os.ErrPermission) && !cli.IsRoot():
