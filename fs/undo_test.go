@@ -2,6 +2,7 @@ package fs
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -55,6 +56,44 @@ func TestUndoKeepsLaterChanges(t *testing.T) {
 		if step.To.Path != "cut" && step.To.Path != "deleted" {
 			t.Errorf("a step changes %q", step.To.Path)
 		}
+	}
+	must(t, v.Close(bg))
+}
+
+// TestUndoManyLinks renames and deletes many names of one file. The allocated bytes stand in
+// for the time, which must not grow with the square of the names.
+func TestUndoManyLinks(t *testing.T) {
+	const links = 3000
+	cfg := startCluster(t, t.TempDir())()
+	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
+	v := openVolume(t, cfg)
+	file := storeFile(t, v, "file", "good")
+	link := func(name string) {
+		_, err := v.ops.Link(bg, file, lcfs.RootIno, name)
+		must(t, err)
+	}
+	for i := range links {
+		link(fmt.Sprint("old", i))
+	}
+	takeSnapshot(t, v, "s")
+	for i := range links {
+		must(t, v.ops.Unlink(bg, lcfs.RootIno, fmt.Sprint("old", i)))
+		if i%2 == 0 {
+			link(fmt.Sprint("new", i))
+		}
+	}
+	must(t, v.Sync(bg))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	began := time.Now()
+	plan, err := v.PlanUndo(bg, undoplan.Request{Machine: "creator", Since: "s", Now: began})
+	must(t, err)
+	runtime.ReadMemStats(&after)
+	each := (after.TotalAlloc - before.TotalAlloc) / links
+	t.Logf("the plan takes %v, and %d bytes for each link", time.Since(began), each)
+	if len(plan.Items) != links || each > 64<<10 {
+		t.Errorf("the plan has %d items, and allocates %d bytes for each", len(plan.Items), each)
 	}
 	must(t, v.Close(bg))
 }

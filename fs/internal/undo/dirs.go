@@ -140,7 +140,9 @@ func (p *planner) keepEntry(at place, v verdict, route []string) {
 }
 
 // settleName records that a name has its final file.
-func (p *planner) settleName(at place) { p.settled[at], at.in.keeps = true, true }
+func (p *planner) settleName(at place) {
+	p.settled[at], p.named[at.entry().ino], at.in.keeps = true, true, true
+}
 
 // restoreDir gives a name back to a directory.
 func (p *planner) restoreDir(at place, v verdict, route []string) {

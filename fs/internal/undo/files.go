@@ -134,7 +134,7 @@ func (p *planner) restoreFile(at place, v verdict) {
 		p.moveBack(from, at)
 		p.repairFile(at, v.occupants[:v.wanted+1])
 	case p.linkBack(at, want):
-	case p.isAlive(want.ino) && len(p.findPlaces(want.ino)) == 0 && !p.isSpoiled(want.ino) &&
+	case p.isAlive(want.ino) && !p.loadNames(want.ino) && !p.isSpoiled(want.ino) &&
 		(s.ino != want.ino || s.file == nil || !p.hasContentOf(want.ino, s.inodeAt)):
 		p.addConflict(at, false, nil).Reason = "it lives on under another name, and cannot move back"
 		p.leaveName(at, v, nil)
@@ -172,11 +172,11 @@ func (p *planner) findLaterUse(o occupant) *edits.Edit {
 // linkBack restores a deleted name of a file that has another name and good content.
 func (p *planner) linkBack(at place, o occupant) bool {
 	if !p.isAlive(o.ino) || p.findLast(o.ino, isKind(edits.Content), p.isByCulprit) != nil ||
-		len(p.findPlaces(o.ino)) == 0 {
+		!p.loadNames(o.ino) {
 		return false
 	}
 	p.vacateName(at)
-	p.early = append(p.early, undoplan.Step{Action: undoplan.Link, From: p.describeFile(p.places[o.ino][0]),
+	p.early = append(p.early, undoplan.Step{Action: undoplan.Link, From: p.describeFile(p.places[o.ino]),
 		To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)})
 	p.settleName(at)
 	p.addItem(undoplan.ComesBack, at, false)
@@ -239,7 +239,7 @@ func (p *planner) choosePermissions(step undoplan.Step, at place, s source, want
 	lost := p.listLaterWork(edits.Permissions, old)
 	for _, ino := range slices.Compact([]lcfs.Ino{at.entry().ino, wanted}) {
 		last := p.findLast(ino, isKind(edits.Permissions))
-		if !p.isByOther(last) || !p.isAlive(ino) || len(p.findPlaces(ino)) == 0 {
+		if !p.isByOther(last) || !p.isAlive(ino) || !p.loadNames(ino) {
 			continue
 		}
 		if ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil ||
@@ -258,7 +258,7 @@ func (p *planner) finishCopySteps() (steps []undoplan.Step) {
 		if c.like != 0 && uint64(c.like) == c.To.Ino {
 			c.Like = &c.To
 		} else if c.like != 0 {
-			c.Like = new(p.describeFile(p.places[c.like][0]))
+			c.Like = new(p.describeFile(p.places[c.like]))
 		}
 		steps = append(steps, c.Step)
 	}

@@ -11,7 +11,9 @@ import (
 // history answers questions about the edits since the base.
 type history struct {
 	*moments
-	ofInode map[lcfs.Ino][]*edits.Edit
+	all     []edits.Edit
+	ofInode map[lcfs.Ino][]*edits.Edit // see addToInode
+	dirsOf  map[lcfs.Ino][]lcfs.Ino    // in which an inode has got or lost names
 	inDir   map[lcfs.Ino]map[string][]*edits.Edit
 	harmed  map[lcfs.Ino]bool // caches hadWantedNames
 	depth   int               // of its calls
@@ -20,13 +22,14 @@ type history struct {
 }
 
 func newHistory(m *moments, list []edits.Edit) *history {
-	h := &history{moments: m, ofInode: map[lcfs.Ino][]*edits.Edit{},
+	h := &history{moments: m, all: list, ofInode: map[lcfs.Ino][]*edits.Edit{}, dirsOf: map[lcfs.Ino][]lcfs.Ino{},
 		inDir: map[lcfs.Ino]map[string][]*edits.Edit{}, harmed: map[lcfs.Ino]bool{}}
 	needed := map[int][]lcfs.Ino{}
 	for i := range list {
 		e := &list[i]
-		h.ofInode[e.Ino] = append(h.ofInode[e.Ino], e)
+		h.addToInode(e)
 		if e.Dir != 0 {
+			h.dirsOf[e.Ino] = append(h.dirsOf[e.Ino], e.Dir)
 			if h.inDir[e.Dir] == nil {
 				h.inDir[e.Dir] = map[string][]*edits.Edit{}
 			}
@@ -44,13 +47,27 @@ func newHistory(m *moments, list []edits.Edit) *history {
 	return h
 }
 
+// addToInode adds an edit to ofInode. An inode may have very many names, so a Link or an Unlink
+// replaces the earlier one that findLast need not tell from it.
+func (h *history) addToInode(e *edits.Edit) {
+	list := h.ofInode[e.Ino]
+	if e.Dir != 0 {
+		list = slices.DeleteFunc(list, func(old *edits.Edit) bool {
+			return old.Kind == e.Kind && h.isByCulprit(old) == h.isByCulprit(e) &&
+				asideName.MatchString(old.Name) == asideName.MatchString(e.Name)
+		})
+	}
+	h.ofInode[e.Ino] = append(list, e)
+}
+
 func (h *history) isByCulprit(e *edits.Edit) bool {
 	return e != nil && slices.Contains(h.Culprit, e.Machine)
 }
 
 func (h *history) isByOther(e *edits.Edit) bool { return e != nil && !h.isByCulprit(e) }
 
-// findLast returns an inode's last edit that passes all tests, or nil.
+// findLast returns an inode's last edit that passes all tests, or nil. Of a Link or an Unlink, the
+// tests may ask only for the kind, the culprit, asideName, and a least Order.
 func (h *history) findLast(ino lcfs.Ino, tests ...func(*edits.Edit) bool) *edits.Edit {
 	for _, e := range slices.Backward(h.ofInode[ino]) {
 		if !slices.ContainsFunc(tests, func(passes func(*edits.Edit) bool) bool { return !passes(e) }) {
@@ -112,12 +129,8 @@ func (h *history) listLaterWork(kind edits.Kind, old inodeAt) (list []*edits.Edi
 }
 
 // guessDirs returns the directories in which an inode may have a name at a moment.
-func (h *history) guessDirs(of inodeAt) (dirs []lcfs.Ino) {
-	for _, e := range h.ofInode[of.ino] {
-		if e.Dir != 0 {
-			dirs = append(dirs, e.Dir)
-		}
-	}
+func (h *history) guessDirs(of inodeAt) []lcfs.Ino {
+	dirs := slices.Clone(h.dirsOf[of.ino])
 	if a := h.readAttr(of.moment, of.ino); a != nil {
 		dirs = append(dirs, a.Parent)
 	}

@@ -1,8 +1,6 @@
 package undo
 
 import (
-	"slices"
-
 	"lcfs/fs/internal/edits"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
@@ -53,10 +51,12 @@ func (p *planner) grantsPrivileges(old inodeAt) bool {
 
 // locateNear returns the path of an inode in a snapshot. The inode has had the name at.
 func (p *planner) locateNear(at place, old inodeAt) *undoplan.File {
-	if at.in == nil {
-		return p.locateOld(old, p.guessDirs(old))
+	if at.in != nil {
+		if file := p.locateOld(old, at.in.inos); file != nil {
+			return file
+		}
 	}
-	return p.locateOld(old, slices.Concat(at.in.inos, p.guessDirs(old)))
+	return p.locateOld(old, p.guessDirs(old))
 }
 
 // planPermissions gives a live inode the permissions that it had before the culprit's change.

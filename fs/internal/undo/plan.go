@@ -96,10 +96,17 @@ func checkBase(all []Moment, first uint64) error {
 // pinLateEdits pins the inodes for which a newer list has further edits of other machines. It
 // reports whether the culprit has further edits, too.
 func (h *history) pinLateEdits(list []edits.Edit, pinned map[lcfs.Ino]*edits.Edit) (active bool) {
+	type change struct {
+		ino   lcfs.Ino
+		order uint64
+	}
+	seen := make(map[change]bool, len(h.all))
+	for _, e := range h.all {
+		seen[change{e.Ino, e.Order}] = true
+	}
 	for i := range list {
 		e := &list[i]
-		_, known := slices.BinarySearchFunc(h.ofInode[e.Ino], e.Order,
-			func(old *edits.Edit, order uint64) int { return cmp.Compare(old.Order, order) })
+		known := seen[change{e.Ino, e.Order}]
 		if !known && h.isByOther(e) {
 			pinned[e.Ino] = e
 		} else if !known {
@@ -115,7 +122,8 @@ type planner struct {
 	// pinned has the inodes that must stay as they are, with the edit that is the reason, if any. A
 	// walk that adds one is void.
 	pinned    map[lcfs.Ino]*edits.Edit
-	settled   map[place]bool // the name has its final file, or will get it by exchange
+	settled   map[place]bool    // the name has its final file, or will get it by exchange
+	named     map[lcfs.Ino]bool // the inode has a settled name
 	strays    []stray
 	origins   map[place]place           // for each name that vacateName has given, the vacated one
 	arrivals  map[place]stray           // the strays that have moved back, with their first places
@@ -132,7 +140,7 @@ type planner struct {
 }
 
 func walkTree(h *history, pinned map[lcfs.Ino]*edits.Edit) *planner {
-	p := &planner{tree: tree{h, map[lcfs.Ino]*folder{}, map[lcfs.Ino][]place{}}, pinned: pinned,
+	p := &planner{tree: newTree(h), pinned: pinned, named: map[lcfs.Ino]bool{},
 		settled: map[place]bool{}, restored: map[lcfs.Ino]bool{}, copies: map[inodeAt]undoplan.File{},
 		permitted: map[lcfs.Ino]bool{}, origins: map[place]place{}, arrivals: map[place]stray{}}
 	route := slices.DeleteFunc(strings.Split(h.Path, "/"), func(name string) bool { return name == "" || name == "." })

@@ -25,8 +25,9 @@ func (p *planner) findStray(ino lcfs.Ino) (place, bool) {
 	if _, pinned := p.pinned[ino]; pinned || !p.isAlive(ino) || p.folders[ino] != nil && p.folders[ino].entered {
 		return place{}, false
 	}
-	for _, at := range p.findPlaces(ino) {
-		if p.settled[at] {
+	for p.loadNames(ino); len(p.candidates[ino]) > 0; p.candidates[ino] = p.candidates[ino][1:] {
+		at := p.candidates[ino][0]
+		if p.settled[at] || at.entry().ino != ino {
 			continue
 		}
 		v := p.judgeName(at.in.inos, at.name)
@@ -91,8 +92,7 @@ func (p *planner) isJunk(ino lcfs.Ino) bool {
 		return p.restored[ino] || saved && len(p.listLaterWork(edits.Content, old)) == 0
 	}
 	// a further hard link
-	return a.Nlink > 1 && (p.findLast(ino, isKind(edits.Unlink)) == nil ||
-		slices.ContainsFunc(p.places[ino], func(at place) bool { return p.settled[at] && at.entry().ino == ino }))
+	return a.Nlink > 1 && (p.findLast(ino, isKind(edits.Unlink)) == nil || p.named[ino])
 }
 
 // judgeStrays decides about the strays that no name has claimed.

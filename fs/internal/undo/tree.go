@@ -46,7 +46,23 @@ func joinBackward(names []string) undoplan.Path {
 type tree struct {
 	*history
 	folders map[lcfs.Ino]*folder
-	places  map[lcfs.Ino][]place
+	places  map[lcfs.Ino]place // one name of each inode
+	// candidates has the names of each inode that findStray has not rejected. Some are outdated.
+	candidates map[lcfs.Ino][]place
+	searched   map[lcfs.Ino]bool // by loadNames
+}
+
+func newTree(h *history) tree {
+	return tree{history: h, folders: map[lcfs.Ino]*folder{}, places: map[lcfs.Ino]place{},
+		candidates: map[lcfs.Ino][]place{}, searched: map[lcfs.Ino]bool{}}
+}
+
+// noteName records that an inode has got a name in place of old, which may be the zero place.
+func (t *tree) noteName(ino lcfs.Ino, old, at place) {
+	if t.places[ino] == old {
+		t.places[ino] = at
+	}
+	t.candidates[ino] = append(t.candidates[ino], at)
 }
 
 // loadFolder returns the folder of the live directory at a place.
@@ -56,12 +72,12 @@ func (t *tree) loadFolder(ino lcfs.Ino, at place) *folder {
 		t.folders[ino] = f
 		for _, name := range slices.Sorted(maps.Keys(f.entries)) {
 			e := f.entries[name]
-			if e.isDir && (e.ino == t.Top || len(t.places[e.ino]) > 0) { // it has moved between two reads
+			if e.isDir && (e.ino == t.Top || t.places[e.ino].in != nil) { // it has moved between two reads
 				delete(f.entries, name)
 				f.keeps = true
 				continue
 			}
-			t.places[e.ino] = append(t.places[e.ino], place{f, name})
+			t.noteName(e.ino, place{}, place{f, name})
 		}
 	}
 	return t.folders[ino]
@@ -78,18 +94,22 @@ func (t *tree) loadAncestors(dir lcfs.Ino) {
 		missing, dir = append(missing, dir), a.Parent
 	}
 	for _, dir := range slices.Backward(missing) {
-		if at := t.places[dir]; len(at) > 0 {
-			t.loadFolder(dir, at[0])
+		if at, ok := t.places[dir]; ok {
+			t.loadFolder(dir, at)
 		}
 	}
 }
 
-// findPlaces returns the names of a live inode. It may miss old hard links.
-func (t *tree) findPlaces(ino lcfs.Ino) []place {
-	for _, dir := range t.guessDirs(inodeAt{t.present, ino}) {
-		t.loadAncestors(dir)
+// loadNames loads the directories with the names of a live inode, and reports whether the picture
+// has any such name. It may miss old hard links.
+func (t *tree) loadNames(ino lcfs.Ino) bool {
+	if !t.searched[ino] {
+		t.searched[ino] = true
+		for _, dir := range t.guessDirs(inodeAt{t.present, ino}) {
+			t.loadAncestors(dir)
+		}
 	}
-	return t.places[ino]
+	return t.places[ino].in != nil
 }
 
 // moveEntry renames an entry in the picture.
@@ -97,7 +117,7 @@ func (t *tree) moveEntry(from, to place) {
 	e := from.entry()
 	delete(from.in.entries, from.name)
 	to.in.entries[to.name] = e
-	t.places[e.ino][slices.Index(t.places[e.ino], from)] = to
+	t.noteName(e.ino, from, to)
 	if f := t.folders[e.ino]; f != nil {
 		f.at = to
 	}
