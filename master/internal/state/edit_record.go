@@ -23,6 +23,7 @@ type editedInode struct {
 	extents bool // some are cut or added
 	moved   bool // it gets extents in a chunk for moves
 	written bool // it gets other extents
+	fresh   bool // one of those lies in a chunk that the session is filling
 	xattrs  bool // some are set or removed
 	gained  int  // attributes that are set, less those that are removed
 
@@ -153,10 +154,11 @@ func (r *editRecorder) noteChangedRows(c *meta.Commit) {
 	}
 	for i := range c.Extents {
 		n, to := r.at[c.Extents[i].Ino], r.h.loadChunk(c.Extents[i].Chunk)
-		if n.extents = true; to.ForMoves && to.State == ChunkOpen && to.Session == r.sid {
+		filling := to.State == ChunkOpen && to.Session == r.sid
+		if n.extents = true; to.ForMoves && filling {
 			n.moved = true
 		} else {
-			n.written = true
+			n.written, n.fresh = true, n.fresh || filling
 		}
 	}
 	count := func(rows []meta.Xattr, by int) {
@@ -194,7 +196,8 @@ func (n *editedInode) hasNewCtime() bool { return n.Ctime != n.Old.Ctime }
 func (n *editedInode) hasNewContent() bool {
 	onlyMoved := n.moved && !n.written && n.Grown == 0
 	rewritten := n.extents && n.hasNewCtime() && !onlyMoved
-	return !n.IsDir() && (n.Size != n.Old.Size || n.Mtime != n.Old.Mtime || rewritten)
+	continued := n.fresh && !n.moved // the first Commit of a long write may have brought its times
+	return !n.IsDir() && (n.Size != n.Old.Size || n.Mtime != n.Old.Mtime || rewritten || continued)
 }
 
 func (n *editedInode) hasNewPermissions() bool {

@@ -102,6 +102,22 @@ func TestUpkeepMakesNoEdit(t *testing.T) {
 	w.expectEdits(s, "+link")
 }
 
+// TestTailOfWriteMakesEdit commits bytes whose mtime and ctime an earlier commit has brought.
+func TestTailOfWriteMakesEdit(t *testing.T) {
+	w := newEditors(t, 0)
+	a := w.machines[0]
+	file := w.create(a, w.root, "file", meta.TypeFile)
+	w.mustChange(a, func(c *meta.Commit) { w.putExtent(c, file, 0, 10) })
+	s := w.takeSnapshot(AllVolumes)
+	w.chunk = w.do(a, &OpenChunk{Servers: fourServers[:1]}).Chunk
+	w.mustChange(a, func(c *meta.Commit) {
+		c.Chunks = []meta.ChunkCommit{{Chunk: w.chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}
+		w.putExtent(c, file, 0, 10)
+		w.recordInCommit(c, file).Ctime-- // so that it stays
+	})
+	w.expectEdits(s, "content")
+}
+
 func TestEditsWhereSnapshotsAreOff(t *testing.T) {
 	w := newEditors(t, 1)
 	a, b := w.machines[0], w.machines[1]
