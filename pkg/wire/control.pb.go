@@ -6089,6 +6089,7 @@ type Snapshot struct {
 	Taken         int64                  `protobuf:"varint,3,opt,name=taken,proto3" json:"taken,omitempty"`
 	Scheduled     bool                   `protobuf:"varint,4,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // the schedule deletes it
 	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`         // bytes that only this snapshot keeps
+	Protected     bool                   `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"` // the setting protect covers it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6156,6 +6157,13 @@ func (x *Snapshot) GetBytes() int64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *Snapshot) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
 }
 
 type GetRedo struct {
@@ -13491,13 +13499,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\afurther\x18\x05 \x03(\v2\x11.lcfs.v1.SnapshotR\afurther\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x04R\x06newest\"\x1d\n" +
 	"\tTemporary\x12\x10\n" +
-	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\x80\x01\n" +
+	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\x9e\x01\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05taken\x18\x03 \x01(\x03R\x05taken\x12\x1c\n" +
 	"\tscheduled\x18\x04 \x01(\bR\tscheduled\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"O\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1c\n" +
+	"\tprotected\x18\x06 \x01(\bR\tprotected\"O\n" +
 	"\aGetRedo\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\rR\x06offset\x12\x16\n" +

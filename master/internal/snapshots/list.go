@@ -20,6 +20,7 @@ func List(masters viewer, scope state.Scope) *wire.Snapshots {
 		all := v.Within(scope).Snapshots()
 		carryNegativeSizes(all, scope.Owner())
 		all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return s.Going })
+		protected := ListProtected(v)
 		for _, s := range all {
 			switch r.Newest = s.Number; {
 			case !s.Scope.Includes(scope.Owner()):
@@ -28,7 +29,9 @@ func List(masters viewer, scope state.Scope) *wire.Snapshots {
 			case s.IsTemporary():
 				r.Temporary = append(r.Temporary, snapshotToWire(s))
 			default:
-				r.Snapshots = append(r.Snapshots, snapshotToWire(s))
+				listed := snapshotToWire(s)
+				listed.Protected = isAmong(s, protected)
+				r.Snapshots = append(r.Snapshots, listed)
 			}
 		}
 	})

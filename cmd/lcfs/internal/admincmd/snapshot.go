@@ -95,10 +95,13 @@ type snapshot struct {
 	Taken     time.Time `json:"taken"`
 	Scheduled bool      `json:"scheduled"` // the schedule takes and deletes it
 	Bytes     int64     `json:"bytes"`     // deleted or overwritten between this snapshot and the next
+
+	Protected bool `json:"protected,omitempty"` // the setting protect covers it
 }
 
 func snapshotOf(s *wire.Snapshot) snapshot {
-	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes}
+	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes,
+		Protected: s.Protected}
 }
 
 // fetchSnapshots asks a master for the list of snapshots and their schedule.
@@ -158,9 +161,12 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 	fmt.Fprintln(t, "NAME\tAGE\tSPACE\t")
 	for _, s := range list {
 		stays := "stays until it is deleted"
-		if s.Scheduled {
+		switch {
+		case s.Protected:
+			stays = "protected"
+		case s.Scheduled:
 			stays = ""
-		} else if strings.HasPrefix(path.Base(s.Name), "-") {
+		case strings.HasPrefix(path.Base(s.Name), "-"):
 			stays = "temporary: goes by itself"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", cli.Escape(s.Name), describeSnapshotAge(now.Sub(s.Taken)),
