@@ -84,11 +84,12 @@ type Action uint8
 // The actions. MakeDir, Copy and Link create a file under the name Step.Aside, and then give it the
 // name Step.To. A file that has this name gets the other one in exchange.
 const (
-	Move    Action = iota + 1 // renames From to To, which must be free
-	MakeDir                   // with the permissions of Like, and all rights for the owner
-	Copy                      // the content of From, with the permissions of Like or else of From
-	Link                      // a hard link to From
-	Permit                    // gives To the permissions of Like
+	Move     Action = iota + 1 // renames From to To, which must be free
+	MakeDir                    // with the permissions of Like, and all rights for the owner
+	Copy                       // the content of From, with the permissions of Like or else of From
+	Link                       // a hard link to From
+	Permit                     // gives To the permissions of Like
+	SetTimes                   // gives To the atime and the mtime of Like
 )
 
 // Step is one change of the tree. Its paths are valid once the earlier stages are complete.

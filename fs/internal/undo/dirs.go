@@ -199,6 +199,7 @@ func (p *planner) makeDir(at place, v verdict) *folder {
 	item := p.addItem(undoplan.ComesBack, at, true)
 	if old, like := p.findDirPermissions(at, v); like != nil {
 		step.Like, item.Snapshot = like, like.Snapshot
+		p.dating = append(p.dating, undoplan.Step{Action: undoplan.SetTimes, To: step.To, Like: like})
 		p.addLosses(at, true, p.listLaterWork(edits.Permissions, old)...)
 		if p.isProjectTop(old) {
 			p.addConflict(at, true, nil).Reason = "it comes back without its project; see 'lcfs project create'"

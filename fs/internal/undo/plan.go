@@ -134,9 +134,9 @@ type planner struct {
 
 	items []undoplan.Item
 	// The steps, by stages. Only in early and in late does their order matter.
-	early                  []undoplan.Step
-	copying                []copyStep
-	linking, tidying, late []undoplan.Step
+	early                          []undoplan.Step
+	copying                        []copyStep
+	linking, tidying, dating, late []undoplan.Step
 }
 
 func walkTree(h *history, pinned map[lcfs.Ino]*edits.Edit) *planner {
@@ -152,7 +152,7 @@ func walkTree(h *history, pinned map[lcfs.Ino]*edits.Edit) *planner {
 
 func (p *planner) assemblePlan() *undoplan.Plan {
 	slices.SortStableFunc(p.items, func(a, b undoplan.Item) int { return cmp.Compare(a.Path, b.Path) })
-	stages := append(groupMoves(p.early), p.finishCopySteps(), p.linking, p.tidying)
+	stages := append(groupMoves(p.early), p.finishCopySteps(), p.linking, p.tidying, p.dating)
 	slices.Reverse(p.late) // a directory may lock its owner out, so its subdirectories come first
 	stages = slices.AppendSeq(stages, slices.Chunk(p.late, 1))
 	return &undoplan.Plan{Items: slices.Compact(p.items),

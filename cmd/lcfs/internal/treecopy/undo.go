@@ -101,7 +101,7 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 		}
 	}
 	var from, like sourceFile
-	to, err := u.findFile(s.To, s.Action == undoplan.Permit)
+	to, err := u.findFile(s.To, s.Action == undoplan.Permit || s.Action == undoplan.SetTimes)
 	if err == nil && s.From != (undoplan.File{}) {
 		from, err = u.findFile(s.From, true)
 	}
@@ -119,6 +119,9 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 	case s.Action == undoplan.Permit:
 		u.changed.Store(to.Ino, true)
 		return to.dir.pathError("set attributes of", to.name, matchPermissions(like, to))
+	case s.Action == undoplan.SetTimes:
+		return to.dir.pathError("set times of", to.name,
+			unix.UtimesNanoAt(to.dir.Fd(), to.name, []unix.Timespec{like.Atim, like.Mtim}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	return u.createFile(s, from, to)
 }
