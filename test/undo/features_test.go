@@ -1,13 +1,17 @@
 package undo
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // TestWithOtherFeatures undoes changes in projects, and through a mount with options.
@@ -15,7 +19,10 @@ func TestWithOtherFeatures(t *testing.T) {
 	m := newTeam(t, cluster.Config{})
 	m.tryFullQuota()
 	m.tryProjects()
+	m.tryDirectoryTimes()
+	m.tryBindMounts()
 	m.tryMountOptions()
+	m.tryProtection()
 }
 
 func (m *team) expectWords(dir, want string) {
@@ -63,6 +70,43 @@ func (m *team) tryProjects() {
 	m.expectWords("p", "from/ from/f=good gone/ gone/f=good off/ off/f=bad")
 }
 
+func (m *team) tryDirectoryTimes() {
+	m.runScript("alice", "", "mkdir -p t/d/e; put t/d/e/f good; chmod 500 t/d; touch -d @9 t/d t/d/e")
+	since := m.takeSnapshot()
+	m.runScript("laptop", "t", "rm -r d")
+	m.runUndo("alice", "t", since, "--yes")
+	for _, dir := range []string{"t/d", "t/d/e"} {
+		info, err := os.Stat(m.path("bob", dir))
+		if m.must(err); info.ModTime().Unix() != 9 {
+			m.Errorf("%s comes back with the mtime %v", dir, info.ModTime())
+		}
+	}
+}
+
+func (m *team) tryBindMounts() {
+	m.runScript("alice", "", "mkdir -p b/sub; put b/f good; put b/sub/f good")
+	since := m.takeSnapshot()
+	m.runScript("laptop", "b", "rm f sub/f")
+	for name, dir := range map[string]string{"part": "b/sub", "whole": ""} {
+		point := filepath.Join(m.Dir, name)
+		m.must(os.Mkdir(point, 0o755))
+		harness.RunAtEnd(m.T, `umount -l "$0" 2>/dev/null || true`, point)
+		m.must(unix.Mount(m.path("alice", dir), point, "", unix.MS_BIND, ""))
+		m.mounts[name] = point
+	}
+	m.runUndo("part", "", since, "--yes")
+	m.expectWords("b", "sub/ sub/f=good")
+	for _, command := range []string{"log", "info", "verify", "sync"} {
+		m.MustRun(m, command, m.path("part", "f"))
+	}
+	m.MustRun(m, "snapshot", "diff", since, "now", m.mounts["part"])
+	if said, err := m.Command("umount", m.mounts["whole"]).CombinedOutput(); !strings.Contains(string(said), "bind mount") {
+		m.Fatalf("lcfs umount: %v: %s", err, said)
+	}
+	m.runScript("bob", "b", "mv sub moved; mkdir sub")
+	m.expectFailure("part", "", since, "moved or deleted")
+}
+
 // tryMountOptions uses --subdir, and another name for the directory of snapshots.
 func (m *team) tryMountOptions() {
 	m.runScript("alice", "", "mkdir -p o/sub; put o/f good; put o/sub/f good")
@@ -78,4 +122,17 @@ func (m *team) tryMountOptions() {
 	m.runScript("sub", "", "mv .old other; rmdir other")
 	m.runUndo("sub", "", since, "--yes")
 	m.expectWords("o", "sub/ sub/f=good")
+}
+
+// tryProtection looks for the mark of a protected snapshot, which manual ones do not get.
+func (m *team) tryProtection() {
+	m.MustRun(m, "set", "protect=7d")
+	m.MustRun(m, "snapshot", "schedule", "hourly=24")
+	cluster.Wait(m, "a protected snapshot", func() error {
+		table := m.MustRun(m, "snapshot", "list")
+		if !strings.Contains(table, " protected\n") || strings.Count(table, "stays until") != m.snapshots {
+			return errors.New(table)
+		}
+		return nil
+	})
 }

@@ -50,7 +50,7 @@ file with several names may be shown under only one of them. A project whose sna
 				daemon.MountAround(daemon.WorkingDir()) == "" {
 				path = points[0]
 			}
-			p, q, err := daemon.Serving(cmd.Context(), path)
+			p, q, err := daemon.ServingFile(cmd.Context(), path)
 			if errors.Is(err, daemon.ErrNoAnswer) && !cli.IsRoot() {
 				return &cli.Failure{What: "compare " + from + " and " + to, Status: cli.ExitFailure,
 					Why: "only the user who has mounted " + q.Mount + " may list all changes",

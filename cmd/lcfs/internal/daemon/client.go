@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,6 +40,8 @@ var (
 	ErrNotMounted = errors.New("lcfs has mounted nothing there")
 	// ErrNoAnswer means that the process did not answer; it may have ended.
 	ErrNoAnswer = errors.New("the process does not answer")
+	// ErrOnlyBound means that a path is in a bind mount, and that no other path leads to its files.
+	ErrOnlyBound = errors.New("it lies in a bind mount whose source is unmounted, hidden, moved or deleted")
 	// ErrOlder means that the process runs an older release, which does not know the request.
 	ErrOlder = errors.New("the process is of an older release of lcfs, which cannot do this")
 )
@@ -72,8 +77,9 @@ func Owner(ctx context.Context, dataDir string) *Client {
 	return firstOrNil(findProcesses(ctx, dataKey(dataDir), func(c *Client) bool { return c.DataDir == dataDir }))
 }
 
-// Serving returns the process behind the mount that contains path, and a request about path.
-// Errors: ErrNotMounted; ErrNoAnswer, in which case the request holds the mount point.
+// Serving returns the process behind the mount that contains path, and a request about path. For a
+// path in a bind mount, the request names the mount itself. Errors: ErrNotMounted; ErrNoAnswer or
+// ErrOnlyBound, in which case the request holds the mount point.
 func Serving(ctx context.Context, path string) (*Client, Request, error) {
 	at, below, err := findPlace(path)
 	q := Request{Mount: at.point, Path: below}
@@ -83,21 +89,46 @@ func Serving(ctx context.Context, path string) (*Client, Request, error) {
 	if at.point == "" {
 		return nil, q, ErrNotMounted
 	}
-	c := findProcessServing(ctx, at)
-	if c == nil {
+	tops := slices.DeleteFunc(listPlaces("fuse.lcfs"),
+		func(m place) bool { return m.device != at.device || m.root != "/" })
+	c := findProcessServing(ctx, append(tops, at)...)
+	switch {
+	case c == nil && len(tops) == 0:
+		return nil, q, ErrOnlyBound
+	case c == nil:
 		return nil, q, ErrNoAnswer
+	case !c.servesPlace(at):
+		q = Request{Mount: tops[slices.IndexFunc(tops, c.servesPlace)].point,
+			Path: strings.TrimPrefix(filepath.Join(at.root, below), "/"), bind: at}
 	}
 	return c, q, nil
 }
 
-// findProcessServing returns the process that serves the mount at a place, or nil if no such
-// process answers. It first asks the processes that were started for this mount point, and so
+// ServingFile is Serving for a request that uses its Path. It checks the source of a bind mount,
+// which another machine may have moved, and so it may wait for the masters.
+func ServingFile(ctx context.Context, path string) (*Client, Request, error) {
+	c, q, err := Serving(ctx, path)
+	if err != nil || !q.IsBound() {
+		return c, q, err
+	}
+	shown, _ := os.Stat(q.bind.point)
+	if source, _ := os.Stat(filepath.Join(q.Mount, q.bind.root)); !os.SameFile(shown, source) {
+		return nil, q, ErrOnlyBound
+	}
+	return c, q, nil
+}
+
+// IsBound reports whether Serving has made the request for a path in a bind mount.
+func (q Request) IsBound() bool { return q.bind.point != "" }
+
+// findProcessServing returns the process that serves the mount at one of the places, or nil if no
+// such process answers. It first asks the processes that were started for the first place, and so
 // seldom wakes the others.
-func findProcessServing(ctx context.Context, at place) *Client {
-	serves := func(c *Client) bool { return c.servesPlace(at) }
+func findProcessServing(ctx context.Context, places ...place) *Client {
+	serves := func(c *Client) bool { return slices.ContainsFunc(places, c.servesPlace) }
 	briefly, cancel := context.WithTimeout(ctx, headStart)
 	defer cancel()
-	if c := firstOrNil(findProcesses(briefly, pointKey(at.point), serves)); c != nil {
+	if c := firstOrNil(findProcesses(briefly, pointKey(places[0].point), serves)); c != nil {
 		return c
 	}
 	return firstOrNil(findProcesses(ctx, "*", serves))

@@ -61,6 +61,7 @@ type State struct {
 type Request struct {
 	Mount string `json:"mount"`          // mount point
 	Path  string `json:"path,omitempty"` // relative to the mount point
+	bind  place  // the bind mount through which Serving has found Path, if any
 
 	Show *Showing `json:"show,omitempty"` // for mount-as
 	// Again says that the previous worker has died over this request, and may have done it. For

@@ -21,7 +21,7 @@ func infoCommand() *cobra.Command {
 For a chunk with shards, it shows the code, and the shard that each server has.`,
 		Example: "  lcfs info /mnt/data/film.mkv", Args: cli.ExactArgs(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, q, err := target.FindProcess(cmd.Context(), args[0])
+			p, q, err := target.FindFile(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}

@@ -70,7 +70,7 @@ For the history of the cluster, see 'lcfs events'.`,
 			if err != nil {
 				return err
 			}
-			p, q, err := target.FindProcess(cmd.Context(), path)
+			p, q, err := target.FindFile(cmd.Context(), path)
 			if err != nil {
 				return err
 			}

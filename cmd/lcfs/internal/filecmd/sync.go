@@ -35,7 +35,8 @@ filesystems like this one; fsync(2) of a file works as usual.`,
 // syncMount syncs the mount that contains path, and returns its mount point.
 func syncMount(ctx context.Context, path string) (string, error) {
 	p, q, err := daemon.Serving(ctx, path)
-	if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
+	// Another user, usually root, may own the mount, or a container may see only a part of it.
+	if errors.Is(err, daemon.ErrNoAnswer) || errors.Is(err, daemon.ErrOnlyBound) {
 		return q.Mount, syncOtherUsersMount(path, q.Mount)
 	}
 	if err != nil {

@@ -96,7 +96,7 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	p, q, err := target.FindProcess(ctx, path)
+	p, q, err := target.FindFile(ctx, path)
 	if err != nil {
 		return err
 	}

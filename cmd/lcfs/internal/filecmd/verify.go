@@ -75,7 +75,7 @@ is damaged, or some bytes have no replica left.`,
 // verifyPath checks all replicas below path, with the parallelism that the mount suggests, and
 // shows the progress on a terminal. unread counts the names whose inode record cannot be read.
 func verifyPath(ctx context.Context, path string) (v fs.Verification, unread int, err error) {
-	p, q, err := target.FindProcess(ctx, path)
+	p, q, err := target.FindFile(ctx, path)
 	if err != nil {
 		return v, 0, err
 	}

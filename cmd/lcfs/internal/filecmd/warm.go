@@ -79,7 +79,7 @@ func groupPathsByMount(ctx context.Context, paths []string) (jobs []warmJob, err
 		if err != nil {
 			return nil, cli.Fail("warm "+path, cli.WithoutPath(err), "")
 		}
-		p, q, err := daemon.Serving(ctx, resolved)
+		p, q, err := daemon.ServingFile(ctx, resolved)
 		if err != nil {
 			return nil, target.ExplainNoProcess(path, q, err)
 		}

@@ -18,12 +18,9 @@ import (
 // remountAt implements mount -o remount. It changes only the options that concern the kernel alone.
 func (o *mountOptions) remountAt(cmd *cobra.Command, path string) error {
 	what := "remount " + path
-	p, q, err := target.FindProcess(cmd.Context(), path)
+	p, q, err := target.FindMountPoint(cmd.Context(), what, path)
 	if err != nil {
 		return err
-	}
-	if q.Path != "" {
-		return cli.Fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
 	if _, given := o.Given["snapshots"]; given && o.Show.NoSnapshots != p.HidesSnapshots(q.Mount) {
 		return cli.Fail(what, errors.New("a remount cannot turn its snapshots "+o.snapshots), "unmount it, then mount it again")

@@ -45,12 +45,9 @@ func (o *mountOptions) checkReplace(cmd *cobra.Command, args []string) (err erro
 
 // replaceWorkerAt makes this program the worker of the mount at path.
 func replaceWorkerAt(cmd *cobra.Command, path string) error {
-	p, q, err := target.FindProcess(cmd.Context(), path)
+	p, _, err := target.FindMountPoint(cmd.Context(), "replace the worker of "+path, path)
 	if err != nil {
 		return err
-	}
-	if q.Path != "" {
-		return cli.Fail("replace the worker of "+path, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
 	return replaceWorker(cmd, p)
 }

@@ -32,12 +32,9 @@ until they are gone.`,
 					"lcfs: unmount %s: its process had died; data that was written in the last seconds and not synced is lost\n", args[0])
 				return nil
 			}
-			p, q, err := target.FindProcess(cmd.Context(), args[0])
+			p, q, err := target.FindMountPoint(cmd.Context(), "unmount "+args[0], args[0])
 			if err != nil {
 				return err
-			}
-			if q.Path != "" {
-				return cli.Fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
 			u, err := p.Unmount(cmd.Context(), q.Mount)
 			if lcfs.KindOf(err) == lcfs.Busy {

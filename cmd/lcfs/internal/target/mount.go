@@ -25,6 +25,30 @@ func FindProcess(ctx context.Context, path string) (*daemon.Client, daemon.Reque
 	return WarnIfSlow(p), q, nil
 }
 
+// FindFile is FindProcess for a request that uses its Path; see daemon.ServingFile.
+func FindFile(ctx context.Context, path string) (*daemon.Client, daemon.Request, error) {
+	p, q, err := daemon.ServingFile(ctx, path)
+	if err != nil {
+		return nil, q, ExplainNoProcess(path, q, err)
+	}
+	return WarnIfSlow(p), q, nil
+}
+
+// FindMountPoint is FindProcess for an action, what, that needs the mount point itself.
+func FindMountPoint(ctx context.Context, what, path string) (*daemon.Client, daemon.Request, error) {
+	p, q, err := FindProcess(ctx, path)
+	switch {
+	case err != nil:
+	case q.IsBound():
+		err = cli.Fail(what, fmt.Errorf("it lies in a bind mount of %s", q.Mount), bindRemedy)
+	case q.Path != "":
+		err = cli.Fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
+	}
+	return p, q, err
+}
+
+const bindRemedy = "use the path of the mount itself; 'umount' removes a bind mount"
+
 // WarnIfSlow makes p tell the person about requests that take long, and returns p.
 func WarnIfSlow(p *daemon.Client) *daemon.Client {
 	p.OnSlow = func() {
@@ -40,6 +64,8 @@ func ExplainNoProcess(path string, q daemon.Request, err error) error {
 		return NotMountedError(path)
 	case errors.Is(err, daemon.ErrNoAnswer):
 		return NoAnswerError(path, q.Mount)
+	case errors.Is(err, daemon.ErrOnlyBound):
+		return cli.Fail(path, err, bindRemedy)
 	}
 	return cli.Fail("find "+path, err, "")
 }
