@@ -88,16 +88,24 @@ func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, cha
 // ReadAttrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which
 // may still be open or await deletion, and the inodes that a snapshot lacks.
 func ReadAttrs(ctx context.Context, m Moment, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+	return ReadAttrsDespite(ctx, m, inos, IsOmitted, func(lcfs.Ino, error) {})
+}
+
+// ReadAttrsDespite is ReadAttrs, but calls skip for each inode whose error it tolerates.
+func ReadAttrsDespite(ctx context.Context, m Moment, inos []lcfs.Ino, tolerates func(error) bool,
+	skip func(lcfs.Ino, error)) (map[lcfs.Ino]ops.Attr, error) {
 	all := map[lcfs.Ino]ops.Attr{}
 	for todo := slices.Collect(slices.Chunk(inos, page)); len(todo) > 0; todo = todo[1:] {
 		part := todo[0]
 		switch attrs, err := m.Attrs(ctx, part); {
 		case err == nil:
 			maps.Copy(all, attrs)
-		case !IsOmitted(err):
+		case !tolerates(err):
 			return nil, err
 		case len(part) > 1: // the masters refuse the whole request
 			todo = append(todo, part[:len(part)/2], part[len(part)/2:])
+		default:
+			skip(part[0], err)
 		}
 	}
 	maps.DeleteFunc(all, func(_ lcfs.Ino, a ops.Attr) bool { return a.Nlink == 0 })

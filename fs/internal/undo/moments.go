@@ -16,7 +16,6 @@ import (
 
 const (
 	base     = 0    // the index of the oldest moment
-	page     = 1000 // inodes requested at a time
 	maxDepth = 2048 // directories inside one another; no path that the kernel takes is deeper
 )
 
@@ -72,30 +71,15 @@ func (m *moments) fetchAttrs(moment int, inos []lcfs.Ino) {
 			m.attrs[inodeAt{moment, ino}], missing = nil, append(missing, ino)
 		}
 	}
-	for part := range slices.Chunk(missing, page) {
-		m.fetchPage(moment, part)
-	}
-}
-
-func (m *moments) fetchPage(moment int, inos []lcfs.Ino) {
-	if m.err != nil {
+	if m.err != nil || len(missing) == 0 {
 		return
 	}
-	all, err := m.Moments[moment].Attrs(m.ctx, inos)
-	switch {
-	case err == nil:
-		for ino, a := range all {
-			if a.Nlink > 0 {
-				m.attrs[inodeAt{moment, ino}] = &a
-			}
-		}
-	case faults[lcfs.KindOf(err)] == "":
-		m.err = err
-	case len(inos) > 1: // one inode spoils the whole request
-		m.fetchPage(moment, inos[:len(inos)/2])
-		m.fetchPage(moment, inos[len(inos)/2:])
-	default:
-		m.faulty[inodeAt{moment, inos[0]}] = faults[lcfs.KindOf(err)]
+	var all map[lcfs.Ino]ops.Attr
+	all, m.err = diff.ReadAttrsDespite(m.ctx, m.Moments[moment], missing,
+		func(err error) bool { return faults[lcfs.KindOf(err)] != "" },
+		func(ino lcfs.Ino, err error) { m.faulty[inodeAt{moment, ino}] = faults[lcfs.KindOf(err)] })
+	for ino, a := range all {
+		m.attrs[inodeAt{moment, ino}] = &a
 	}
 }
 
