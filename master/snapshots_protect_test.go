@@ -14,6 +14,7 @@ import (
 	"lcfs/fs"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
+	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -104,6 +105,9 @@ func TestProtectOnFullChunkserver(t *testing.T) {
 	junk := content("junk", 8<<20)
 	c.repeatUntilFull(func(i int) error { return c.root.WriteFile(fmt.Sprint(i), junk, 0o644) })
 	c.wantSnapshots("good", "bad")
+	if listed := snapshots.List(c.m.self.State, state.AllVolumes).Snapshots[0]; !listed.Protected {
+		t.Errorf("the list has %v", listed)
+	}
 	s := c.m.leading.Load().reporter.Status()
 	if s.Snapshots.Protected != 2 ||
 		!slices.ContainsFunc(s.Reasons, func(r status.Reason) bool { return r.Remedy == status.RemedyForProtected }) {

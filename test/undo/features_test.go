@@ -1,7 +1,6 @@
 package undo
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,7 +21,6 @@ func TestWithOtherFeatures(t *testing.T) {
 	m.tryDirectoryTimes()
 	m.tryBindMounts()
 	m.tryMountOptions()
-	m.tryProtection()
 }
 
 func (m *team) expectWords(dir, want string) {
@@ -122,17 +120,4 @@ func (m *team) tryMountOptions() {
 	m.runScript("sub", "", "mv .old other; rmdir other")
 	m.runUndo("sub", "", since, "--yes")
 	m.expectWords("o", "sub/ sub/f=good")
-}
-
-// tryProtection looks for the mark of a protected snapshot, which manual ones do not get.
-func (m *team) tryProtection() {
-	m.MustRun(m, "set", "protect=7d")
-	m.MustRun(m, "snapshot", "schedule", "hourly=24")
-	cluster.Wait(m, "a protected snapshot", func() error {
-		table := m.MustRun(m, "snapshot", "list")
-		if !strings.Contains(table, " protected\n") || strings.Count(table, "stays until") != m.snapshots {
-			return errors.New(table)
-		}
-		return nil
-	})
 }
