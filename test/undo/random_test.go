@@ -118,13 +118,20 @@ func (h *history) checkUndo() error {
 	}
 	damaged, member := h.describeTree("bob", h.dir), []string{"alice", "laptop"}[h.IntN(2)]
 	h.log = append(h.log, fmt.Sprintln(member, "undoes", damaged))
-	if h.IntN(2) == 0 {
+	killed := h.IntN(2) == 0
+	if killed {
 		h.killUndo(member, since)
 	}
 	r := h.runUndo(member, h.dir, since, "--yes")
 	after := h.describeTree("bob", h.dir)
 	h.log = append(h.log, r.said, fmt.Sprintln(after))
-	if exact && (!slices.Equal(dropAside(after), want) || r.countSteps() < len(r.Changes)) {
+	drafts := 0 // an incomplete copy looks like a file that a program has written since
+	for _, c := range r.Changes {
+		if killed && c.Action == "conflict" && asideMark.MatchString(filepath.Base(c.Path)) {
+			drafts++
+		}
+	}
+	if exact && (!slices.Equal(dropAside(after), want) || r.countSteps()+drafts < len(r.Changes)) {
 		return fmt.Errorf("want %v, and no conflict", want)
 	}
 	if again := h.runUndo(member, h.dir, since, "--dry-run"); again.countSteps() > 0 {
