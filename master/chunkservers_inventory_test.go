@@ -149,7 +149,7 @@ func saltOf(header []byte) []byte {
 // openControl opens a chunkserver's stream, on which the test speaks for it.
 func openControl(t *testing.T, m *Master, i *pki.Identity) grpc.BidiStreamingClient[wire.Report, wire.Order] {
 	t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), i)
+	conn, err := client.Network{}.Master(i)(m.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

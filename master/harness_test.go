@@ -157,7 +157,7 @@ func (f *fakeMount) connect(h *wire.Hello) *wire.Down {
 	if f.cancel != nil {
 		f.cancel()
 	}
-	conn, err := f.network.DialMaster(f.addr, f.identity)
+	conn, err := f.network.Master(f.identity)(f.addr)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -406,7 +406,7 @@ func prepareServer(t testing.TB, m *Master, id string) *fakeServer {
 
 func (s *fakeServer) attach(m *Master, boot uint64) {
 	s.t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), s.identity)
+	conn, err := client.Network{}.Master(s.identity)(m.Addr())
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -65,6 +65,7 @@ func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) 
 		l.term.Stop()
 		return nil, err
 	}
+	l.term.Go(l.term.WatchStalls)
 	l.startParts()
 	if err := m.gossip.open(m, m.reportSuspect); err != nil {
 		m.log.Warn("no gossip", "err", err)

@@ -41,6 +41,7 @@
 //   - A Grow that fails leaves the shard GOOD.
 //   - Gossip, a broken stream or a mount's complaint only starts a probe. A server is dead only
 //     once the log says so (watch.go).
+//   - The leader's own stalls do not count as a server's silence (Term.RunningClock).
 //   - Chunkservers get the keys for an hour before any ticket for that hour is issued
 //     (runFollowerUpdates).
 //   - Every chunkserver refuses the sessions that have ended while their tickets are still valid

@@ -44,12 +44,12 @@ func (p process) isSameOrSuccessorOf(old process) bool {
 type refusedProcess struct {
 	process
 	shown status.Duplicate
-	until time.Time // the duplicate counts as stopped from then on
+	until time.Time // the duplicate counts as stopped from then on, by Term.RunningClock
 }
 
 // refusedDuplicate returns the process that is being refused, or nil. Servers.mu is held.
-func (s *server) refusedDuplicate() *status.Duplicate {
-	if time.Now().After(s.refused.until) {
+func (all *Servers) refusedDuplicate(s *server) *status.Duplicate {
+	if all.term.RunningClock().After(s.refused.until) {
 		return nil
 	}
 	d := s.refused.shown
@@ -62,7 +62,7 @@ func (s *server) refusedDuplicate() *status.Duplicate {
 // for the process's heartbeats or its silence. After success, the caller must call done. Kind
 // Fenced: another process serves.
 func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), err error) {
-	all, came := c.all, time.Now()
+	all, came := c.all, c.all.term.RunningClock()
 	answers := known != "" && known != c.process.addr // another process may run at the known address
 	for pinged := false; ; {
 		all.mu.Lock()
@@ -74,7 +74,7 @@ func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), e
 		}
 		returning := s.stream != nil && c.process.isSameOrSuccessorOf(s.stream.process)
 		vacant := returning || c.isVacant(s)
-		if vacant && (returning || !answers || time.Since(came) > returnWithin) && !s.attaching {
+		if vacant && (returning || !answers || all.term.RunningClock().Sub(came) > returnWithin) && !s.attaching {
 			if s.attaching = true; c.process.isSameOrSuccessorOf(s.refused.process) {
 				s.refused = refusedProcess{}
 			}
@@ -103,19 +103,19 @@ func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), e
 // isVacant reports whether the process that served last has been away long enough for c to take its
 // place. Servers.mu is held.
 func (c *Stream) isVacant(s *server) bool {
-	if s.refusedDuplicate() != nil && c.process.isSameOrSuccessorOf(s.refused.process) {
-		return time.Since(s.heard) >= restartWithin
+	if c.all.refusedDuplicate(s) != nil && c.process.isSameOrSuccessorOf(s.refused.process) {
+		return c.all.silenceOf(s) >= restartWithin
 	}
-	return s.stream == nil || time.Since(s.heard) >= suspectAfter
+	return s.stream == nil || c.all.silenceOf(s) >= suspectAfter
 }
 
 // refuseAsDuplicate records the process of c as a duplicate of the one that serves, and returns its
 // refusal.
 func (c *Stream) refuseAsDuplicate(ctx context.Context, serving process) error {
 	r := refusedProcess{c.process, status.Duplicate{Addr: state.CleanText(c.process.addr), Host: c.process.host},
-		time.Now().Add(duplicateLife)}
+		c.all.term.RunningClock().Add(duplicateLife)}
 	if c.process.number == 0 {
-		r.until = time.Now().Add(olderDuplicateLife)
+		r.until = c.all.term.RunningClock().Add(olderDuplicateLife)
 	}
 	if _, port, _ := net.SplitHostPort(serving.addr); serving.addr == c.process.addr { // --advertise was copied, too
 		if from, err := fillInPeerHost(ctx, ":"+port); err == nil {

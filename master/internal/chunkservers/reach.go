@@ -37,6 +37,8 @@ type witness struct {
 // portFindings holds the last report of each witness that misses a chunkserver. It has its own
 // lock, since thousands of mounts report.
 type portFindings struct {
+	clock func() time.Time
+
 	mu sync.Mutex
 	of map[witness]portFinding
 }
@@ -60,14 +62,15 @@ func (f *portFindings) put(w witness, servers []string) {
 	if f.of == nil {
 		f.of = map[witness]portFinding{}
 	}
-	f.of[w] = portFinding{slices.Compact(servers), time.Now()}
+	f.of[w] = portFinding{slices.Compact(servers), f.clock()}
 }
 
 // byServer drops old reports, and returns the witnesses against each server.
 func (f *portFindings) byServer() map[lcfs.ServerID][]witness {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.of, func(_ witness, r portFinding) bool { return time.Since(r.at) > findingLife })
+	now := f.clock()
+	maps.DeleteFunc(f.of, func(_ witness, r portFinding) bool { return now.Sub(r.at) > findingLife })
 	against := map[lcfs.ServerID][]witness{}
 	for w, r := range f.of {
 		for _, id := range r.servers {

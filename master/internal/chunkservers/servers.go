@@ -39,7 +39,7 @@ type Servers struct {
 	findings  portFindings
 
 	mu        sync.Mutex
-	found     time.Time // when a server last attached for the first time in this term
+	found     time.Time // the latest of the servers' first attachments, by Term.RunningClock
 	byID      map[lcfs.ServerID]*server
 	lists     []*serverList // the recent lists of this term, the current one last
 	followers map[*follower]struct{}
@@ -48,7 +48,7 @@ type Servers struct {
 // server is the record of one chunkserver. Servers.mu guards it.
 type server struct {
 	stream  *Stream   // nil while the server is not connected
-	heard   time.Time // time of the last message, or the start of the term
+	heard   time.Time // the last message, or the start of the term, by Term.RunningClock
 	hint    bool      // gossip or a mount says that the server may be dead
 	probing bool
 	probed  time.Time // when the last probe began
@@ -80,10 +80,10 @@ type Info struct {
 // New returns a Servers with a record for each chunkserver in the state. None has a stream yet.
 func New(c Config) *Servers {
 	all := &Servers{cfg: c, term: c.Term, log: c.Term.Log, byID: map[lcfs.ServerID]*server{},
-		comparing: make(chan struct{}, comparisons),
-		changed:   make(chan struct{}, 1), followers: map[*follower]struct{}{},
+		comparing: make(chan struct{}, comparisons), findings: portFindings{clock: c.Term.RunningClock},
+		changed: make(chan struct{}, 1), followers: map[*follower]struct{}{},
 		peers: client.NewData(client.Config{CID: c.Term.CID, Log: c.Term.Log, Network: c.Network})}
-	now := time.Now()
+	now := c.Term.RunningClock()
 	c.Term.View(func(v *state.View) {
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleChunkserver {
@@ -129,7 +129,7 @@ func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	defer all.mu.Unlock()
 	out := make(map[lcfs.ServerID]Info, len(all.byID))
 	for id, s := range all.byID {
-		s.Here, s.Duplicate = s.stream != nil, s.refusedDuplicate()
+		s.Here, s.Duplicate = s.stream != nil, all.refusedDuplicate(s)
 		out[id] = s.Info
 	}
 	return out

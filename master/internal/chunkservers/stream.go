@@ -119,10 +119,10 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 		s.stream.cancel()
 	}
 	if !s.Attached {
-		all.found = time.Now()
+		all.found = all.term.RunningClock()
 	}
 	isNews := want != row || s.Suspect
-	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, time.Now(), true, false, false
+	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, all.term.RunningClock(), true, false, false
 	s.Shards, s.FirstNew, s.Version = a.Shards, firstNew, version.OfPeer(a.Build)
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
@@ -246,7 +246,7 @@ func (c *Stream) receiveLoop(stream grpc.BidiStreamingServer[wire.Report, wire.O
 		s := c.all.byID[c.id]
 		current := s.stream == c
 		if current {
-			s.heard = time.Now()
+			s.heard = c.all.term.RunningClock()
 			if u := r.GetUsage(); u != nil {
 				s.Usage, s.Written, s.Trouble = u, written, state.CleanText(r.Error)
 			}

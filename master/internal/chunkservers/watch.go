@@ -49,13 +49,16 @@ func (all *Servers) watchLiveness() {
 	}
 }
 
+// silenceOf returns how long the leader has run without hearing a server. Servers.mu is held.
+func (all *Servers) silenceOf(s *server) time.Duration { return all.term.RunningClock().Sub(s.heard) }
+
 // checkLiveness updates the suspicion of a server that is ALIVE in the log, and probes the server
 // if needed. It reports whether mounts need an update.
 func (all *Servers) checkLiveness(row state.Server) (changed bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	s := all.ensureRecord(row.ID)
-	away, silent := s.stream == nil, time.Since(s.heard)
+	away, silent := s.stream == nil, all.silenceOf(s)
 	// No server has a stream when a term begins, so that alone makes no server suspect.
 	suspect := away && (s.Attached || s.unreachable) || !away && silent >= suspectAfter
 	changed = suspect != s.Suspect
@@ -66,7 +69,7 @@ func (all *Servers) checkLiveness(row state.Server) (changed bool) {
 		limit := deadAfter
 		if !s.Attached {
 			limit = findAfter
-			if time.Since(all.found) < deadAfter {
+			if all.term.RunningClock().Sub(all.found) < deadAfter {
 				limit = findLimit
 			}
 		}
@@ -112,7 +115,7 @@ func (all *Servers) probeServer(row state.Server, dead bool) {
 	}
 	all.mu.Lock()
 	s := all.byID[row.ID]
-	back := s.stream != nil && time.Since(s.heard) < suspectAfter
+	back := s.stream != nil && all.silenceOf(s) < suspectAfter
 	s.Silent, s.unreachable, s.Listens = why, err != nil, err == nil
 	all.mu.Unlock()
 	if dead && !back && !all.term.Over() {

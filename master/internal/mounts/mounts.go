@@ -157,7 +157,9 @@ func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 	all.mu.Lock()
 	event(all.table)
 	all.openLockTableIfSettled()
-	actions := all.table.Decide(time.Now())
+	now := time.Now()
+	all.recordLastStall()
+	actions := all.table.Decide(now)
 	all.sendLeaseActions(actions)
 	if all.table.Retry() {
 		all.openGate()
@@ -171,6 +173,12 @@ func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 			all.term.Go(func() { all.writeSleepNote(a.SID) })
 		}
 	}
+}
+
+// recordLastStall lets the table judge silences up to now. The caller holds all.mu.
+func (all *Mounts) recordLastStall() {
+	stall := all.term.LastStall()
+	all.table.RecordStall(stall.Began, stall.Ended)
 }
 
 // openGate has the waiting requests try again. The caller holds all.mu.

@@ -35,9 +35,13 @@ func (vs *Volumes) endReplacedSessions(begun []state.Session) {
 			continue
 		}
 		all.mu.Lock()
-		late := all.table.State(now, s.SID) == "late"
+		all.recordLastStall()
+		late, hasGrace := all.table.State(now, s.SID) == "late", all.table.HasGrace(now, s.SID)
 		all.mu.Unlock()
-		if late {
+		if late && hasGrace {
+			vs.scheduleReplacedCheck(state.Session{Client: s.Client, Host: s.Host, MountPoint: s.MountPoint,
+				Began: latest[at(s)]})
+		} else if late {
 			all.End(s.SID, "another mount came to the same place after it")
 		}
 	}

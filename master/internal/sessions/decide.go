@@ -17,9 +17,10 @@ type sessionTotals struct {
 	crowded  time.Time    // when two or more sessions were last awake
 	deserted time.Time    // when no session was last awake
 	locked   time.Time    // when a lock was last wanted that a session without a hello may hold
-	// when an earlier leader's session last said hello, soon after another one or the term's start
+	// when an earlier leader's session last said hello, as the first or soon after another one
 	found   time.Time
 	waiting waiterKinds
+	outages outages
 }
 
 // Traits of a session.
@@ -35,6 +36,7 @@ const (
 type waiterKinds struct {
 	anybody, others bool // a session is awake · a session other than the volume lease's holder is awake
 	locks           bool // a request waits for locks that sessions without a hello may hold
+	heard           bool // a session was heard just now, so the leader is not cut off
 	notes           bool // all masters support sleep notes
 }
 
@@ -140,7 +142,7 @@ func (t *Table) Decide(now time.Time) []Action {
 	if w := t.currentWaiters(now); w != t.waiting {
 		t.waiting = w
 		for _, s := range t.sessions { // seldom
-			if s.is[unheard] || s.is[owing] {
+			if s.is[unheard] || s.is[owing] || isRecent(now, s.locked) {
 				t.updateSession(s)
 			}
 		}
@@ -167,7 +169,7 @@ func (c *sessionTotals) popDue(now time.Time, due []*session) []*session {
 func (t *Table) currentWaiters(now time.Time) waiterKinds {
 	return waiterKinds{anybody: len(t.awake) > 0, notes: t.Notes,
 		others: len(t.awake) > 1 || len(t.awake) == 1 && t.awake[0].sid != t.alone,
-		locks:  isRecent(now, t.locked)}
+		locks:  isRecent(now, t.locked), heard: t.outages.hearsAnybody(now)}
 }
 
 func isRecent(now, at time.Time) bool { return !at.IsZero() && now.Sub(at) < SilentLimit }
@@ -194,7 +196,7 @@ func (c *sessionTotals) silentFor(now time.Time, s *session) time.Duration {
 func (c *sessionTotals) nextTimeout(now time.Time, s *session) time.Time {
 	next := now.Add(absentLimit)
 	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), s.heard.Add(noteAfter), s.heard.Add(absentLimit),
-		c.found.Add(SilentLimit),
+		c.found.Add(SilentLimit), c.outages.graceOf(s),
 		s.locked.Add(SilentLimit), s.ending.Add(SilentLimit), s.noted.Add(SilentLimit)} {
 		if at.After(now) && at.Before(next) {
 			next = at
@@ -207,30 +209,38 @@ func (c *sessionTotals) nextTimeout(now time.Time, s *session) time.Time {
 func (t *Table) decideTimeouts(now time.Time, due []*session) (actions []Action) {
 	for _, s := range due {
 		silent := t.silentFor(now, s)
-		var why string
-		switch {
-		case silent < SilentLimit:
-		case silent >= absentLimit:
-			why = "silent for an hour"
-		case !s.hello && t.waiting.others:
-			why = "did not find the new leader while others wait"
-		case isRecent(now, s.locked) || !s.hello && t.waiting.locks:
-			why = "silent while others wait for its locks"
-		case len(s.recalled) > len(s.unhurried) && t.waiting.anybody &&
-			!(t.Notes && s.forgets && t.owesOnlyReadLeases(s.sid)):
-			why = "silent, or late with its leases, while others wait for those"
-		case s.hello && !s.asleep && (silent >= noteAfter || len(s.recalled) > 0) && !isRecent(now, s.noted):
-			s.noted = now
-			actions = append(actions, Action{Kind: Sleep, SID: s.sid})
+		if silent < SilentLimit || isRecent(now, s.ending) {
+			continue
 		}
-		if why != "" && !isRecent(now, s.ending) {
+		if why := t.reasonToEnd(now, s, silent); why != "" {
 			s.ending = now
 			t.updateSession(s)
 			actions = append(actions, Action{Kind: End, SID: s.sid, Why: why})
+		} else if s.hello && !s.asleep && (silent >= noteAfter || len(s.recalled) > 0) && !isRecent(now, s.noted) {
+			s.noted = now
+			actions = append(actions, Action{Kind: Sleep, SID: s.sid})
 		}
 	}
 	slices.SortFunc(actions, func(a, b Action) int { return bytes.Compare(a.SID[:], b.SID[:]) })
 	return actions
+}
+
+// reasonToEnd says why a silent session must end now, or returns "".
+func (t *Table) reasonToEnd(now time.Time, s *session, silent time.Duration) string {
+	switch {
+	case t.HasGrace(now, s.sid):
+	case silent >= absentLimit:
+		return "silent for an hour"
+	case !t.waiting.heard:
+	case !s.hello && t.waiting.others:
+		return "did not find the new leader while others wait"
+	case isRecent(now, s.locked) || !s.hello && t.waiting.locks:
+		return "silent while others wait for its locks"
+	case len(s.recalled) > len(s.unhurried) && t.waiting.anybody &&
+		!(t.Notes && s.forgets && t.owesOnlyReadLeases(s.sid)):
+		return "silent, or late with its leases, while others wait for those"
+	}
+	return ""
 }
 
 // grantVolumeLeaseIfAlone grants the volume lease to the only awake session, in place of its

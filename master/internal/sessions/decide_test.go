@@ -29,7 +29,7 @@ func TestNothingIsOverlooked(t *testing.T) {
 		for range 300 {
 			now = now.Add([]time.Duration{0, time.Millisecond, time.Second, 7 * time.Second, time.Minute,
 				time.Hour}[min(rnd.IntN(6), rnd.IntN(6), rnd.IntN(7))])
-			sid, event, heard := ids[rnd.IntN(4)], rnd.IntN(12), slices.Collect(maps.Keys(beating))
+			sid, event, heard := ids[rnd.IntN(4)], rnd.IntN(13), slices.Collect(maps.Keys(beating))
 			dir, write := []lcfs.Ino{lcfs.Ino(1 + rnd.IntN(3))}, rnd.IntN(2) == 0
 			var got [2]string
 			for i, tab := range tables {
@@ -88,6 +88,8 @@ func applyEvent(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []l
 		t.Notes = write
 		t.BeginSleep(now, sid)
 		t.FinishSleep(now, sid, dirs[0] > 1)
+	case event == 12:
+		t.RecordStall(now.Add(-time.Duration(dirs[0])*shortestOutage), now)
 	}
 	return nil
 }

@@ -126,6 +126,18 @@
 //   - An older master would stop at a sleep note. So the leader writes none until all masters
 //     support them (state.WithSnapshots); until then it waits for silent sessions or ends them.
 //
+// # Outages
+//
+// Silence may be the fault of the leader or of the network. The only master of a cluster keeps its
+// term through both, and the mounts come back one after another. So the leader delays the end of a
+// session in three cases (outage.go). A later end is always safe.
+//
+//   - The leader hears no session. Then no mount that could get an answer is blocked.
+//   - A session comes back. Those that fell silent together with it get SilentLimit from then on.
+//   - The leader has stood still (RecordStall). The sessions that it heard until then get the same.
+//
+// A mount that fell silent at another time gets no delay, so a sleeping laptop holds nobody up.
+//
 // # Upkeep
 //
 // Compaction, merging, defragmentation and key renewal change files that no program has asked for.

@@ -25,6 +25,9 @@ func newSleeperTable(silent time.Duration, notes bool) (*Table, time.Time) {
 		v, _ := t.BeginAccess(now, sleeper, write, []lcfs.Ino{dir})
 		t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	}
+	for past := time.Second; past < silent; past += time.Second {
+		t.RecordKeepAlive(now.Add(past), worker, false)
+	}
 	now = now.Add(silent)
 	t.RecordKeepAlive(now, worker, false)
 	return t, now

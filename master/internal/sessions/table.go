@@ -103,7 +103,7 @@ type Table struct {
 func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 	t := &Table{sessions: map[lcfs.SessionID]*session{}, granted: term << 32, dirs: map[lcfs.Ino]*directory{},
 		disputes: disputes{of: map[lcfs.Ino]dispute{}}}
-	t.found = now
+	t.found, t.outages = now, outages{epoch: now, graceUntil: map[int64]time.Time{}}
 	for _, sid := range known {
 		t.addSession(sid, now)
 	}
@@ -116,13 +116,14 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 	s := t.sessions[sid]
 	if s == nil {
 		s = t.addSession(sid, now)
-	} else if !s.hello && now.Sub(t.found) < SilentLimit {
+	} else if !s.hello && (now.Sub(t.found) < SilentLimit || !t.outages.hearsAnybody(now)) {
 		t.found = now
 	}
 	kept = claim != 0 && (t.alone == sid && t.number == claim ||
 		// granted by an earlier leader, and this leader has granted nothing yet
 		!s.hello && len(t.dirs) == 0 && t.granted&0xffffffff == 0)
-	s.hello, s.heard, t.retry = true, now, true
+	t.outages.hearSession(now, s)
+	s.hello, t.retry = true, true
 	since, recalled := s.recalled[lcfs.WholeVolume]
 	recalled = recalled && s.hasRecallDeadline(lcfs.WholeVolume)
 	t.dropLease(lcfs.WholeVolume, sid) // the grant or the return may have been lost
@@ -167,7 +168,7 @@ func (t *Table) RecordKeepAlive(now time.Time, sid lcfs.SessionID, flushing bool
 		t.woken = true
 		defer t.updateSession(s)
 	}
-	s.heard = now
+	t.outages.hearSession(now, s)
 	return true
 }
 

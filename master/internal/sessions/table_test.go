@@ -105,6 +105,8 @@ func playEvent(tab *Table, now time.Time, event string, who lcfs.SessionID, leas
 		tab.RecordLockWait(now, who)
 	case "unheard":
 		tab.RecordEarlyLockWait(now)
+	case "stalled": // for so many seconds
+		tab.RecordStall(now.Add(-time.Duration(number)*time.Second), now)
 	case "tick", "silent":
 	default:
 		return nil, nil, false

@@ -3,8 +3,8 @@
 //
 // The package caches the cluster's settings (Cluster); code that changes them calls ReadCluster. It
 // also raises the cluster version, and answers whether the cluster has a version (version.go). It
-// stores the names of the servers' machines (hosts.go). The leader's other knowledge is in the
-// packages that import this one.
+// stores the names of the servers' machines (hosts.go), and notices when the process has stood
+// still (stall.go). The leader's other knowledge is in the packages that import this one.
 //
 // # Goroutines and locks
 //

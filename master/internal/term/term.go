@@ -53,6 +53,7 @@ type Term struct {
 	raising  sync.Mutex                    // held by RaiseVersion
 	older    atomic.Pointer[lcfs.ServerID] // see OlderMaster
 	hosts    hosts
+	stalls   stallWatch
 
 	running sync.WaitGroup
 	mu      sync.Mutex
