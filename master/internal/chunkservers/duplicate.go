@@ -133,7 +133,7 @@ func (c *Stream) refuseAsDuplicate(ctx context.Context, serving process) error {
 func (all *Servers) ensureRecord(id lcfs.ServerID) *server {
 	s := all.byID[id]
 	if s == nil {
-		s = &server{heard: time.Now()}
+		s = &server{heard: all.term.RunningClock()}
 		all.byID[id] = s
 	}
 	return s

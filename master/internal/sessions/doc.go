@@ -133,7 +133,7 @@
 // session in three cases (outage.go). A later end is always safe.
 //
 //   - The leader hears no session. Then no mount that could get an answer is blocked.
-//   - A session comes back. Those that fell silent together with it get SilentLimit from then on.
+//   - A session comes back. The sessions that fell silent with it get SilentLimit from then on.
 //   - The leader has stood still (RecordStall). The sessions that it heard until then get the same.
 //
 // A mount that fell silent at another time gets no delay, so a sleeping laptop holds nobody up.
