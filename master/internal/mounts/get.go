@@ -99,9 +99,8 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	n := sizeInMemory(g)
 	if t.gets.Add(1) > maxWaiting || !t.delayed.tryReserve(n) {
 		t.gets.Add(-1)
-		t.sendError(0, tooManyWait)
-		t.cancel()
 		t.finishRequest()
+		t.endWithError(tooManyWait)
 		return
 	}
 	t.term.Streams.Go(func() {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/wire"
 )
@@ -100,4 +101,33 @@ func TestOutboxEndsUnread(t *testing.T) {
 			t.Error("the stream goes on")
 		}
 	})
+}
+
+// TestRefusalPrecedesEnd has a mount exceed a limit while another goroutine is sending to it. The
+// stream ends as soon as handleMessage returns its error, so the reason must be out by then.
+func TestRefusalPrecedesEnd(t *testing.T) {
+	for name, up := range map[string]*wire.Up{
+		"long list":     {Body: &wire.Up_Release{Release: &wire.Release{Inodes: make([]uint64, MaxNamed+1)}}},
+		"too many wait": {Body: &wire.Up_Get{Get: &wire.Get{}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &mountStream{}
+			s.ctx, s.cancel = context.WithCancel(t.Context())
+			s.unread.Store(maxWaiting)
+			var last lcfs.Kind
+			s.out = newOutbox(func(d *wire.Down) error {
+				if time.Sleep(endLimit / 4); s.ctx.Err() == nil {
+					last = lcfs.Kind(d.Kind)
+				}
+				return s.ctx.Err()
+			}, s.cancel, func(f func()) { go f() })
+			go s.out.open(&wire.Down{})
+			synctest.Wait()
+			_, err := s.handleMessage(up, false)
+			s.cancel()
+			if time.Sleep(endLimit); err == nil || last != lcfs.Limit {
+				t.Errorf("%s: the stream ends with %v, after a message of the kind %v", name, err, last)
+			}
+		})
+	}
 }
