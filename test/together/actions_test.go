@@ -54,6 +54,7 @@ var actions = []action{
 	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
 	{"restart all chunkservers", 1, true, (*rig).restartChunkservers},
 	{"restart the leader", 2, false, (*rig).restartLeader},
+	{"pause the masters", 1, true, (*rig).pauseMasters},
 	{"drain a chunkserver", 1, false, (*rig).drainChunkserver},
 	{"lose a chunkserver", 1, true, (*rig).loseChunkserver},
 	{"remove a chunkserver", 1, true, (*rig).removeChunkserver},

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"lcfs/internal/status"
@@ -94,6 +95,23 @@ func (r *rig) restartLeader() {
 	r.stopServer(r.Leader())
 	r.rest()
 	r.startServer()
+	r.awaitSpare()
+}
+
+// pauseMasters stops all masters for longer than a member may be silent. No mount may lose its
+// session for that.
+func (r *rig) pauseMasters() {
+	r.awaitSpare()
+	defer r.excuse("", chunkservers-1)()
+	signalMasters := func(signal syscall.Signal) {
+		for _, name := range r.listServers("master") {
+			r.Signal(r, name, signal)
+		}
+	}
+	signalMasters(syscall.SIGSTOP)
+	time.Sleep(12 * time.Second)
+	signalMasters(syscall.SIGCONT)
+	r.Leader()
 	r.awaitSpare()
 }
 
