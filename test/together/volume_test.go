@@ -187,6 +187,7 @@ func (r *rig) takeSnapshot() {
 	if r.Rand.IntN(2) == 0 {
 		r.volumes[0].takeSnapshotOf(r.volumes)
 	} else {
+		r.awaitVoters() // a master that is still joining knows no further volume
 		r.takeSnapshotOf([]*rig{r}, r.withVolume("--master", chooseOne(r, r.awaitLeader().Masters...).Addr)...)
 	}
 }

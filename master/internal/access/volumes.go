@@ -41,7 +41,8 @@ func (g *Gate) checkVolume(client string) error {
 	case exists:
 		return nil
 	case isFuture && !g.leads():
-		return lcfs.Errorf(op, lcfs.Unavailable, "%s has yet to hear of the volume", g.self.ID)
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s has yet to hear of the volume", g.self.ID).
+			WithRemedy("try again in a moment, or ask another master")
 	}
 	return lcfs.Errorf(op, lcfs.Unauthenticated, "the volume is destroyed, or the masters have gone back to before it").
 		WithRemedy("ask the cluster's operator")
