@@ -62,9 +62,10 @@ func TestFileThatHangs(t *testing.T) {
 				continue
 			}
 			if f, err := conn.ReadFrame(0); err == nil && conn.ReadPayload(make([]byte, f.Length), 0) == nil {
-				_ = conn.WriteDescriptor(f, file)
-				_ = file.Close()
-				given <- struct{}{}
+				if conn.WriteDescriptor(f, file) == nil { // or else the mount has given up
+					given <- struct{}{}
+					_ = file.Close() // takes a minute if the mount has closed its copy first
+				}
 			}
 			conn.Drain()
 			conn.Close()
