@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Salvaged lists the directories in lost+found in which mounts have saved undone changes. The paths
+// Salvaged lists the directories in lost+found in which mounts have saved lost changes. The paths
 // are relative to the volume's root directory.
 func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 	for i := 1; ; i++ {

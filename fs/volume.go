@@ -254,7 +254,7 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	}
 	lost, who := losses.NewShared(v.shared), v.cfg.mountingUser()
 	v.salvager = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
-		Told: v.session.ReportUndone, Log: v.cfg.Log})
+		Told: v.session.ReportSalvaged, Log: v.cfg.Log})
 	v.rooms = quota.New(v.session)
 	v.db = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
 		Volume: v.cfg.volume(), Keep: v.salvager, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
@@ -410,7 +410,7 @@ func (v *Volume) CutOff() error {
 // was removed, or the volume was destroyed.
 func (v *Volume) Refusal() error { return v.session.EarlyRefusal() }
 
-// runSalvager saves undone changes in lost+found until ctx ends. Volume.shutDown stops any work
+// runSalvager saves lost changes in lost+found until ctx ends. Volume.shutDown stops any work
 // that remains.
 func (v *Volume) runSalvager(ctx context.Context) error {
 	if ctx.Err() != nil {

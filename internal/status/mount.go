@@ -89,14 +89,14 @@ func (t *Tally) Add(o *Tally) {
 
 // MountEvents holds the incidents of mounts that this leader has seen.
 type MountEvents struct {
-	Ended  map[string]string // by session: why the masters ended it
-	Undone map[string]Undone // by HOST:PATH: the last time that the mount undid changes
+	Ended       map[string]string      // by session: why the masters ended it
+	LostChanges map[string]LostChanges // by HOST:PATH: the last time that the mount lost changes
 	// by HOST:PATH: the last time that the mount had no room for stores through a mapping
 	LostPages map[string]int64
 }
 
-// Undone says that a mount had to undo changes, and has saved them in lost+found.
-type Undone struct {
+// LostChanges says that a mount has lost changes, and has saved them in lost+found.
+type LostChanges struct {
 	At      int64 // by the mount's clock
 	Changes uint32
 }

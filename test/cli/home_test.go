@@ -21,8 +21,8 @@ type home struct {
 	dir string
 	env []string
 	as  []string // what runs lcfs as another user
-	// expectsUndo is set by a test that makes a mount undo changes or begin a new session.
-	expectsUndo bool
+	// expectsLoss is set by a test that makes a mount lose changes or begin a new session.
+	expectsLoss bool
 }
 
 // guardScript unmounts what is below $1, ends the processes whose LCFS_STATE_DIR lies there and
@@ -53,10 +53,10 @@ func newHome(t *testing.T) *home {
 	// This runs before the guard, which ends all mounts at once, also those that need the cluster
 	// of another.
 	t.Cleanup(func() {
-		undone := cluster.WatchLogs("/var/log/lcfs/mount"+strings.ReplaceAll(dir, "/", "-")+"-*",
+		lost := cluster.WatchLogs("/var/log/lcfs/mount"+strings.ReplaceAll(dir, "/", "-")+"-*",
 			dir+"/.local/state/lcfs/mount-*.log")()
-		if undone != nil && !h.expectsUndo {
-			t.Error(undone)
+		if lost != nil && !h.expectsLoss {
+			t.Error(lost)
 		}
 	})
 	return h

@@ -56,7 +56,7 @@ func writeOn(f *os.File) error {
 // error, and the remaining members keep working.
 func TestTakeAway(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	owner := h.mount(t, "owner")
 	must(t, os.WriteFile(owner+"/old", []byte("old"), 0o644))
 	friend, laptop := letIn(t, h, owner, "friend"), letIn(t, h, owner, "laptop")

@@ -17,7 +17,7 @@ import (
 // and the owner's next mount changes the volume's key.
 func TestUntil(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	h.mount(t, "first")
 	owner := h.mountNewVolume(t, "hr")
 	h.write(t, "hr/file", "content")

@@ -26,7 +26,7 @@ func TestFullDisk(t *testing.T) {
 	const size, piece = 384 << 20, 8 << 20
 	const perChunk = lcfs.MaxChunkSize / piece
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	image, disk := h.path("@/image"), h.path("@/disk")
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, size))
@@ -90,7 +90,7 @@ func TestFullDisk(t *testing.T) {
 // shares all blocks.
 func TestOthersFillDisk(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	disk := disktest.Image(t, "btrfs", 512<<20)
 	point := h.mount(t, "mnt", "--data-dir", disk+"/data")
 	t.Cleanup(func() {
@@ -119,7 +119,7 @@ func TestOthersFillDisk(t *testing.T) {
 // allocated its log, so it can go on for a long time.
 func TestOthersFillExt4(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	disk := disktest.Image(t, "ext4", 512<<20)
 	point := h.mount(t, "mnt", "--data-dir", disk+"/data")
 	t.Cleanup(func() {
@@ -172,7 +172,7 @@ func fillWithDirs(t *testing.T, path string) (waits bool) {
 func TestFileSizeLimit(t *testing.T) {
 	const soft, hard = "--fsize=20000000:", "--fsize=20000000"
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	point := h.path("@/mnt")
 	must(t, os.Mkdir(point, 0o755))
 	lcfs := h.command("mount", "--replicas", "1", point)
@@ -211,7 +211,7 @@ func TestFileSizeLimit(t *testing.T) {
 // what they wrote into the bare directory would not be encrypted, nor seen again.
 func TestLostDisk(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	image, disk := h.path("@/image"), h.path("@/disk")
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, 700<<20))

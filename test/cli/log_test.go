@@ -41,7 +41,7 @@ func (h *home) shellIn(t *testing.T, dir, script string) {
 // TestLogOfFile follows one file through the hands of three machines.
 func TestLogOfFile(t *testing.T) {
 	h := newHome(t)
-	h.expectsUndo = true
+	h.expectsLoss = true
 	owner := h.mount(t, "owner")
 	bob, laptop := letIn(t, h, owner, "bob"), letIn(t, h, owner, "laptop")
 	h.shellIn(t, owner, `mkdir a b; printf 1 >a/draft`)

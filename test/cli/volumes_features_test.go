@@ -49,7 +49,7 @@ func TestFeaturesInFurtherVolume(t *testing.T) {
 	})
 	t.Run("key directory", func(t *testing.T) { useKeyDirOfVolume(t, h, hr) })
 	t.Run("destroyed", func(t *testing.T) {
-		h.expectsUndo = true
+		h.expectsLoss = true
 		h.run(t, "volume", "destroy", "hr", "--yes")
 		cluster.Wait(t, "the mount to fail", func() error {
 			if _, err := os.ReadDir(hr + "/dir"); err == nil {

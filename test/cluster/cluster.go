@@ -214,14 +214,14 @@ func sourceTree() (string, error) {
 }
 
 // Close unmounts, stops every process and removes the data. It fails if it had to kill a process,
-// or if a mount has undone a change or begun a new session without ExpectUndo.
+// or if a mount has lost a change or begun a new session without ExpectLoss.
 func (c *Cluster) Close() error {
-	findUndo := WatchLogs(filepath.Join(c.Dir, "log", "*.log"))
+	findLoss := WatchLogs(filepath.Join(c.Dir, "log", "*.log"))
 	err := c.guard.CleanUp()
 	if err != nil {
 		err = fmt.Errorf("stop the cluster: %w", err)
 	}
-	return errors.Join(err, findUndo())
+	return errors.Join(err, findLoss())
 }
 
 func (c *Cluster) runClusterUp(args ...string) error {

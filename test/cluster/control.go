@@ -135,7 +135,7 @@ func (c *Cluster) Mount(t testing.TB, fault string) {
 }
 
 // Signal sends a signal to the named process, such as chunkserver-1. For a mount, SIGSTOP and
-// SIGCONT go to the worker, and all others to the holder. SIGSTOP implies ExpectUndo, as the mount
+// SIGCONT go to the worker, and all others to the holder. SIGSTOP implies ExpectLoss, as the mount
 // may lose its session; Stop does not.
 func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	t.Helper()
@@ -144,7 +144,7 @@ func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 		pid = workerPID(pid)
 	}
 	if signal == syscall.SIGSTOP && strings.HasPrefix(name, "mount-") {
-		c.ExpectUndo(t, name)
+		c.ExpectLoss(t, name)
 	}
 	if signal == syscall.SIGSTOP {
 		Stop(t, pid)

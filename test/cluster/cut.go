@@ -36,10 +36,10 @@ func (c *Cluster) makeMountCgroups(mounts int) error {
 }
 
 // Cut makes the kernel drop all packets from and to a mount, until join is called. The cluster
-// needs Config.Apart. Cut implies ExpectUndo.
+// needs Config.Apart. Cut implies ExpectLoss.
 func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	t.Helper()
-	c.ExpectUndo(t, mount)
+	c.ExpectLoss(t, mount)
 	group, err := os.Open(filepath.Join(c.Dir, "run", mount+".group"))
 	if err != nil {
 		t.Fatal(err)

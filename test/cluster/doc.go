@@ -11,8 +11,8 @@
 // process holds the other end of a pipe and runs scripts/cluster-down when the pipe closes. So
 // nothing stays mounted or running.
 //
-// A test fails if a mount has undone a change or begun a new session, unless the test has caused a
-// fault and expects that: see ExpectUndo. The cluster reads the mounts' logs when it ends.
+// A test fails if a mount has lost a change or begun a new session, unless the test has caused a
+// fault and expects that: see ExpectLoss. The cluster reads the mounts' logs when it ends.
 //
 // Without root or /dev/fuse, the tests are skipped and say so. With CI=true they are never skipped.
 package cluster

@@ -72,7 +72,7 @@ func TestLosses(t *testing.T) {
 	}
 	log, err := os.ReadFile(filepath.Join(c.Dir, "log", "mount-1.log"))
 	must(t, err)
-	if FindUndo("mount-1", strings.ReplaceAll(string(log), beginExpecting, "")) == nil {
+	if FindLoss("mount-1", strings.ReplaceAll(string(log), beginExpecting, "")) == nil {
 		t.Error("a test that does not expect this loss would pass")
 	}
 }

@@ -52,7 +52,7 @@ func TestMasterGoesBack(t *testing.T) {
 	rotateKey(t, c)
 	write(1, "both", "new")
 	reads("both", "new")
-	c.ExpectUndo(t, "mount-1", "mount-2")
+	c.ExpectLoss(t, "mount-1", "mount-2")
 	replace(dir+".old", dir)
 	Wait(t, "the mounts to hear of it", func() error {
 		for _, mount := range c.Mounts {

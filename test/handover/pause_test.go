@@ -44,7 +44,7 @@ func TestSessionEnds(t *testing.T) {
 	for _, fd := range fds { // the mount would send these bytes after some seconds
 		must(t, writeNew(fd))
 	}
-	r.ExpectUndo(t, "mount-1")
+	r.ExpectLoss(t, "mount-1")
 	resume, synced, appended := m.stopHolder(), make(chan error), make(chan error)
 	r.Arm(t, "journal.answered")
 	go func() { appended <- errors.Join(writeNew(log), unix.Fsync(log), unix.Close(log)) }()

@@ -18,7 +18,7 @@ func TestFullDisk(t *testing.T) {
 	disk := t.TempDir()
 	SmallDisk(t, disk, "1g")
 	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: disk})
-	w.ExpectUndo(t, "mount-1")
+	w.ExpectLoss(t, "mount-1")
 	ballast := filepath.Join(disk, "ballast")
 	for _, restart := range []bool{false, true} {
 		w.Must(w.Write(fmt.Sprint("before", restart), 1<<20, 0, nil))
@@ -54,7 +54,7 @@ func TestOneFullServer(t *testing.T) {
 	data := t.TempDir()
 	SmallDisk(t, filepath.Join(data, "data", Server(2)), "260m")
 	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
-	w.ExpectUndo(t, "mount-1") // of the file that does not fit
+	w.ExpectLoss(t, "mount-1") // of the file that does not fit
 	project := filepath.Join(w.Mounts[0], "safe")
 	w.MustRun(t, "project", "create", project, "--replicas", "3")
 	const size = 8 << 20

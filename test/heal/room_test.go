@@ -23,7 +23,7 @@ func TestRoomAfterDeletion(t *testing.T) {
 	disk := t.TempDir()
 	SmallDisk(t, disk, "1200m")
 	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Data: disk})
-	w.ExpectUndo(t, "mount-1", "mount-2") // of the file that does not fit
+	w.ExpectLoss(t, "mount-1", "mount-2") // of the file that does not fit
 	const size = 4 << 20
 	mounts := slices.Clone(w.Mounts)
 	for i, mnt := range mounts {

@@ -42,7 +42,7 @@ func TestHistories(t *testing.T) {
 	t.Run("planted", func(t *testing.T) {
 		t.Setenv("TMPDIR", t.TempDir()) // nobody needs to see what is wrong with these
 		c.Mount(t, "names.current=fail")
-		c.ExpectUndo(t, "mount-4")
+		c.ExpectLoss(t, "mount-4")
 		for i := range many {
 			name := fmt.Sprint(seed, "-planted-", i)
 			p := &Plan{Rand: rand.New(rand.NewPCG(seed, many+i)), Calls: 25, Victim: -1, Pause: func(*rand.Rand) {}}

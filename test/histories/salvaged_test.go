@@ -12,7 +12,7 @@ import (
 	"lcfs/test/cluster"
 )
 
-// checkSalvaged looks at what mounts had to undo of these histories. All of it has to be there and
+// checkSalvaged looks at what mounts have lost of these histories. All of it has to be there and
 // readable, unless a mount has died while it wrote; then it can go.
 func checkSalvaged(t *testing.T, c *cluster.Cluster, died bool) {
 	t.Helper()

@@ -38,7 +38,7 @@ func TestBrokenMachines(t *testing.T) {
 	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+retryScript("lcfs status")+whole)
 	wantServers(t, b, "HEALTHY master-2 master-3 master-4 chunkserver-2 chunkserver-3 chunkserver-4")
 
-	b.ExpectsUndo = true // its mount outlives the masters
+	b.ExpectsLoss = true // its mount outlives the masters
 	c.CutPower(t)
 	d.CutPower(t)
 	b.Run(t, retryScript("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]

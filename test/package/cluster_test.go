@@ -139,7 +139,7 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 	}
 
 	// A removal ends the machine's mounts. Its key works again with a new token.
-	a.ExpectsUndo = true
+	a.ExpectsLoss = true
 	a.Run(t, "lcfs mount /mnt/team")
 	succeedsWith(t, b, "lcfs cluster remove a", "The mount a:/mnt/team ends", "the key that made the volume")
 	a.Run(t, "lcfs umount /mnt/team")

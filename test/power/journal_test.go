@@ -41,7 +41,7 @@ func TestJournals(t *testing.T) {
 			mustRun(t, "mount", "-o", "loop", image, disk.Guest)
 			c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Mounts: 1, Data: disk.Guest,
 				Set: []string{"snapshot-bytes=1000000"}})
-			c.ExpectUndo(t, "mount-1") // the servers get errors from their disk before the mount is killed
+			c.ExpectLoss(t, "mount-1") // the servers get errors from their disk before the mount is killed
 			r := newRig(t, disk, c.Mounts[0])
 			for range harness.EnvNumber(t, "LCFS_TEST_MOMENTS", 1) {
 				moment := r.randomChangeCount(1, 10000)

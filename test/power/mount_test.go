@@ -190,7 +190,7 @@ func (r *rig) end() {
 	}
 	_ = l.cmd.Process.Signal(syscall.SIGTERM)
 	<-l.ended
-	if err := cluster.FindUndo("the last mount", l.said()); err != nil {
+	if err := cluster.FindLoss("the last mount", l.said()); err != nil {
 		r.Error(err)
 	}
 }

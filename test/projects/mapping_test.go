@@ -58,7 +58,7 @@ func TestOverdraft(t *testing.T) {
 	r.wantErr("stores up to the end of the overdraft", store(2*quota, overdraft-quota), nil)
 	r.wantErr("stores into stored bytes", store(100, 100), nil)
 
-	r.ExpectUndo(t, "mount-1")
+	r.ExpectLoss(t, "mount-1")
 	r.wantErr("stores beyond the overdraft", store(quota+overdraft, 1), unix.EDQUOT)
 	r.Must(unix.Munmap(mem))
 	if got, err := os.ReadFile(r.path(1, "o/p/file")); err != nil || !bytes.Equal(got, want) {

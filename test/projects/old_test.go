@@ -43,7 +43,7 @@ func TestOldRelease(t *testing.T) {
 
 	kept := r.put(1, "p/kept", mib/2)
 	r.shell(1, "mkdir p/dir; touch p/large p/last")
-	r.ExpectUndo(t, "mount-2") // it reserves no room
+	r.ExpectLoss(t, "mount-2") // it reserves no room
 	r.checkRefusals("beside")
 	r.End("mount-1")
 	r.checkRefusals("alone again")

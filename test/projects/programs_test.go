@@ -183,7 +183,7 @@ func TestProgramsOnFullCluster(t *testing.T) {
 	disk := filepath.Join(data, "data", heal.Server(0))
 	heal.SmallDisk(t, disk, "900m")
 	r := newRigIn(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Data: data}))
-	r.ExpectUndo(t, "mount-1")
+	r.ExpectLoss(t, "mount-1")
 	var trials []*trial
 	for _, p := range programs {
 		if p.isMissing() {

@@ -70,7 +70,7 @@ func TestFiles(t *testing.T) {
 }
 
 // createAll lets two programs in each mount create inodes in the mount's directory until they get
-// EDQUOT. No change may be undone afterwards.
+// EDQUOT. No change may be lost afterwards.
 func (r *rig) createAll(dirs []string, made *atomic.Int64) {
 	kinds := []func(string) error{
 		func(path string) error { return os.WriteFile(path, nil, 0o644) },

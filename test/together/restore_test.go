@@ -102,9 +102,9 @@ func (r *rig) restoreMasters() {
 			r.lcfs("sync", v.Mounts[0])
 		}
 		r.End("mount-2")
-		r.ExpectUndo(r, "mount-1", lasting.mountName(0), lasting.mountName(1))
+		r.ExpectLoss(r, "mount-1", lasting.mountName(0), lasting.mountName(1))
 		if r.restored { // masters that begin twice from one backup end the new sessions, too
-			r.ExpectUndo(r, "mount-2")
+			r.ExpectLoss(r, "mount-2")
 		}
 		r.replaceMasters()
 		r.lcfs("key", "publish", "--volume", lasting.volume)

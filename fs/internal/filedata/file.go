@@ -36,7 +36,7 @@ type file struct {
 	large    bool         // the file fills chunks of its own
 	replicas uint8        // as of the last write: see WithReplicas
 	party    shares.Party // of the last write
-	// the file's creation was undone, and Config.Keep already has its bytes
+	// the file's creation was lost, and Config.Keep already has its bytes
 	unmade bool
 	// see write_mapped.go
 	mapped  bool      // the file has got pages from a mapping

@@ -36,7 +36,7 @@ type Part struct {
 // Range returns the range of the file that the part covers.
 func (p *Part) Range() lcfs.Range { return lcfs.Range{Off: p.Off, Len: int64(len(p.Bytes))} }
 
-// SalvageUnmade passes the uncommitted bytes of files whose creation was undone to Config.Keep.
+// SalvageUnmade passes the uncommitted bytes of files whose creation was lost to Config.Keep.
 // Bytes written to these files later are not salvaged.
 func (d *Data) SalvageUnmade(inos []lcfs.Ino) {
 	for _, ino := range inos {

@@ -62,10 +62,10 @@ type Config struct {
 	// approximate limit of cached names per directory, including names known not to exist; a little
 	// more than rm reads before it begins to remove them; 0 = 131,072
 	MaxNames int
-	ReadOnly bool          // refuses every change
-	Losses   *losses.Log   // records changes refused after their operations had returned
-	Keep     UndoneHandler // receives undone changes; nil: they are dropped
-	Rooms    *quota.Rooms  // nil: only the masters check quotas and borders
+	ReadOnly bool         // refuses every change
+	Losses   *losses.Log  // records changes refused after their operations had returned
+	Keep     LossHandler  // receives lost changes; nil: they are dropped
+	Rooms    *quota.Rooms // nil: only the masters check quotas and borders
 	Log      *slog.Logger
 	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
 	// RoundTrip and Grants are the methods of the session; nil: they return 0.
@@ -113,7 +113,7 @@ func New(cfg Config, m Master) *DB {
 	c := newCache(cfg, m.ObserveTime, m.Restart)
 	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
-		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
+		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, lost: lostBatches{cache: c, keep: cfg.Keep}}
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
 		dirsToPrefetch: make(chan lcfs.Ino, 1), roundTrip: cfg.RoundTrip, trees: newTreePrefetch(),
 		spares: spareLeases{wake: make(chan struct{}, 1)}}

@@ -5,7 +5,7 @@
 // # Parts
 //
 // DB runs operations and joins three parts. The cache holds inodes, leases and open handles in
-// memory. The journal holds pending changes, and keeps undone changes until the UndoneHandler has
+// memory. The journal holds pending changes, and keeps lost changes until the LossHandler has
 // received them. The fetcher reads missing rows from the masters and verifies them. The cache
 // depends on neither of the other parts, and the journal does not depend on the fetcher.
 //

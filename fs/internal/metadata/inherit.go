@@ -145,14 +145,14 @@ func (ls *leases) inheritFromRecords(at uint64) {
 }
 
 // adoptInheritedBatch makes a batch part of the inheritance. If the masters refuse the batch, its
-// inodes get a loss, but the UndoneHandler gets nothing: the cache has no names to describe it
+// inodes get a loss, but the LossHandler gets nothing: the cache has no names to describe it
 // with.
 func (j *journal) adoptInheritedBatch(b *batch) {
 	in := &j.inherited
 	if in.left++; in.settled == nil {
 		in.settled = make(chan struct{})
 	}
-	b.inherited, b.undone = true, true
+	b.inherited, b.lost = true, true
 	for _, n := range b.touched {
 		// The masters cannot tell the directory of an inode that they do not have yet.
 		j.cache.opens.addInheritedHandle(n.Rec.Ino, n.Rec.FID).dir = n.Rec.Home()

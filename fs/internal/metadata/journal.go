@@ -28,7 +28,7 @@ type journal struct {
 	next     *batch              // unsent changes made under write leases; nil: none
 	inFlight map[*batch]struct{} // sent, not answered
 	sent     int                 // number of inodes that the batches in flight touch
-	undone   undoneBatches
+	lost     lostBatches
 	order    batchOrder
 	// the masters had no space for the last batch: changes bypass the journal, so that callers get
 	// the error
@@ -41,7 +41,7 @@ type journal struct {
 // mustDelayChanges reports whether new changes must wait, because too many are in flight or these
 // will be refused.
 func (j *journal) mustDelayChanges() bool {
-	return len(j.inFlight) >= j.cache.maxInFlight || j.sent >= j.cache.maxSent || j.order.undoing
+	return len(j.inFlight) >= j.cache.maxInFlight || j.sent >= j.cache.maxSent || j.order.losing
 }
 
 // sendBatch passes a batch to the session. by is Master.Submit or Master.Queue.
@@ -119,10 +119,10 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 		j.recordLosses(b, err)
 	}
 	if err != nil {
-		j.undone.add(b, err)
+		j.lost.add(b, err)
 	}
-	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
-		j.undone.deliverIfSettled(j.inFlight)
+	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the lost changes
+		j.lost.deliverIfSettled(j.inFlight)
 	}
 	for _, m := range b.marks {
 		if err == nil {
@@ -245,12 +245,12 @@ func (j *journal) flush(ctx context.Context) (refused error) {
 // reset gives up all pending changes at the end of a session.
 func (j *journal) reset(cause error) {
 	for b := range j.inFlight {
-		j.undone.add(b, lcfs.Fenced)
+		j.lost.add(b, lcfs.Fenced)
 	}
 	if j.next != nil {
-		j.undone.add(j.next, lcfs.Fenced)
+		j.lost.add(j.next, lcfs.Fenced)
 	}
-	j.undone.deliverAll()
+	j.lost.deliverAll()
 	if j.next != nil {
 		j.recordLosses(j.next, cause)
 		j.next.dropChangeRecords()

@@ -56,8 +56,8 @@ type batch struct {
 	err      error // valid after done
 	alone    bool
 	tenure   time.Duration // to ask for; see tenures
-	// undone is set once the batch has been added to journal.undone.
-	undone bool
+	// lost is set once the batch has been added to journal.lost.
+	lost bool
 	// leased says that nothing of the batch took effect, because another mount had a lease or a
 	// turn on its inodes. Valid after done.
 	leased bool

@@ -9,7 +9,7 @@ import (
 
 // batchOrder keeps a refusal from breaking the order of changes. Each batch of the journal names
 // the batch before it, and the masters refuse it unless they have applied that one. So a refusal
-// undoes all changes that are pending behind it, as a crash would. Guarded by DB.mu.
+// loses all changes that are pending behind it, as a crash would. Guarded by DB.mu.
 //
 // A change that is sent alone names no batch. Its operation has not returned yet, so it counts as
 // made after the refusal.
@@ -20,7 +20,7 @@ type batchOrder struct {
 	refusal   error  // why the masters last refused a batch whose predecessor they had applied
 	refusedAt uint64 // the moment of that answer
 	// Batches behind the refused one are in flight. New changes wait, or they would be lost, too.
-	undoing bool
+	losing bool
 }
 
 // appendBatch makes b, whose command has the number seq, the latest batch of the journal. It
@@ -41,16 +41,16 @@ func (j *journal) propagateRefusal(b *batch, err error) error {
 		j.sendNextBatch() // the unsent changes share the fate of the batches in flight
 	}
 	switch {
-	case err == nil || lcfs.KindOf(err) == lcfs.Fenced: // Reset undoes the rest
-	case o.undoing:
+	case err == nil || lcfs.KindOf(err) == lcfs.Fenced: // Reset drops the rest
+	case o.losing:
 		err = o.refusal
 	default:
-		o.undoing, o.refusal, o.refusedAt = true, err, j.cache.advanceClock()
+		o.losing, o.refusal, o.refusedAt = true, err, j.cache.advanceClock()
 	}
 	if o.last == b {
 		o.last = nil
 	}
-	o.undoing = o.undoing && j.hasBatchInFlight()
+	o.losing = o.losing && j.hasBatchInFlight()
 	return err
 }
 

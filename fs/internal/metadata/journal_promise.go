@@ -124,7 +124,7 @@ func (ps *promises) add(p *Promise) {
 
 // Keep runs fn to create the name, now that the file's bytes are durable, and releases the handle.
 // gone is the result of DB.Close. err is not nil if the bytes are lost. In that case, or if fn
-// fails, the promise is broken: Config.Losses and Config.Keep receive it like any other undone
+// fails, the promise is broken: Config.Losses and Config.Keep receive it like any other lost
 // change.
 func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone bool) {
 	if p.before != nil {
@@ -150,8 +150,8 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 		p.end()
 	default:
 		p.abandon(err, err)
-		if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
-			v.journal.undone.deliverIfSettled(v.journal.inFlight)
+		if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the lost changes
+			v.journal.lost.deliverIfSettled(v.journal.inFlight)
 		}
 	}
 	return v.closeHandle(p.Ino)
@@ -182,8 +182,8 @@ func (p *Promise) end() {
 }
 
 // abandon ends a promise without creating the name, and records the file as programs saw it under
-// the name. undone is the reason that the journal gets. DB.mu is held.
-func (p *Promise) abandon(why, undone error) {
+// the name. reason is the error that the journal gets. DB.mu is held.
+func (p *Promise) abandon(why, reason error) {
 	p.err = why
 	j := p.v.journal
 	j.log.Error("a file does not get its new name", "err", why, "inode", p.Ino)
@@ -202,7 +202,7 @@ func (p *Promise) abandon(why, undone error) {
 	b.touched = []*Node{&seen}
 	b.names[nameKey{p.Dir, p.Name}] = change[meta.Dentry]{has: true,
 		after: meta.Dentry{Parent: p.Dir, Ino: p.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
-	j.undone.add(b, undone)
+	j.lost.add(b, reason)
 }
 
 // awaitAll waits until all promises given so far are over. If one was broken, awaitAll returns its

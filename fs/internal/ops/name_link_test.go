@@ -152,9 +152,9 @@ func TestLinkedFileKept(t *testing.T) {
 	o.released()
 	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.readLostFound(t)
+	files, list := w.readLostFound(t)
 	if files["linked"] != "100644 0 precious" {
-		t.Errorf("kept: %s\n%s", formatLines(files), undone)
+		t.Errorf("kept: %s\n%s", formatLines(files), list)
 	}
 }
 
@@ -188,9 +188,9 @@ func TestLinkedNameLost(t *testing.T) {
 				o.released()
 				_ = m.names.Flush(bg)
 				must(t, m.keeper.Save(bg))
-				files, undone := w.readLostFound(t)
+				files, list := w.readLostFound(t)
 				if files["linked"] != "100644 0 precious" {
-					t.Errorf("kept: %s\n%s", formatLines(files), undone)
+					t.Errorf("kept: %s\n%s", formatLines(files), list)
 				}
 			})
 		}

@@ -45,7 +45,7 @@ func (m *mount) describeBelow(t testing.TB, dir lcfs.Ino, at string, all map[str
 
 // readLostFound returns what lost+found has, without the one directory in it, and undone.txt by
 // itself. With nothing there both are empty.
-func (w *world) readLostFound(t testing.TB) (files map[string]string, undone string) {
+func (w *world) readLostFound(t testing.TB) (files map[string]string, list string) {
 	t.Helper()
 	files = map[string]string{}
 	for name, what := range w.mount(t, false).describeBelow(t, root, "", map[string]string{}) {
@@ -56,9 +56,9 @@ func (w *world) readLostFound(t testing.TB) (files map[string]string, undone str
 			files[parts[2]] = what
 		}
 	}
-	undone = files["undone.txt"]
+	list = files["undone.txt"]
 	delete(files, "undone.txt")
-	return files, undone
+	return files, list
 }
 
 // endSession has the session end with all that was pending.
@@ -116,7 +116,7 @@ func TestSalvage(t *testing.T) {
 
 	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.readLostFound(t)
+	files, list := w.readLostFound(t)
 	want := map[string]string{
 		"dir":                 "40750 0 ",
 		"dir/edited":          "100640 0 012xyz6789",
@@ -129,15 +129,15 @@ func TestSalvage(t *testing.T) {
 	if !maps.Equal(files, want) {
 		t.Errorf("kept:\n%s\nwant:\n%s", formatLines(files), formatLines(want))
 	}
-	t.Log(undone)
+	t.Log(list)
 	for _, line := range []string{"moved    moved is there again; it had gone to dir/there",
 		"removed  removed is there again", "changed  dir/kept had mode 0600",
 		`"dir/\xff\n\x1b[2J` + strings.Repeat("n", 249) + `/new", "second name"`} {
-		if !strings.Contains(undone, line+"\n") {
-			t.Errorf("undone.txt lacks %q:\n%s", line, undone)
+		if !strings.Contains(list, line+"\n") {
+			t.Errorf("undone.txt lacks %q:\n%s", line, list)
 		}
 	}
-	if strings.Contains(undone, "\x1b") {
+	if strings.Contains(list, "\x1b") {
 		t.Error("undone.txt has a name as it is that a terminal obeys")
 	}
 	if got := string(other.read(t, g)); got != "theirs" {
@@ -172,11 +172,11 @@ func TestSalvageCopies(t *testing.T) {
 	m.copy(t, within, 5, within, 2, 3)
 	m.endSession()
 	must(t, m.keeper.Save(bg))
-	files, undone := w.readLostFound(t)
+	files, list := w.readLostFound(t)
 	want := map[string]string{"new": "100600 0 0123456789", "target": "100644 0 0123456789re",
 		"within": "100644 0 abfghfghij"}
 	if !maps.Equal(files, want) {
-		t.Errorf("kept:\n%s\nwant:\n%s\n%s", formatLines(files), formatLines(want), undone)
+		t.Errorf("kept:\n%s\nwant:\n%s\n%s", formatLines(files), formatLines(want), list)
 	}
 }
 
@@ -283,7 +283,7 @@ func TestSalvageNothing(t *testing.T) {
 	}
 }
 
-// TestSalvagePlaces has two mounts undo something at the same moment, in a volume where lost+found
+// TestSalvagePlaces has two mounts lose changes at the same moment, in a volume where lost+found
 // is somebody's file. One had written to a file with two names, which others have removed since,
 // and one to a large one, whose old bytes need not be copied.
 func TestSalvagePlaces(t *testing.T) {

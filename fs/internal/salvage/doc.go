@@ -1,4 +1,4 @@
-// Package salvage saves the changes that a mount has to undo. Programs were told that these changes
+// Package salvage saves the changes that a mount has lost. Programs were told that these changes
 // succeeded, but the masters refused them, or ended the mount's session before the changes arrived.
 // The package writes them into the volume, below lost+found, for people to look through.
 //
@@ -22,24 +22,24 @@
 // # Steps
 //
 // Package filedata copies bytes in memory just before it drops them. Package metadata describes
-// names, records and extents just before it drops its cache (metadata.Undone). Both happen before
-// the next session begins, and thus before any program sees the older state. This step never waits,
-// and only memory limits it. The copies may take as much memory as dirty data may: half of the
-// mount's limit. missing.txt reports bytes beyond that as lost. New writes use the other half, and
-// wait when it is full.
+// names, records and extents just before it drops its cache (metadata.LostChanges). Both happen
+// before the next session begins, and thus before any program sees the older state. This step never
+// waits, and only memory limits it. The copies may take as much memory as dirty data may: half of
+// the mount's limit. missing.txt reports bytes beyond that as lost. New writes use the other half,
+// and wait when it is full.
 //
 // Run does the rest in the background, once the masters answer. It compares the changes with the
 // volume (plan.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
 // and removes the suffix ".unfinished".
 //
 // The package shares functions with package ops, but does not call the methods of ops.Volume. Its
-// methods put changes into the journal, where the changes can be undone again. They also give a new
+// methods put changes into the journal, where the changes can be lost again. They also give a new
 // inode the current time, and the group and access control list of its directory.
 //
 // # Failures
 //
 //   - The mount is cut off again: each step waits, or fails and is repeated, and recognises its
-//     earlier work. Every change waits for the masters, so the saved copy cannot be undone itself.
+//     earlier work. Every change waits for the masters, so the saved copy cannot be lost itself.
 //     The data stays in memory until it is durable.
 //   - The process dies: HOST-TIME.unfinished remains, with the files written so far.
 //   - Two mounts save at once: each has its own directory.

@@ -96,8 +96,8 @@ func (k *Salvager) findName(ctx context.Context, dir, ino lcfs.Ino) (name string
 	return "", ignoreGone(err)
 }
 
-// undoneText returns the content of undone.txt.
-func (k *Salvager) undoneText(w *incident) []byte {
+// formatList returns the content of undone.txt.
+func (k *Salvager) formatList(w *incident) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, `Programs on %s had been told that these changes were made. The servers did not get them in time, or refused them, and at
 %s they were undone. What programs had made or written is kept beside this file, under the paths

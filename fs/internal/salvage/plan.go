@@ -72,7 +72,7 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 		case is.V == 0 || !same:
 			p.inodes = append(p.inodes, &inode{Seen: s, lost: lost, now: is})
 		default:
-			if err := k.listUndoneAttrs(ctx, p, s, is, lost != nil); err != nil {
+			if err := k.listLostAttrs(ctx, p, s, is, lost != nil); err != nil {
 				return nil, err
 			}
 		}
@@ -81,7 +81,7 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 		if now[r.Ino].V == 0 {
 			continue // another mount has removed it
 		}
-		if err := k.listUndoneNames(ctx, p, r); err != nil {
+		if err := k.listLostNames(ctx, p, r); err != nil {
 			return nil, err
 		}
 	}
@@ -163,9 +163,9 @@ func (k *Salvager) hasSameExtents(ctx context.Context, is meta.Inode, s metadata
 	return true, nil
 }
 
-// listUndoneAttrs lists the undone attributes of an existing inode in the plan. If the inode was
+// listLostAttrs lists the lost attributes of an existing inode in the plan. If the inode was
 // written to, size and mtime follow from the bytes and are not listed.
-func (k *Salvager) listUndoneAttrs(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
+func (k *Salvager) listLostAttrs(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
 	var were []string
 	if s.Rec.Mode != is.Mode {
 		were = append(were, fmt.Sprintf("mode %04o", s.Rec.Mode&0o7777))
@@ -213,9 +213,9 @@ func readXattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 	return all, err
 }
 
-// listUndoneNames lists the undone names of an existing inode in the plan.
-func (k *Salvager) listUndoneNames(ctx context.Context, p *plan, r metadata.Renamed) error {
-	undone := false
+// listLostNames lists the lost names of an existing inode in the plan.
+func (k *Salvager) listLostNames(ctx context.Context, p *plan, r metadata.Renamed) error {
+	lost := false
 	for i, at := range slices.Concat(r.Old, r.New) {
 		stands := false
 		err := k.db.View(ctx, func(tx *metadata.Tx) error {
@@ -227,9 +227,9 @@ func (k *Salvager) listUndoneNames(ctx context.Context, p *plan, r metadata.Rena
 			// Stale and NotDir mean that the directory never existed or is gone
 			return err
 		}
-		undone = undone || stands == (i < len(r.Old))
+		lost = lost || stands == (i < len(r.Old))
 	}
-	if !undone {
+	if !lost {
 		return nil
 	}
 	old, err := k.pathsOfPlaces(ctx, p, r.Old)

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	gatherDelay = time.Second      // delay, so that changes undone together are saved together
+	gatherDelay = time.Second      // delay, so that changes lost together are saved together
 	maxPause    = 20 * time.Second // between two tries
 	// tries to save an incident: about ten minutes, not counting time without masters or room
 	maxTries = 30
@@ -37,7 +37,7 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Salvager saves undone changes in lost+found. It is safe for concurrent use.
+// Salvager saves lost changes in lost+found. It is safe for concurrent use.
 type Salvager struct {
 	cfg  Config
 	db   *metadata.DB
@@ -51,11 +51,11 @@ type Salvager struct {
 	incidents []*incident // guarded by mu
 }
 
-// incident holds the changes that were undone at one moment.
+// incident holds the changes that were lost at one moment.
 type incident struct {
-	*metadata.Undone
-	lost  map[lcfs.Ino][]*filedata.Lost
-	at    time.Time // by the masters' clock
+	*metadata.LostChanges
+	lost  map[lcfs.Ino][]*filedata.Lost // the bytes
+	at    time.Time                     // by the masters' clock
 	tries int
 	plan  *plan // nil: not compared with the volume yet
 
@@ -63,7 +63,7 @@ type incident struct {
 	nextTry    time.Time // of Run, while it waits
 }
 
-var _ metadata.UndoneHandler = (*Salvager)(nil)
+var _ metadata.LossHandler = (*Salvager)(nil)
 
 // New returns a Salvager. The metadata cache and the file data need it for their configuration, so
 // it gets them later, through Connect.
@@ -128,12 +128,12 @@ func (k *Salvager) dropUnwantedBytes() (later bool) {
 	return later
 }
 
-// AddUndone queues undone changes for Run to save.
-func (k *Salvager) AddUndone(u *metadata.Undone) {
+// AddLostChanges queues lost changes for Run to save.
+func (k *Salvager) AddLostChanges(u *metadata.LostChanges) {
 	if len(u.Inodes) == 0 {
 		return
 	}
-	w := &incident{Undone: u, lost: map[lcfs.Ino][]*filedata.Lost{}, at: time.Unix(0, k.db.Now()).UTC()}
+	w := &incident{LostChanges: u, lost: map[lcfs.Ino][]*filedata.Lost{}, at: time.Unix(0, k.db.Now()).UTC()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, s := range u.Inodes {
@@ -146,7 +146,7 @@ func (k *Salvager) AddUndone(u *metadata.Undone) {
 	wait.Wake(k.wake)
 }
 
-// Run saves undone changes until ctx ends.
+// Run saves lost changes until ctx ends.
 func (k *Salvager) Run(ctx context.Context) error {
 	for {
 		select {
@@ -172,7 +172,7 @@ func (k *Salvager) Run(ctx context.Context) error {
 	}
 }
 
-// Save saves all changes undone so far. An error means that some of them are still only in memory.
+// Save saves all changes lost so far. An error means that some of them are still only in memory.
 func (k *Salvager) Save(ctx context.Context) error {
 	err := k.saveIncidents(ctx, false)
 	if filedata.LacksRoom(err) {

@@ -127,7 +127,7 @@ func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 		if err := k.createIncidentDir(ctx, w); err != nil {
 			return err
 		}
-		p.inodes = append(p.inodes, k.addTextFile(w, ListName, k.undoneText(w)))
+		p.inodes = append(p.inodes, k.addTextFile(w, ListName, k.formatList(w)))
 	}
 	if err := k.createNodes(ctx, p.root, p.root.below); err != nil {
 		return err

@@ -153,7 +153,7 @@ type Session struct {
 	time     masterClock
 	tallied  tally.Sum     // the totals last reported to the masters
 	toldAt   time.Duration // when they were reported; 0: never
-	undone   struct {      // the last call of Undid
+	salvaged struct {      // the last call of ReportSalvaged
 		at      int64
 		changes uint32
 	}

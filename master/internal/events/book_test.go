@@ -331,17 +331,17 @@ func TestProtected(t *testing.T) {
 	}
 }
 
-// TestUndone: each time that a mount had to undo something is told, and once, though it goes on to
+// TestLostChanges: each time that a mount has lost changes is told, and once, though it goes on to
 // say so.
-func TestUndone(t *testing.T) {
+func TestLostChanges(t *testing.T) {
 	l, leader := begin()
 	s := cluster(status.Alive)
-	s.Undone = map[string]status.Undone{"a:/mnt": {At: noon.UnixNano(), Changes: 1}}
+	s.LostChanges = map[string]status.LostChanges{"a:/mnt": {At: noon.UnixNano(), Changes: 1}}
 	expect(t, leader.see(s, time.Second), "a:/mnt had to undo 1 change: what they were is in lost+found")
 	leader = l.lead(leader.now)
 	expect(t, leader.see(cluster(status.Alive), time.Hour))
 	expect(t, leader.see(s, time.Hour))
-	s.Undone["a:/mnt"] = status.Undone{At: leader.now.UnixNano(), Changes: 5}
+	s.LostChanges["a:/mnt"] = status.LostChanges{At: leader.now.UnixNano(), Changes: 5}
 	expect(t, leader.see(s, time.Second), "a:/mnt had to undo 5 changes: what they were is in lost+found")
 }
 

@@ -99,7 +99,7 @@ func (f *facts) addClients() {
 		f.addMounts()
 		f.addTakeovers()
 	}
-	f.addUndoneChanges()
+	f.addLostChanges()
 	f.addLostPages()
 }
 
@@ -266,11 +266,11 @@ func (f *facts) addTakeovers() {
 	}
 }
 
-// addUndoneChanges adds the changes that mounts had to undo. A mount keeps reporting them, even in
+// addLostChanges adds the changes that mounts have lost. A mount keeps reporting them, even in
 // later sessions.
-func (f *facts) addUndoneChanges() {
+func (f *facts) addLostChanges() {
 	there := map[string]bool{}
-	for place, u := range f.Undone {
+	for place, u := range f.LostChanges {
 		subject := "undone " + place
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(u.At, 10),

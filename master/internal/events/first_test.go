@@ -24,7 +24,7 @@ func TestBeforeFirstRound(t *testing.T) {
 			s.Chunkservers[0].Sick = []status.SickDisk{{Dir: "/d", Failed: true, Why: "EIO"}}
 		},
 		"a:/mnt had to undo 1 change: what they were is in lost+found": func(s *ClusterView) {
-			s.Undone = map[string]status.Undone{"a:/mnt": {At: noon.UnixNano(), Changes: 1}}
+			s.LostChanges = map[string]status.LostChanges{"a:/mnt": {At: noon.UnixNano(), Changes: 1}}
 		},
 		new(Lost).String(): func(s *ClusterView) { s.Incarnation, s.Lost = 2, &Lost{} },
 	} {

@@ -25,7 +25,7 @@ func TestLifeOfVolume(t *testing.T) {
 	s.Mounts, s.Projects = []status.Mount{mount(lcfs.SessionID{1}, "a:/hr")}, []status.Project{films(0)}
 	s.Mounts[0].Volume, s.Projects[0].Volume = "hr", "hr"
 	s.MountEventsOf = map[lcfs.VolumeNumber]status.MountEvents{
-		7: {Undone: map[string]status.Undone{"a:/hr": {At: 1, Changes: 2}}}}
+		7: {LostChanges: map[string]status.LostChanges{"a:/hr": {At: 1, Changes: 2}}}}
 	expect(t, leader.see(s, time.Second), "volume hr is full: it uses 100 B of 100 B", "in volume hr, a:/hr was mounted",
 		"in volume hr, a:/hr had to undo 2 changes: what they were is in lost+found",
 		"in volume hr, "+filmsName+"was created, with a quota of 100 B")

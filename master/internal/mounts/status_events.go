@@ -21,8 +21,8 @@ func (vs *Volumes) MountEvents() map[lcfs.VolumeNumber]status.MountEvents {
 	out := map[lcfs.VolumeNumber]status.MountEvents{}
 	for _, all := range vs.list() {
 		all.mu.Lock()
-		if e := &all.events; len(e.Ended)+len(e.Undone)+len(e.LostPages) > 0 {
-			out[all.number] = status.MountEvents{Ended: maps.Clone(e.Ended), Undone: maps.Clone(e.Undone),
+		if e := &all.events; len(e.Ended)+len(e.LostChanges)+len(e.LostPages) > 0 {
+			out[all.number] = status.MountEvents{Ended: maps.Clone(e.Ended), LostChanges: maps.Clone(e.LostChanges),
 				LostPages: maps.Clone(e.LostPages)}
 		}
 		all.mu.Unlock()
@@ -31,7 +31,7 @@ func (vs *Volumes) MountEvents() map[lcfs.VolumeNumber]status.MountEvents {
 }
 
 func newMountEvents() status.MountEvents {
-	return status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
+	return status.MountEvents{Ended: map[string]string{}, LostChanges: map[string]status.LostChanges{},
 		LostPages: map[string]int64{}}
 }
 
@@ -43,20 +43,20 @@ func putEvent[V any](events map[string]V, key string, v V) {
 	events[key] = v
 }
 
-// recordLosses records a new undo, and a new loss of mapped pages. The mount reports the latest of
+// recordLosses records a new loss of changes or of mapped pages. The mount reports the latest of
 // each in every keep-alive.
 func (t *mountStream) recordLosses(k *wire.KeepAlive) {
 	before := t.told.Load()
-	undone, lostPages := k.Undone != before.GetUndone(), k.LostPages != before.GetLostPages()
-	if !undone && !lostPages {
+	lostChanges, lostPages := k.Undone != before.GetUndone(), k.LostPages != before.GetLostPages()
+	if !lostChanges && !lostPages {
 		return
 	}
 	var s state.Session
 	t.all.view(func(v *state.View) { s, _ = v.Session(t.sid) })
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	if undone {
-		putEvent(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+	if lostChanges {
+		putEvent(t.all.events.LostChanges, s.Place(), status.LostChanges{At: k.Undone, Changes: k.Changes})
 	}
 	if lostPages {
 		putEvent(t.all.events.LostPages, s.Place(), k.LostPages)

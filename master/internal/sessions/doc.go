@@ -57,7 +57,7 @@
 // # Older mounts and projects
 //
 // A mount of an older release knows no borders of projects (RecordBorders). Under a write lease it
-// would answer a rename across a border at once, and the masters' refusal would undo a whole batch.
+// would answer a rename across a border at once, and the masters' refusal would lose a whole batch.
 // So once Table.Projects is set, such a mount gets neither a write lease as a gift nor the volume
 // lease, and sends each change by itself. It keeps the write leases that it has, and those on the
 // directories that it creates under them. These directories lie outside all projects for ever: a

@@ -100,7 +100,7 @@ func (m *Machine) boot(t testing.TB) {
 		}
 	})
 	m.pid, m.off = cmd.Process.Pid, off
-	t.Cleanup(func() { m.failOnUndo(t) })
+	t.Cleanup(func() { m.failOnLoss(t) })
 }
 
 // guardScript removes the control group $0 as soon as the processes there have ended.

@@ -29,8 +29,8 @@ type Config struct {
 // Machine is one machine in the test's network.
 type Machine struct {
 	Name string
-	// ExpectsUndo is set by a test that makes a mount here undo changes or begin a new session.
-	ExpectsUndo bool
+	// ExpectsLoss is set by a test that makes a mount here lose changes or begin a new session.
+	ExpectsLoss bool
 
 	frame int             // the process that keeps its files and its network
 	pid   int             // of its systemd
@@ -95,16 +95,16 @@ func (m *Machine) waitForBoot(t testing.TB) {
 	m.Run(t, "systemctl is-system-running --wait")
 }
 
-// failOnUndo fails the test if a mount has undone a change or begun a new session. Services log to
+// failOnLoss fails the test if a mount has lost a change or begun a new session. Services log to
 // the journal, and other mounts to files.
-func (m *Machine) failOnUndo(t testing.TB) {
+func (m *Machine) failOnLoss(t testing.TB) {
 	select {
 	case <-m.off:
 		return
 	default:
 	}
 	logs, _ := m.command("bash", "-c", "journalctl -q -o cat; cat /var/log/lcfs/*.log").Output() // files may be missing
-	if err := cluster.FindUndo("a mount on "+m.Name, string(logs)); err != nil && !m.ExpectsUndo {
+	if err := cluster.FindLoss("a mount on "+m.Name, string(logs)); err != nil && !m.ExpectsLoss {
 		t.Error(err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Kept returns an error that names a file or directory which the program created successfully but
-// which is in none of the places in found. A place is the volume, or the undone changes that the
+// which is in none of the places in found. A place is the volume, or the lost changes that the
 // program's surviving mount has salvaged. It maps names, as the program knows them, to content. The
 // target of the program's last call may be missing, and a moved file may be back under its old
 // name.
@@ -36,7 +36,7 @@ func (p *Program) Kept(found ...map[string][]byte) error {
 }
 
 // currentAndFormerNames returns a name, and those that it had before changes that may have been
-// undone.
+// lost.
 func (m *model) currentAndFormerNames(name string) []string {
 	all := []string{name}
 	for _, o := range slices.Backward(m.ops[m.sure:]) {

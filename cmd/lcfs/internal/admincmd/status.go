@@ -134,7 +134,7 @@ func (s *statusReport) printSpace(w io.Writer) {
 	fmt.Fprintln(w)
 }
 
-// printServersAndMounts prints a line for each server, mount and directory of undone changes.
+// printServersAndMounts prints a line for each server, mount and directory of lost changes.
 func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) {

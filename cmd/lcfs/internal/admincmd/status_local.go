@@ -42,7 +42,7 @@ func (s *statusReport) findLocalMounts(ctx context.Context) (all []localMount) {
 	return all
 }
 
-// findSalvagedDirs returns the directories in which mounts have kept undone changes. Only mounts
+// findSalvagedDirs returns the directories in which mounts have kept lost changes. Only mounts
 // can find them, because names are sealed. So findSalvagedDirs asks one mount of each volume.
 func findSalvagedDirs(ctx context.Context, mounts []localMount) []string {
 	all, asked := []string{}, map[string]bool{}

@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// UndoMessages are the log messages with which a mount undoes a change or begins a new session.
+// LossMessages are the log messages with which a mount loses a change or begins a new session.
 // Mounts of earlier releases have no other sign that a test could read after their end. test/lint
 // checks that the sources still have each message.
-var UndoMessages = []string{
+var LossMessages = []string{
 	"changes were refused and are lost",
 	"a file does not get its new name",
 	"data lost",
@@ -22,23 +22,23 @@ var UndoMessages = []string{
 	"the masters contradict what they have said before",
 }
 
-// SalvageMessages follow an undo within seconds, or minutes if the cluster is full. Some undone
+// SalvageMessages follow a loss within seconds, or minutes if the cluster is full. Some lost
 // changes have no other message.
 var SalvageMessages = []string{
 	"changes that programs had made were undone",
 	"what was undone could not be kept",
 }
 
-// ExpectUndo writes these lines into a mount's log.
+// ExpectLoss writes these lines into a mount's log.
 const (
-	beginExpecting = "--- undone changes are expected by "
-	endExpecting   = "--- undone changes are no longer expected by "
+	beginExpecting = "--- lost changes are expected by "
+	endExpecting   = "--- lost changes are no longer expected by "
 )
 
-// ExpectUndo allows the named mounts, such as mount-1, to undo changes and to begin new sessions
+// ExpectLoss allows the named mounts, such as mount-1, to lose changes and to begin new sessions
 // from now on. A test calls it before it causes a fault with that effect; Cut, and Signal with
 // SIGSTOP, call it by themselves. In the cluster of Main, the permission ends with the test.
-func (c *Cluster) ExpectUndo(t testing.TB, mounts ...string) {
+func (c *Cluster) ExpectLoss(t testing.TB, mounts ...string) {
 	t.Helper()
 	for _, mount := range mounts {
 		c.appendToLog(t, mount, beginExpecting+t.Name())
@@ -60,9 +60,9 @@ func (c *Cluster) appendToLog(t testing.TB, name, line string) {
 	}
 }
 
-// FindUndo returns an error if a mount's log shows an undone change or a new session that no test
+// FindLoss returns an error if a mount's log shows a lost change or a new session that no test
 // has expected. Rigs that start mounts without a Cluster call it when their test ends.
-func FindUndo(name, log string) error {
+func FindLoss(name, log string) error {
 	const most = 5
 	var found []string
 	expecting, hasExpected := 0, false
@@ -73,7 +73,7 @@ func FindUndo(name, log string) error {
 			expecting, hasExpected = expecting+1, true
 		case has(endExpecting):
 			expecting--
-		case expecting == 0 && slices.ContainsFunc(UndoMessages, has),
+		case expecting == 0 && slices.ContainsFunc(LossMessages, has),
 			!hasExpected && slices.ContainsFunc(SalvageMessages, has):
 			found = append(found, line)
 		}
@@ -81,13 +81,13 @@ func FindUndo(name, log string) error {
 	if len(found) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s has undone changes or begun a new session, and the test does not expect that:\n%s", name,
+	return fmt.Errorf("%s has lost changes or begun a new session, and the test does not expect that:\n%s", name,
 		strings.Join(found[:min(len(found), most)], ""))
 }
 
-// WatchLogs opens the logs that match the patterns. findUndo calls FindUndo for each of them, also
+// WatchLogs opens the logs that match the patterns. findLoss calls FindLoss for each of them, also
 // if they were removed meanwhile, and closes them.
-func WatchLogs(patterns ...string) (findUndo func() error) {
+func WatchLogs(patterns ...string) (findLoss func() error) {
 	var logs []*os.File
 	var failed error
 	for _, pattern := range patterns {
@@ -104,7 +104,7 @@ func WatchLogs(patterns ...string) (findUndo func() error) {
 	return func() error {
 		for _, log := range logs {
 			text, err := io.ReadAll(log)
-			failed = errors.Join(failed, err, log.Close(), FindUndo(filepath.Base(log.Name()), string(text)))
+			failed = errors.Join(failed, err, log.Close(), FindLoss(filepath.Base(log.Name()), string(text)))
 		}
 		return failed
 	}

@@ -10,9 +10,9 @@ import (
 	"lcfs/test/cluster"
 )
 
-// TestUndoMessages checks that a mount still logs the messages for which test/cluster looks.
-func TestUndoMessages(t *testing.T) {
-	left := slices.Concat(cluster.UndoMessages, cluster.SalvageMessages)
+// TestLossMessages checks that a mount still logs the messages for which test/cluster looks.
+func TestLossMessages(t *testing.T) {
+	left := slices.Concat(cluster.LossMessages, cluster.SalvageMessages)
 	for _, p := range listPackages(t) {
 		if !within(p.ImportPath, module+"fs") {
 			continue
@@ -26,6 +26,6 @@ func TestUndoMessages(t *testing.T) {
 		}
 	}
 	for _, message := range left {
-		t.Errorf("no mount logs %q; test/cluster/undo.go needs the new message", message)
+		t.Errorf("no mount logs %q; test/cluster/lost.go needs the new message", message)
 	}
 }

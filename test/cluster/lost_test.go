@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFindUndo(t *testing.T) {
+func TestFindLoss(t *testing.T) {
 	lines := map[rune]string{'(': beginExpecting + "TestA", ')': endExpecting + "TestA", '.': `level=INFO msg=mounted`,
 		'u': `level=ERROR msg="data lost" ino=7`, 's': `level=WARN msg="` + SalvageMessages[0] + `"`}
 	for story, fails := range map[string]bool{"..": false, ".u.": true, "s": true, "(us": false, "u(": true,
@@ -14,7 +14,7 @@ func TestFindUndo(t *testing.T) {
 		for _, event := range story {
 			log.WriteString(lines[event] + "\n")
 		}
-		if err := FindUndo("mount-1", log.String()); (err != nil) != fails {
+		if err := FindLoss("mount-1", log.String()); (err != nil) != fails {
 			t.Errorf("the log\n%sgives %v", &log, err)
 		}
 	}

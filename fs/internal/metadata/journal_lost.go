@@ -9,21 +9,21 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// UndoneHandler receives changes that the mount must undo although programs were told of their
+// LossHandler receives changes that the mount cannot commit although programs were told of their
 // success, so that the handler can save their content. Its methods are called with DB.mu held: they
 // must return soon and must not call back.
-type UndoneHandler interface {
+type LossHandler interface {
 	// AddUnmadeFiles receives new files that the masters never accepted, before their data is
 	// dropped.
 	AddUnmadeFiles([]lcfs.Ino)
-	// LostFiles returns the files that have lost data. The next Undone describes them, too.
+	// LostFiles returns the files that have lost data. The next LostChanges has them, too.
 	LostFiles() []lcfs.Ino
-	// AddUndone receives the description of undone changes.
-	AddUndone(*Undone)
+	// AddLostChanges receives the description of lost changes.
+	AddLostChanges(*LostChanges)
 }
 
-// Undone describes the result of undone changes, as programs saw it.
-type Undone struct {
+// LostChanges describes the result of lost changes, as programs saw it.
+type LostChanges struct {
 	Inodes []Seen
 	Names  []Renamed
 	Dirs   map[string]meta.Inode // the directories above these inodes and names, by path
@@ -39,7 +39,7 @@ type Seen struct {
 	Told   uint64
 	Names  []Place
 	Xattrs map[string][]byte // nil: not read; the target of a symbolic link has the empty name
-	// SetXattrs says that an undone change had set or removed extended attributes.
+	// SetXattrs says that a lost change had set or removed extended attributes.
 	SetXattrs bool
 	// Windows holds the loaded windows. It is set only for a file that has lost data, that had
 	// received extents of another file, or that the masters knew without a name.
@@ -55,29 +55,29 @@ type Place struct {
 	Name, Path string
 }
 
-// Renamed lists the names that undone changes had removed from (Old) and given to (New) an inode
+// Renamed lists the names that lost changes had removed from (Old) and given to (New) an inode
 // that the masters have.
 type Renamed struct {
 	Ino      lcfs.Ino
 	Old, New []Place
 }
 
-// undoneBatches holds undone changes that the UndoneHandler has not received yet. Guarded by DB.mu.
-type undoneBatches struct {
+// lostBatches holds lost changes that the LossHandler has not received yet. Guarded by DB.mu.
+type lostBatches struct {
 	cache   *cache
-	keep    UndoneHandler // nil: undone changes are dropped
+	keep    LossHandler // nil: lost changes are dropped
 	batches []*batch
-	last    uint64 // moment at which the last batch was undone
+	last    uint64 // moment at which the last batch was lost
 }
 
-// add records an undone batch, which deliverIfSettled hands over later. add skips a change that was
+// add records a lost batch, which deliverIfSettled hands over later. add skips a change that was
 // sent alone, because its caller got the error. At the end of a session it records such a change
 // too: its nodes have the latest state of inodes that other batches touch.
-func (u *undoneBatches) add(b *batch, why error) {
-	if u.keep == nil || b.undone || b.alone && lcfs.KindOf(why) != lcfs.Fenced {
+func (u *lostBatches) add(b *batch, why error) {
+	if u.keep == nil || b.lost || b.alone && lcfs.KindOf(why) != lcfs.Fenced {
 		return
 	}
-	b.undone, u.last = true, u.cache.advanceClock()
+	b.lost, u.last = true, u.cache.advanceClock()
 	if b.sent == 0 { // the batch was still unsent, so it comes last
 		b.sent = u.last
 	}
@@ -94,9 +94,9 @@ func (u *undoneBatches) add(b *batch, why error) {
 	u.keep.AddUnmadeFiles(unmade)
 }
 
-// deliverIfSettled hands over the undone changes once no batch that may build on them is in flight.
+// deliverIfSettled hands over the lost changes once no batch that may build on them is in flight.
 // The masters will refuse such a batch, too.
-func (u *undoneBatches) deliverIfSettled(inFlight map[*batch]struct{}) {
+func (u *lostBatches) deliverIfSettled(inFlight map[*batch]struct{}) {
 	if len(u.batches) == 0 {
 		return
 	}
@@ -105,47 +105,47 @@ func (u *undoneBatches) deliverIfSettled(inFlight map[*batch]struct{}) {
 			return
 		}
 	}
-	u.keep.AddUndone(u.describeAndClear())
+	u.keep.AddLostChanges(u.describeAndClear())
 }
 
 // deliverAll hands over everything at the end of a session.
-func (u *undoneBatches) deliverAll() {
+func (u *lostBatches) deliverAll() {
 	if u.keep == nil {
 		return
 	}
 	all := u.describeAndClear()
 	all.Ended = true
-	u.keep.AddUndone(all)
+	u.keep.AddLostChanges(all)
 }
 
-// Describe passes the files that have lost data to the UndoneHandler. It returns false, and does
-// nothing, while undone batches still wait for batches in flight.
+// Describe passes the files that have lost data to the LossHandler. It returns false, and does
+// nothing, while lost batches still wait for batches in flight.
 func (v *DB) Describe() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	u := &v.journal.undone
+	u := &v.journal.lost
 	if len(u.batches) > 0 {
 		return false
 	}
-	u.keep.AddUndone(u.describeAndClear())
+	u.keep.AddLostChanges(u.describeAndClear())
 	return true
 }
 
-// undoneTree is the cached part of the directory tree, as programs saw it before changes were
-// undone.
-type undoneTree struct {
+// lostTree is the cached part of the directory tree, as programs saw it before changes were
+// lost.
+type lostTree struct {
 	cache   *cache
-	touched map[lcfs.Ino]*Node          // inodes that undone batches touched; the cache has the others
+	touched map[lcfs.Ino]*Node          // inodes that lost batches touched; the cache has the others
 	wanted  map[lcfs.Ino]describeReason // inodes to describe
 	places  map[lcfs.Ino][]Place        // names of directories and wanted inodes; Path is not set
-	changes map[nameKey]nameChange      // names that undone batches changed
+	changes map[nameKey]nameChange      // names that lost batches changed
 	got     map[lcfs.Ino]int            // names that the batches gave an inode, minus names removed
 	old     map[lcfs.Ino]Place          // former names of directories
 	dirs    map[string]meta.Inode
 	paths   map[lcfs.Ino]string
 }
 
-// nameChange holds a name's entry before and after all undone changes. Ino 0 means that the name
+// nameChange holds a name's entry before and after all lost changes. Ino 0 means that the name
 // did not exist.
 type nameChange struct{ before, after meta.Dentry }
 
@@ -153,13 +153,13 @@ type nameChange struct{ before, after meta.Dentry }
 // attributes were set, or neither.
 type describeReason struct{ data, xattrs bool }
 
-// describeAndClear describes the result of the batches and the files that the UndoneHandler asks
+// describeAndClear describes the result of the batches and the files that the LossHandler asks
 // for, and drops the batches.
-func (u *undoneBatches) describeAndClear() *Undone {
+func (u *lostBatches) describeAndClear() *LostChanges {
 	batches := u.batches
 	u.batches = nil
 	slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.sent, b.sent) })
-	p := &undoneTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
+	p := &lostTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
 		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
 		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{u.cache.rootIno: ""}}
 	for _, b := range batches {
@@ -186,7 +186,7 @@ func (u *undoneBatches) describeAndClear() *Undone {
 		p.wanted[ino] = describeReason{true, p.wanted[ino].xattrs}
 	}
 	p.indexNames()
-	all := &Undone{Names: p.listRenamed(), Dirs: p.dirs}
+	all := &LostChanges{Names: p.listRenamed(), Dirs: p.dirs}
 	for _, ino := range slices.Sorted(maps.Keys(p.wanted)) {
 		// inode numbers grow, so the inodes come in order of creation
 		all.Inodes = append(all.Inodes, p.describeInode(ino))
@@ -194,7 +194,7 @@ func (u *undoneBatches) describeAndClear() *Undone {
 	return all
 }
 
-func (p *undoneTree) node(ino lcfs.Ino) *Node {
+func (p *lostTree) node(ino lcfs.Ino) *Node {
 	n := p.touched[ino]
 	if n == nil {
 		n = p.cache.nodes[ino]
@@ -206,7 +206,7 @@ func (p *undoneTree) node(ino lcfs.Ino) *Node {
 }
 
 // mergeNameChanges merges the changed names of a batch into the changes of earlier batches.
-func (p *undoneTree) mergeNameChanges(b *batch) {
+func (p *lostTree) mergeNameChanges(b *batch) {
 	for k, c := range b.names {
 		e, again := p.changes[k]
 		if !again && c.had {
@@ -222,10 +222,10 @@ func (p *undoneTree) mergeNameChanges(b *batch) {
 	}
 }
 
-// indexNames finds the names of all directories and wanted inodes. The undone changes take
+// indexNames finds the names of all directories and wanted inodes. The lost changes take
 // precedence over the cache: a directory that was fetched again after a refusal lacks the refused
 // change.
-func (p *undoneTree) indexNames() {
+func (p *lostTree) indexNames() {
 	note := func(k nameKey, e *meta.Dentry) {
 		_, wanted := p.wanted[e.Ino]
 		if e.Ino != 0 && (wanted || e.Type == meta.TypeDir>>12) {
@@ -257,7 +257,7 @@ func (p *undoneTree) indexNames() {
 
 // dirPath returns the path of a directory, even of a removed one. ok is false if the path is not
 // cached.
-func (p *undoneTree) dirPath(dir lcfs.Ino) (path string, ok bool) {
+func (p *lostTree) dirPath(dir lcfs.Ino) (path string, ok bool) {
 	const unknown = "\x00" // also marks a search in progress
 	if path, ok = p.paths[dir]; ok {
 		return path, path != unknown
@@ -281,7 +281,7 @@ func (p *undoneTree) dirPath(dir lcfs.Ino) (path string, ok bool) {
 }
 
 // withPath fills in the path.
-func (p *undoneTree) withPath(at Place) Place {
+func (p *lostTree) withPath(at Place) Place {
 	if above, ok := p.dirPath(at.Dir); !ok {
 		return at
 	} else if at.Path = at.Name; above != "" {
@@ -292,7 +292,7 @@ func (p *undoneTree) withPath(at Place) Place {
 
 // listRenamed returns the inodes that lost or gained names, except inodes that the masters never
 // had.
-func (p *undoneTree) listRenamed() (list []Renamed) {
+func (p *lostTree) listRenamed() (list []Renamed) {
 	order := slices.SortedFunc(maps.Keys(p.changes),
 		func(a, b nameKey) int { return cmp.Or(cmp.Compare(a.dir, b.dir), cmp.Compare(a.name, b.name)) })
 	at := map[lcfs.Ino]int{}
@@ -319,14 +319,14 @@ func (p *undoneTree) listRenamed() (list []Renamed) {
 }
 
 // lastAppliedVersion computes Seen.Told.
-func (p *undoneTree) lastAppliedVersion(n *Node) uint64 {
+func (p *lostTree) lastAppliedVersion(n *Node) uint64 {
 	if !n.Rec.IsDir() && n.Rec.Nlink > 0 && p.got[n.Rec.Ino] == int(n.Rec.Nlink) {
 		return 0
 	}
 	return n.told
 }
 
-func (p *undoneTree) describeInode(ino lcfs.Ino) Seen {
+func (p *lostTree) describeInode(ino lcfs.Ino) Seen {
 	s := Seen{Rec: meta.Inode{Ino: ino}}
 	for _, at := range p.places[ino] {
 		s.Names = append(s.Names, p.withPath(at))
