@@ -53,7 +53,7 @@ func (v *Volume) Warm(ctx context.Context, paths []string, progress func(WarmRep
 		err = w.fetchFiles(ctx, paths)
 	}
 	if err == nil {
-		err = w.checkFootprint(ctx)
+		err = w.checkStillCached(ctx)
 	}
 	return w.report, err
 }
@@ -66,9 +66,9 @@ type warmer struct {
 	progress func(WarmReport)
 	slots    chan struct{} // has an element for each request under way
 
-	mu        sync.Mutex
-	report    WarmReport
-	footprint footprint[diskcache.Name] // of the bytes that are cached
+	mu     sync.Mutex
+	report WarmReport
+	cached cachedRanges[diskcache.Name]
 }
 
 // run is consecutive blocks of one file.
@@ -115,7 +115,7 @@ func (w *warmer) measureFiles(ctx context.Context, paths []string) error {
 	if err != nil {
 		return w.blameDisk(err)
 	}
-	needed := footprint[lcfs.ChunkID]{}
+	needed := cachedRanges[lcfs.ChunkID]{}
 	files, err := w.v.walkRuns(ctx, paths, func(r run) {
 		needed.add(r.chunk, r.Off, r.end)
 		w.updateReport(func(report *WarmReport) { report.Bytes += int64(r.end - r.Off) })
@@ -141,7 +141,7 @@ func (w *warmer) measureFiles(ctx context.Context, paths []string) error {
 func (w *warmer) fetchFiles(ctx context.Context, paths []string) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w.footprint = footprint[diskcache.Name]{}
+	w.cached = cachedRanges[diskcache.Name]{}
 	var requests sync.WaitGroup
 	var batch []run
 	sendBatch := func() {
@@ -229,14 +229,14 @@ func (w *warmer) fetchRuns(ctx context.Context, row *wire.ChunkRow, runs []run) 
 	}
 	w.updateReport(func(report *WarmReport) {
 		report.Cached, report.Fetched = report.Cached+bytes, report.Fetched+int64(fetched)
-		w.footprint.add(read.Name, off, end)
+		w.cached.add(read.Name, off, end)
 	})
 	return nil
 }
 
-// checkFootprint checks that the first bytes are still on the disk.
-func (w *warmer) checkFootprint(ctx context.Context) error {
-	for name, ranges := range w.footprint {
+// checkStillCached checks that the first bytes are still on the disk.
+func (w *warmer) checkStillCached(ctx context.Context) error {
+	for name, ranges := range w.cached {
 		if ok, err := w.cache.Holds(ctx, name, ranges); err != nil {
 			return w.blameDisk(err)
 		} else if !ok {
@@ -247,23 +247,23 @@ func (w *warmer) checkFootprint(ctx context.Context) error {
 	return nil
 }
 
-// footprint has the ranges that some runs occupy in the files of a cache, by chunk.
-type footprint[K comparable] map[K][]lcfs.Range
+// cachedRanges has the ranges that some runs occupy in the files of a cache, by chunk.
+type cachedRanges[K comparable] map[K][]lcfs.Range
 
 // add keeps the chunk's ranges sorted, and joins those that touch.
-func (f footprint[K]) add(chunk K, off, end uint32) {
-	list, r := f[chunk], diskcache.PagesAround(off, int(end-off))
+func (c cachedRanges[K]) add(chunk K, off, end uint32) {
+	list, r := c[chunk], diskcache.PagesAround(off, int(end-off))
 	i, _ := slices.BinarySearchFunc(list, r.Off, func(r lcfs.Range, off int64) int { return cmp.Compare(r.End(), off) })
 	j := i
 	for ; j < len(list) && list[j].Off <= r.End(); j++ {
 		from := min(r.Off, list[j].Off)
 		r = lcfs.Range{Off: from, Len: max(r.End(), list[j].End()) - from}
 	}
-	f[chunk] = slices.Replace(list, i, j, r)
+	c[chunk] = slices.Replace(list, i, j, r)
 }
 
-func (f footprint[K]) countBytes() (n int64) {
-	for _, list := range f {
+func (c cachedRanges[K]) countBytes() (n int64) {
+	for _, list := range c {
 		for _, r := range list {
 			n += r.Len
 		}

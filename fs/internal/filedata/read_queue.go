@@ -24,18 +24,18 @@ type prefetchQueue struct {
 	bytes    int64      // of these spans; guarded by mu
 }
 
-// Allowance says how much prefetch of small files pays off.
-type Allowance struct {
+// PrefetchBudget says how much prefetch of small files pays off.
+type PrefetchBudget struct {
 	PerRead int64 // bytes that take as long as one more request
 	Rate    int64 // of the line, in bytes per second
 	Cache   int64 // bytes
 }
 
-// Allowance returns false while a prefetch of small files would gain nothing, because reads find
-// their bytes on this machine.
-func (d *Data) Allowance() (Allowance, bool) {
+// PrefetchBudget returns false while a prefetch of small files would gain nothing, because reads
+// find their bytes on this machine.
+func (d *Data) PrefetchBudget() (PrefetchBudget, bool) {
 	l := d.line()
-	return Allowance{l.requestBytes(), l.Rate, d.cache.limit}, !l.local
+	return PrefetchBudget{l.requestBytes(), l.Rate, d.cache.limit}, !l.local
 }
 
 // noteNearRead records whether bytes were on this machine. The first reads of a local replica miss,

@@ -26,14 +26,14 @@ const (
 	passAfter     = 8       // repeated reads in a row that begin a new pass
 )
 
-// Allowance is filedata.Allowance.
-type Allowance struct{ PerRead, Rate, Cache int64 }
+// PrefetchBudget is filedata.PrefetchBudget.
+type PrefetchBudget struct{ PerRead, Rate, Cache int64 }
 
 // reach returns how many bytes are prefetched ahead of a program whose order is known.
-func (a Allowance) reach() int64 { return min(requestsAhead*a.PerRead, a.Cache/4) }
+func (b PrefetchBudget) reach() int64 { return min(requestsAhead*b.PerRead, b.Cache/4) }
 
 // maxDebt returns how many bytes of guessed files may be unread.
-func (a Allowance) maxDebt() int64 { return a.Cache / 8 * 5 }
+func (b PrefetchBudget) maxDebt() int64 { return b.Cache / 8 * 5 }
 
 // fileMarks holds the state of the prefetch for one small file.
 type fileMarks struct {
@@ -74,17 +74,17 @@ func (p *filePrefetch) filesPerRequest() int { return max(1, maxAhead/max(1, p.e
 type FileChoice struct {
 	*filePrefetch
 	f       *fetcher
-	allowed Allowance
+	budget  PrefetchBudget
 	files   []lcfs.Ino
 	unknown []lcfs.Ino // further inodes, whose records are not cached
 	nearby  []lcfs.Ino // further files, of which only the extents are wanted
 }
 
 // NoteRead records that a program begins to read a file. It returns the files to prefetch, or nil.
-func (v *DB) NoteRead(ino lcfs.Ino, a Allowance) *FileChoice {
+func (v *DB) NoteRead(ino lcfs.Ino, b PrefetchBudget) *FileChoice {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	c, n := &FileChoice{filePrefetch: &v.fetch.files, f: v.fetch, allowed: a}, v.nodes[ino]
+	c, n := &FileChoice{filePrefetch: &v.fetch.files, f: v.fetch, budget: b}, v.nodes[ino]
 	if !n.isSmallFile() || ino == c.last || !c.markRead(n) {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (c *FileChoice) markRead(n *Node) bool {
 	}
 	m := c.marksOf(n)
 	m.read, c.repeats = true, 0
-	if m.guessedAt != 0 && c.guessed-m.guessedAt < c.allowed.Cache { // else it may have been evicted
+	if m.guessedAt != 0 && c.guessed-m.guessedAt < c.budget.Cache { // else it may have been evicted
 		c.debt = max(0, c.debt-n.prefetchCost())
 	}
 	return true
@@ -157,22 +157,22 @@ func (c *FileChoice) choose(n *Node) int64 {
 // first if programs have lately read several files of most directories. It takes the files in the
 // order of their inodes, in which they lie in the chunks.
 func (c *FileChoice) guessSiblings(d *dirReads) {
-	a, now := c.allowed, time.Now()
-	c.debt -= int64(min(float64(c.debt), now.Sub(c.forgiven).Seconds()*float64(a.Rate)/wastePart))
+	b, now := c.budget, time.Now()
+	c.debt -= int64(min(float64(c.debt), now.Sub(c.forgiven).Seconds()*float64(b.Rate)/wastePart))
 	c.forgiven = now
-	d.credit = min(d.credit+a.PerRead, a.reach())
+	d.credit = min(d.credit+b.PerRead, b.reach())
 	switch d.reads {
 	case 1:
 		c.habit = max(c.habit-1, 0)
 	case 2:
 		c.habit = min(c.habit+3, 3*habitAfter)
 	}
-	if d.reads < 2 && c.habit < habitAfter || d.bytes > a.maxDebt() && c.walk.isOrdered() {
+	if d.reads < 2 && c.habit < habitAfter || d.bytes > b.maxDebt() && c.walk.isOrdered() {
 		return
 	}
-	for ; d.nextGuess < len(d.files) && d.credit > 0 && c.debt < a.maxDebt() && !c.isFull(); d.nextGuess++ {
+	for ; d.nextGuess < len(d.files) && d.credit > 0 && c.debt < b.maxDebt() && !c.isFull(); d.nextGuess++ {
 		n := c.f.cache.nodes[d.files[d.nextGuess].Ino]
-		if n == nil || n.Rec.Size > a.PerRead { // takes longer than the request that it may save
+		if n == nil || n.Rec.Size > b.PerRead { // takes longer than the request that it may save
 			continue
 		}
 		if cost := c.choose(n); cost > 0 {
@@ -193,7 +193,7 @@ func (c *FileChoice) chooseNearby(dir, n *Node) {
 	if c.missed = time.Now(); c.missed.Sub(before) > walkMemory {
 		return
 	}
-	nodes, want := c.f.cache.nodes, min(c.f.namesPerTrip(), int(c.allowed.PerRead/cachedWindow))
+	nodes, want := c.f.cache.nodes, min(c.f.namesPerTrip(), int(c.budget.PerRead/cachedWindow))
 	queue, seen := []*Node{dir}, map[*Node]bool{dir: true}
 	meet := func(other *Node) {
 		if other != n && other.canPrefetchExtents() && !other.marks.asked {
@@ -222,7 +222,7 @@ func (c *FileChoice) followCreationOrder(n *Node) {
 		c.steps, c.stepped, c.frontier = 0, 0, 0
 	}
 	c.last, c.steps, c.stepped, c.frontier = ino, c.steps+1, c.stepped+n.prefetchCost(), max(c.frontier, ino)
-	bytes := min(4*c.stepped, c.allowed.reach())
+	bytes := min(4*c.stepped, c.budget.reach())
 	count := lcfs.Ino(min(bytes/(c.stepped/c.steps), maxAhead))
 	if c.steps <= orderAfter || c.frontier > ino+count/2 {
 		return
@@ -287,7 +287,7 @@ func (c *FileChoice) chooseUnknown(ctx context.Context) {
 	for _, ino := range c.unknown {
 		g.Inodes = append(g.Inodes, uint64(ino))
 	}
-	bytes := min(4*c.stepped, c.allowed.reach())
+	bytes := min(4*c.stepped, c.budget.reach())
 	_ = cache.readUnlocked(func() error {
 		rows, at, err := c.f.getIfFree(ctx, g)
 		if err != nil {

@@ -163,26 +163,26 @@ func (c *FileChoice) followWalk(dir *Node, d *dirReads, n *Node) {
 		w.credit, w.pause = 0, 0
 		return
 	}
-	w.credit = min(w.credit+c.allowed.PerRead+n.Rec.Size, c.allowed.reach())
+	w.credit = min(w.credit+c.budget.PerRead+n.Rec.Size, c.budget.reach())
 	if w.pause -= n.prefetchCost(); w.pause > 0 && n.marks.chosen {
 		return
 	}
-	if w.isOrdered() && d.reads > 1 && d.bytes > c.allowed.reach() &&
-		(d.bytes > c.allowed.maxDebt() || c.debt >= c.allowed.maxDebt()) {
+	if w.isOrdered() && d.reads > 1 && d.bytes > c.budget.reach() &&
+		(d.bytes > c.budget.maxDebt() || c.debt >= c.budget.maxDebt()) {
 		c.chooseNextFiles(d, e)
 	}
 	if w.evidence >= walkAfter {
 		c.chooseNextDirs(dir, e)
 	}
 	if w.credit > 0 && !c.isFull() {
-		w.pause = c.allowed.reach() / requestsAhead
+		w.pause = c.budget.reach() / requestsAhead
 	}
 }
 
 // chooseNextFiles chooses the files that follow e in a directory that the cache cannot hold.
 func (c *FileChoice) chooseNextFiles(d *dirReads, e Entry) {
 	d.nextWalk = len(d.files)
-	left := c.allowed.reach()
+	left := c.budget.reach()
 	for _, next := range c.walk.entriesFrom(e, d.files, &d.sortedFiles) {
 		if left <= 0 || c.walk.credit <= 0 || c.isFull() {
 			return
@@ -204,7 +204,7 @@ type horizon struct {
 // chooseNextDirs chooses the files of dir, and of the directories that a walk meets after its entry
 // e. A walk has listed each directory on its way down, so the prefetch climbs no higher than those.
 func (c *FileChoice) chooseNextDirs(dir *Node, e Entry) {
-	h := &horizon{c.allowed.reach(), maxDirsAhead}
+	h := &horizon{c.budget.reach(), maxDirsAhead}
 	for d := c.readsIn(dir); ; {
 		c.chooseDir(d)
 		if h.dirs--; h.dirs <= 0 || !c.chooseSubdirs(d, e, h) {
@@ -252,7 +252,7 @@ func (c *FileChoice) indexAhead(dir *Node) *dirReads {
 
 // chooseDir spends the walk's credit on a directory's files, in the order of their inodes.
 func (c *FileChoice) chooseDir(d *dirReads) {
-	reach := c.allowed.reach()
+	reach := c.budget.reach()
 	for ; d.nextWalk < len(d.files) && d.unread < reach && c.walk.credit > 0 && !c.isFull(); d.nextWalk++ {
 		c.walk.credit -= c.choose(c.f.cache.nodes[d.files[d.nextWalk].Ino])
 	}

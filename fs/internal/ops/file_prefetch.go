@@ -12,8 +12,8 @@ func prefetchNextFiles(db *metadata.DB, data *filedata.Data, ino lcfs.Ino, off i
 	if off != 0 {
 		return
 	}
-	if allowed, ok := data.Allowance(); ok {
-		if files := db.NoteRead(ino, metadata.Allowance(allowed)); files != nil {
+	if budget, ok := data.PrefetchBudget(); ok {
+		if files := db.NoteRead(ino, metadata.PrefetchBudget(budget)); files != nil {
 			data.PrefetchFiles(files.FetchExtents)
 		}
 	}
