@@ -2,7 +2,6 @@ package chunkserver
 
 import (
 	"errors"
-	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -113,7 +112,7 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 
 // serveHTTP answers /metrics until stop is called.
 func (s *Server) serveHTTP() (stop func(), err error) {
-	l, err := net.Listen("tcp", s.cfg.HTTP)
+	l, err := s.cfg.Network.ListenService("tcp", s.cfg.HTTP)
 	if err != nil {
 		return nil, lcfs.E("listen", lcfs.Invalid, err)
 	}

@@ -243,8 +243,11 @@ type AdminCall[Q, R any] func(wire.AdminClient, context.Context, *Q, ...grpc.Cal
 
 // DialLocal returns a connection to the control socket of a master on this machine. The socket's
 // permissions are the only access check. The caller closes the connection.
-func DialLocal(socket string) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("unix:"+socket, masterDialOptions(insecure.NewCredentials(), Network{})...)
+func DialLocal(socket string) (*grpc.ClientConn, error) { return Network{}.DialControlSocket(socket) }
+
+// DialControlSocket is DialLocal on this network.
+func (n Network) DialControlSocket(socket string) (*grpc.ClientConn, error) {
+	conn, err := grpc.NewClient("unix:"+socket, masterDialOptions(insecure.NewCredentials(), n)...)
 	if err != nil {
 		return nil, lcfs.E("connect to master", lcfs.Invalid, err)
 	}

@@ -20,6 +20,27 @@ type Network struct {
 	Dialer   func(ctx context.Context, addr string) (net.Conn, error) // nil = TCP
 	Inside   map[string]*inside.Server                                // masters in this process, by address
 	Handoffs *Handoffs                                                // to chunkservers in this process; nil = none
+
+	// ServiceListener and ServiceDialer open the connections that do not join the members of a
+	// cluster: HTTP ("tcp") and a master's control socket ("unix"). nil = the kernel's sockets.
+	ServiceListener func(network, addr string) (net.Listener, error)
+	ServiceDialer   func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// ListenService listens for HTTP or on a control socket; its arguments are those of net.Listen.
+func (n Network) ListenService(network, addr string) (net.Listener, error) {
+	if n.ServiceListener != nil {
+		return n.ServiceListener(network, addr)
+	}
+	return net.Listen(network, addr)
+}
+
+// DialService connects to a listener of ListenService.
+func (n Network) DialService(ctx context.Context, network, addr string) (net.Conn, error) {
+	if n.ServiceDialer != nil {
+		return n.ServiceDialer(ctx, network, addr)
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
 // Listen listens at HOST:PORT. If the port is taken, Listen retries for two seconds: a server that

@@ -58,7 +58,7 @@ func (r explainingCreds) dial(ctx context.Context, addr string) (conn net.Conn, 
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
-		conn, err = new(net.Dialer).DialContext(ctx, "unix", strings.TrimPrefix(path, "//"))
+		conn, err = r.network.DialService(ctx, "unix", strings.TrimPrefix(path, "//"))
 	} else {
 		conn, err = r.network.Dial(ctx, addr)
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"lcfs/test/harness"
 )
 
 // TestAbsent has a mount vanish, as a laptop does that sleeps, and then another master lead: nobody
@@ -13,7 +15,7 @@ func TestAbsent(t *testing.T) {
 	for _, masters := range []int{1, 3} {
 		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
 			disk := newDisk(t)
-			inVirtualTime(t, func(t *testing.T) { checkAbsentMount(t, newCluster(t, disk, 1, masters, 1, 1)) })
+			harness.RunInVirtualTime(t, func(t *testing.T) { checkAbsentMount(t, newCluster(t, disk, 1, masters, 1, 1)) })
 		})
 	}
 }
@@ -56,7 +58,7 @@ func checkAbsentMount(t *testing.T, c *cluster) {
 			leader.awaitServing()
 		}
 	}
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 	there, err := away.Look("shared")
 	must(t, err)
 	if len(there) != 3 {
@@ -79,7 +81,7 @@ func TestSuccessor(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprint("another leader ", leads), func(t *testing.T) {
 			disk := newDisk(t)
-			inVirtualTime(t, func(t *testing.T) {
+			harness.RunInVirtualTime(t, func(t *testing.T) {
 				c := newCluster(t, disk, 1, 1, 1, 1)
 				s := newSimulation(c, 1, 0)
 				other, err := c.mountAt("10.0.3.2")
@@ -121,17 +123,17 @@ func TestSuccessor(t *testing.T) {
 // election.
 func TestNobodyRunsToTheDead(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 3, 1, 1)
 		s := newSimulation(c, 1, 1)
 		time.Sleep(time.Minute) // until all masters vote
 		m := s.workers[0].mount
 		must(t, m.Mkdir("before"))
-		before := m.host.refused.Load()
+		before := m.host.CountRefused()
 		c.masters[0].kill(true, 0)
 		must(t, m.Mkdir("after"))
 		must(t, m.volume.Sync(bg))
-		if n := m.host.refused.Load() - before; n > 3 {
+		if n := m.host.CountRefused() - before; n > 3 {
 			t.Errorf("the mount has tried to reach the dead leader %d times", n)
 		}
 		must(t, m.volume.Close(bg))
@@ -143,7 +145,7 @@ func TestNobodyRunsToTheDead(t *testing.T) {
 // Another mount goes on in its own directory before the session of that one has ended.
 func TestMachineWithLeaderAndMount(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 3, 1, 1)
 		s := newSimulation(c, 1, 2)
 		time.Sleep(time.Minute) // until all masters vote

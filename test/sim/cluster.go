@@ -20,13 +20,14 @@ import (
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness/lossfs"
+	"lcfs/test/harness/memnet"
 )
 
 // cluster is a whole cluster in this process.
 type cluster struct {
 	*testing.T
 	disk     *lossfs.Disk
-	net      *network
+	net      *memnet.Network
 	log      *slog.Logger
 	replicas int
 	rots     bool   // disks may change what was written
@@ -48,10 +49,6 @@ type cluster struct {
 
 var bg = context.Background()
 
-// longName keeps masters from opening a control socket: it would be a real one, and virtual time
-// stands still while somebody waits for it.
-var longName = strings.Repeat("no-control-socket-", 6)
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -62,7 +59,7 @@ func must(t *testing.T, err error) {
 // newCluster starts a cluster. Its chunkservers take the zones, if any, in turn.
 func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, replicas int,
 	zones ...string) *cluster {
-	c := &cluster{T: t, disk: disk, net: newNetwork(seed), log: slog.New(slog.DiscardHandler), replicas: replicas}
+	c := &cluster{T: t, disk: disk, net: memnet.NewRandom(seed), log: slog.New(slog.DiscardHandler), replicas: replicas}
 	if testing.Verbose() {
 		c.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
@@ -133,15 +130,15 @@ func (w witness) Handle(ctx context.Context, r slog.Record) error {
 func (c *cluster) newProcess(role string, i, net int, life func(*process) run) *process {
 	name := fmt.Sprintf("%s-%d", role, i+1)
 	ip := fmt.Sprintf("10.0.%d.%d", net, i+1)
-	return &process{c: c, name: name, ip: ip, life: life, host: c.net.newHost(ip)}
+	return &process{c: c, name: name, ip: ip, life: life, host: c.net.NewHost(ip)}
 }
 
-func (c *cluster) volumeConfig(v *volume, h *host) fs.Config {
+func (c *cluster) volumeConfig(v *volume, h *memnet.Host) fs.Config {
 	start := time.Now()
-	cfg := fs.Config{Identity: v.client, Keys: v.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
-		Network: h.clientNetwork(), Clock: func() time.Duration { return time.Since(start) }, Cache: c.cache}
+	cfg := fs.Config{Identity: v.client, Keys: v.keys, Name: "/" + h.Name(), Host: h.Name(), Log: c.log.With("at", h.Name()),
+		Network: h.Network(), Clock: func() time.Duration { return time.Since(start) }, Cache: c.cache}
 	if c.remains != "" {
-		cfg.Remains = filepath.Join(c.remains, h.name)
+		cfg.Remains = filepath.Join(c.remains, h.Name())
 	}
 	for _, m := range c.masters {
 		cfg.Masters = append(cfg.Masters, m.addr())
@@ -171,7 +168,7 @@ func (c *cluster) killLeftovers() {
 		}
 	}
 	for _, p := range append(c.processes(), c.leaving...) {
-		p.host.kill(false)
+		p.host.Kill(false)
 	}
 	c.stop()
 }
@@ -180,7 +177,7 @@ func (c *cluster) killLeftovers() {
 func (c *cluster) callAdmin(ask func(context.Context, wire.AdminClient) error) error {
 	err := errors.New("no master runs")
 	for _, m := range c.masters {
-		conn, dialled := c.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), c.identity)
+		conn, dialled := c.net.NewHost("10.0.3.99").Network().DialMaster(m.addr(), c.identity)
 		if dialled != nil {
 			err = dialled
 			continue

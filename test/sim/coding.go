@@ -168,7 +168,7 @@ func (c *coding) startDrain(p *process) {
 			})
 			c.addToTrace("%s is drained: %v", p.name, err)
 			if err == nil || lcfs.KindOf(err) == lcfs.NotFound {
-				p.host.kill(true)
+				p.host.Kill(true)
 				p.cancel()
 				close(drained)
 				return

@@ -31,7 +31,7 @@ func (s *projects) distributeFiles(busy []*tenant) {
 // mounts must commit all that they have accepted, and return their room. Then rest counts.
 func (s *projects) settleAfterFaults() {
 	s.Helper()
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 	for _, p := range s.processes() {
 		p.awaitServing()
 	}

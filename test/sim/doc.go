@@ -3,7 +3,7 @@
 // data is lost.
 //
 // Masters, chunkservers and mounts run the real code; the mounts have no kernel. Their network is
-// in memory (network.go), because virtual time passes only while every goroutine waits for another
+// test/harness/memnet, because virtual time passes only while every goroutine waits for another
 // goroutine of the process. Their disks are directories of test/harness/lossfs, so that the disks
 // can lose power. A killed process really runs on for a moment, but without a network and on an
 // abandoned disk. Its successor gets a copy of the disk as of the kill (process.go).

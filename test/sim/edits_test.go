@@ -38,7 +38,7 @@ const (
 // Meanwhile masters lose power, and snapshots come and go.
 func TestSimEdits(t *testing.T) {
 	seed, disk := harness.Seed(t), newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, seed, 3, 2, 2)
 		s := &editing{merging: newMerging(t, c), want: map[lcfs.Ino][]uint32{}}
 		s.simulation = newSimulation(c, seed, 0)
@@ -81,7 +81,7 @@ func (s *editing) mountOtherMachine() {
 	must(s.T, err)
 	token, err := pki.ParseToken(text)
 	must(s.T, err)
-	client, _, err := s.net.newHost(ip).clientNetwork().Enrol(bg, token, lcfs.RoleClient, "", "", "")
+	client, _, err := s.net.NewHost(ip).Network().Enrol(bg, token, lcfs.RoleClient, "", "", "")
 	must(s.T, err)
 	s.m, err = s.mountVolume(&volume{client, s.main.keys}, ip)
 	must(s.T, err)
@@ -191,7 +191,7 @@ func (s *editing) checkEdits() {
 // listEdits asks a master in a session of its own, so that no mount filters the answer.
 func (s *editing) listEdits(p *process) (*wire.Edits, error) {
 	id, sid := s.main.client, lcfs.NewSessionID()
-	conn, err := s.net.newHost("10.0.3.99").clientNetwork().DialMaster(p.addr(), id)
+	conn, err := s.net.NewHost("10.0.3.99").Network().DialMaster(p.addr(), id)
 	if err != nil {
 		return nil, err
 	}

@@ -103,7 +103,7 @@ func (s *simulation) cutAllPower(ctx context.Context) {
 		}
 	}
 	for _, p := range s.processes() {
-		p.host.kill(true)
+		p.host.Kill(true)
 	}
 	for _, p := range s.processes() {
 		if !p.dead {
@@ -122,7 +122,7 @@ func (s *simulation) isolateFor(ctx context.Context, ip string, about time.Durat
 	s.cutOff(ip)
 	sleepUnlessDone(ctx, s.randomDuration(about))
 	s.addToTrace("%s is back", ip)
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 }
 
 // rekey changes the volume's key. All mounts here may, and all that live seal again what is there,
@@ -152,27 +152,27 @@ func (s *simulation) isolateUntilSessionEnds(ctx context.Context, w, other *work
 	w.mount.stranded.Store(true)
 	sleepUnlessDone(ctx, s.randomDuration(5*time.Second))
 	s.addToTrace("%s is back", w.ip)
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 }
 
 func (s *simulation) cutOff(ip string) {
 	s.addToTrace("%s is cut off", ip)
-	s.net.changeLinks(func() {
-		for _, other := range s.processes() {
-			s.net.cut[[2]string{ip, other.ip}], s.net.cut[[2]string{other.ip, ip}] = true, true
-		}
-		for _, w := range s.workers {
-			s.net.cut[[2]string{ip, w.ip}], s.net.cut[[2]string{w.ip, ip}] = true, true
-		}
-	})
+	var others []string
+	for _, other := range s.processes() {
+		others = append(others, other.ip)
+	}
+	for _, w := range s.workers {
+		others = append(others, w.ip)
+	}
+	s.net.Cut(ip, others...)
 }
 
 // slowDownMachine makes a machine slow for a while.
 func (s *simulation) slowDownMachine(ctx context.Context, ip string) {
 	s.addToTrace("%s is slow", ip)
-	s.net.changeLinks(func() { s.net.slow[ip] = s.randomDuration(500 * time.Millisecond) })
+	s.net.Delay(ip, s.randomDuration(500*time.Millisecond))
 	sleepUnlessDone(ctx, s.randomDuration(8*time.Second))
-	s.net.changeLinks(func() { clear(s.net.slow) })
+	s.net.EndDelays()
 }
 
 // corruptFiles changes a byte in each of some files on a chunkserver's disk.

@@ -189,7 +189,7 @@ func (s *projects) fillBesideIsolatedMount() {
 			err, last.Sub(taken))
 	}
 	must(s.T, fast.Close())
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 	if err := slow.Sync(); lcfs.KindOf(err) != lcfs.Quota && !last.IsZero() {
 		s.Fatalf("the silent mount's byte has no room, but fsync returns: %v", err)
 	}

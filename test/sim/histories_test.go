@@ -13,6 +13,7 @@ import (
 	"lcfs/test/histories"
 
 	"golang.org/x/sys/unix"
+
 	"lcfs/test/harness"
 )
 
@@ -43,7 +44,7 @@ func TestHistories(t *testing.T) {
 // recordHistories lets histories happen in one cluster.
 func recordHistories(t *testing.T, rnd *rand.Rand, count uint64) (list []*histories.History) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, rnd.Uint64(), 1+2*rnd.IntN(2), 1, 1)
 		s := newSimulation(c, rnd.Uint64(), 2+rnd.IntN(7))
 		if len(c.masters) > 1 {
@@ -154,7 +155,7 @@ func (s *simulation) sleep(p *histories.Plan, w *worker, master *process) {
 			s.crashAndRestart(bg, master)
 		}
 		s.addToTrace("%s is back", w.ip)
-		s.net.changeLinks(func() { clear(s.net.cut) })
+		s.net.EndCuts()
 		time.Sleep(time.Second)
 		return false
 	}
@@ -188,7 +189,7 @@ func (s *simulation) leaveAlone(p *histories.Plan) {
 		rest(13 * time.Second) // no session that is silent for 10 s counts as awake
 		time.Sleep(s.randomDuration(time.Second))
 		s.addToTrace("all are back")
-		s.net.changeLinks(func() { clear(s.net.cut) })
+		s.net.EndCuts()
 		time.Sleep(time.Second)
 		return false
 	}
@@ -199,22 +200,20 @@ func (s *simulation) leaveAlone(p *histories.Plan) {
 func (s *simulation) hamper(fast *process) {
 	late := s.randomDuration(50 * time.Millisecond)
 	s.addToTrace("all masters but %s are slow, by %v", fast.name, late)
-	s.net.changeLinks(func() {
-		for _, m := range s.masters {
-			if m != fast {
-				s.net.slow[m.ip] = late
-			}
+	for _, m := range s.masters {
+		if m != fast {
+			s.net.Delay(m.ip, late)
 		}
-	})
+	}
 	time.Sleep(s.randomDuration(5 * time.Second))
-	s.net.changeLinks(func() { clear(s.net.slow) })
+	s.net.EndDelays()
 }
 
 // TestKernelForgets has one mount look at a file until its kernel may keep what it is told, again
 // and again. As soon as another mount has changed the file the first one must see it.
 func TestKernelForgets(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		s := newSimulation(c, 1, 2)
 		dir, err := s.workers[0].mount.createInode("dir", meta.TypeDir|0o755)

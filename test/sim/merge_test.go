@@ -25,7 +25,7 @@ type merging struct {
 
 func newMerging(t *testing.T, c *cluster) *merging {
 	s := &merging{simulation: newSimulation(c, 1, 0), files: map[string][]byte{}}
-	s.reader = &mount{c: c, host: c.net.newHost("10.0.3.1")}
+	s.reader = &mount{c: c, host: c.net.NewHost("10.0.3.1")}
 	s.reader.ctx, s.reader.cancel = context.WithCancel(bg)
 	cfg := c.volumeConfig(c.main, s.reader.host)
 	cfg.ReadOnly = true
@@ -68,7 +68,7 @@ func (s *merging) chunksAfter(d time.Duration) []lcfs.ChunkID {
 // are. LCFS_TEST_CHUNKS sets the number of tiny chunks.
 func TestMerge(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
 		tiny := int(harness.EnvNumber(t, "LCFS_TEST_CHUNKS", 20))
 		s.writeChunk("a", 1100, codingLeast*6/10/1100)
@@ -121,7 +121,7 @@ func TestMerge(t *testing.T) {
 // for as many replicas as the setting, but its bytes stay apart from the others.
 func TestMergeByRule(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
 		m, err := s.mountAt("10.0.3.2")
 		must(t, err)

@@ -12,6 +12,7 @@ import (
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness/memnet"
 	"lcfs/test/harness/workload"
 )
 
@@ -19,7 +20,7 @@ import (
 type mount struct {
 	c      *cluster
 	ip     string
-	host   *host
+	host   *memnet.Host
 	volume *fs.Volume
 	files  *fs.Files
 	ctx    context.Context // ends when it is killed
@@ -39,7 +40,7 @@ var _ workload.FS = (*mount)(nil)
 func (c *cluster) mountAt(ip string) (*mount, error) { return c.mountVolume(c.main, ip) }
 
 func (c *cluster) mountVolume(v *volume, ip string) (*mount, error) {
-	m := &mount{c: c, ip: ip, host: c.net.newHost(ip), kernel: remembered{names: map[name]answer{}}}
+	m := &mount{c: c, ip: ip, host: c.net.NewHost(ip), kernel: remembered{names: map[name]answer{}}}
 	m.ctx, m.cancel = context.WithCancel(bg)
 	ctx, cancel := context.WithTimeout(m.ctx, patience)
 	defer cancel()
@@ -56,7 +57,7 @@ func (c *cluster) mountVolume(v *volume, ip string) (*mount, error) {
 // the end of its connections, or not even that if its machine has lost its power.
 func (m *mount) kill(silent bool) {
 	m.killed.Do(func() {
-		m.host.kill(silent)
+		m.host.Kill(silent)
 		m.cancel()
 		m.c.zombies.Go(func() { _ = m.volume.Close(m.ctx) })
 	})

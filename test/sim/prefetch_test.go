@@ -7,6 +7,7 @@ import (
 
 	"lcfs/fs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // farPair is a near and a far mount beside a tree that neither has used. The tree has eight
@@ -21,7 +22,7 @@ type farPair struct {
 
 func withFarPair(t *testing.T, test func(*farPair)) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		s := newSimulation(newCluster(t, disk, 1, 1, 1, 1), 1, 0)
 		p := &farPair{simulation: s, near: s.mountBehindLine(0, 0), far: s.mountBehindLine(1, farRoundTrip)}
 		maker := s.mountBehindLine(2, 0)
@@ -106,7 +107,7 @@ func TestPrefetchEndsNoSession(t *testing.T) {
 				p.changeDir(p.far, p.branch(0))
 				time.Sleep(time.Second)
 			}
-			p.net.changeLinks(func() { clear(p.net.cut) })
+			p.net.EndCuts()
 			must(p.T, p.near.volume.Sync(bg))
 			_, err := p.far.files.Lookup(bg, p.leaf(5).ino, "new2")
 			must(p.T, err)

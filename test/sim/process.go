@@ -11,6 +11,7 @@ import (
 	"lcfs/master"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // process is a master or chunkserver on a machine of its own.
@@ -23,7 +24,7 @@ type process struct {
 	life  func(*process) run
 
 	master *master.Master // if it is one and serves
-	host   *host
+	host   *memnet.Host
 	cancel context.CancelFunc
 	ready  chan struct{}
 	ended  chan struct{}
@@ -44,7 +45,7 @@ func (p *process) addr() string { return p.ip + ":9400" }
 func (p *process) dir() string { return filepath.Join(p.c.disk.Dir, p.dirOnDisk()) }
 
 func (p *process) dirOnDisk() string {
-	return filepath.Join(longName, fmt.Sprint(p.name, ".", p.lives))
+	return fmt.Sprint(p.name, ".", p.lives)
 }
 
 // replicaFiles returns the files of a chunkserver's replicas.
@@ -63,14 +64,14 @@ func (p *process) replicaPath(id lcfs.ChunkID, ext string) string {
 func (p *process) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan struct{})
-	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.newHost(p.ip), cancel, ready, ended, false
+	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.NewHost(p.ip), cancel, ready, ended, false
 	p.faults = new(fault.Set)
 	run, host, lied := p.life(p), p.host, p.lied // p may have the next life before this one has begun
 	p.c.zombies.Go(func() {
 		defer close(ended)
 		err := run(ctx, func() { close(ready) })
 		expected := p.leaves.Load() || lied && lcfs.KindOf(err) == lcfs.Corrupt
-		if err != nil && ctx.Err() == nil && !host.isKilled() && !expected {
+		if err != nil && ctx.Err() == nil && !host.IsKilled() && !expected {
 			p.c.Errorf("%s has ended: %v", p.name, err)
 		}
 	})
@@ -97,7 +98,7 @@ func (p *process) kill(powerStays bool, seed uint64) {
 
 // killAndRevertTo is kill, after which the process has what the directory from holds.
 func (p *process) killAndRevertTo(from string, powerStays bool, seed uint64) {
-	p.host.kill(!powerStays)
+	p.host.Kill(!powerStays)
 	p.lives++
 	p.c.disk.Clone(from, p.dirOnDisk(), powerStays, seed)
 	p.cancel()
@@ -107,7 +108,7 @@ func (p *process) killAndRevertTo(from string, powerStays bool, seed uint64) {
 func (c *cluster) masterConfig(p *process) master.Config {
 	m := master.Default()
 	m.ID, m.Dir, m.Listen, m.Gossip, m.HTTP = lcfs.ServerID(p.name), p.dir(), p.addr(), "", ""
-	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.clientNetwork()
+	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.Network()
 	// some in each simulation, so that masters lose their logs and catch up without
 	m.SnapshotBytes = 100 << 10
 	m.CodingLeast, m.ShardDelay = codingLeast, shardDelay
@@ -124,7 +125,7 @@ func runMaster(p *process) run {
 func (c *cluster) serverConfig(p *process) chunkserver.Config {
 	s := chunkserver.Default()
 	s.ID, s.Disks, s.Listen, s.Gossip, s.HTTP = lcfs.ServerID(p.name), []string{p.dir()}, p.addr(), "", ""
-	s.Log, s.Network = c.log.With("at", p.name), p.host.clientNetwork()
+	s.Log, s.Network = c.log.With("at", p.name), p.host.Network()
 	s.Zone, s.Fault = p.zone, p.faults
 	return s
 }

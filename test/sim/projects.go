@@ -407,7 +407,7 @@ func (s *projects) injectFaults(ctx context.Context, rough bool) {
 				sleepUnlessDone(ctx, 8*time.Second+s.randomDuration(5*time.Second))
 				m.stranded.Store(true)
 				s.addToTrace("%s is back", m.ip)
-				s.net.changeLinks(func() { clear(s.net.cut) })
+				s.net.EndCuts()
 			default:
 				s.addToTrace("mount %s dies", m.ip)
 				m.kill(n == 8)

@@ -20,7 +20,7 @@ func TestSimProjects(t *testing.T) {
 func simulateProjects(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimProjects ./test/sim", seed)
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		masters := 1 // it begins a new term at each start, and takes less time than three
 		if seed%3 == 1 {
 			masters = 3

@@ -31,7 +31,7 @@ type status struct {
 
 func (s *simulation) status() (r status, err error) {
 	for _, m := range s.masters {
-		conn, err := s.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), s.first.client)
+		conn, err := s.net.NewHost("10.0.3.99").Network().DialMaster(m.addr(), s.first.client)
 		if err != nil {
 			return r, err
 		}

@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"lcfs/test/harness"
@@ -30,17 +29,6 @@ func newDisk(t *testing.T) *lossfs.Disk {
 	return lossfs.Mount(t)
 }
 
-// inVirtualTime runs f in virtual time, from now on.
-func inVirtualTime(t *testing.T, f func(t *testing.T)) {
-	now := time.Now()
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now)) // it begins in 2000
-		f(t)
-		// connections to whoever went silently time out; afterwards time stands still
-		time.Sleep(time.Minute)
-	})
-}
-
 // TestSim lets LCFS_TEST_SEEDS clusters, one after another, live through a few rounds of faults.
 func TestSim(t *testing.T) {
 	first, count := harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_SEEDS", 3)
@@ -59,7 +47,7 @@ const longest = 40 * time.Minute
 func simulateSeed(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSim ./test/sim", seed)
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		replicas := 2 + rnd.IntN(2)
 		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), replicas+1+rnd.IntN(2), replicas)
@@ -103,7 +91,7 @@ func TestSimCoded(t *testing.T) {
 func simulateCoded(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimCoded ./test/sim", seed)
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		replicas := 2 + rnd.IntN(2)
 		servers := replicas + 2 + rnd.IntN(5-replicas)
@@ -136,7 +124,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 // not wait for one for ever.
 func TestCloseAlone(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		m, err := c.mountAt("10.0.3.1")
 		must(t, err)

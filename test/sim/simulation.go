@@ -231,10 +231,8 @@ func (s *simulation) runProgram(w *worker, steps int) {
 // left out.
 func (s *simulation) endFaults(without bool) {
 	s.Helper()
-	s.net.changeLinks(func() {
-		clear(s.net.cut)
-		clear(s.net.slow)
-	})
+	s.net.EndCuts()
+	s.net.EndDelays()
 	for _, p := range s.processes() {
 		switch out := without && slices.Contains(s.victims, p); {
 		case out && !p.dead:

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -68,7 +67,7 @@ func TestSimTrees(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimTrees ./test/sim", seed)
 			disk := newDisk(t)
-			inVirtualTime(t, func(t *testing.T) {
+			harness.RunInVirtualTime(t, func(t *testing.T) {
 				defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 				simulateTrees(newSimulation(newCluster(t, disk, seed, 1+2*int(seed/2%2), 1, 1), seed, 0))
 			})
@@ -106,7 +105,7 @@ func simulateTrees(s *simulation) {
 
 func (s *simulation) mountBehindLine(machine int, roundTrip time.Duration) *mount {
 	ip := fmt.Sprint("10.0.3.", machine+1)
-	s.net.changeLinks(func() { s.net.slow[ip] = roundTrip / 2 })
+	s.net.Delay(ip, roundTrip/2)
 	m, err := s.mountAt(ip)
 	must(s.T, err)
 	return m
@@ -166,16 +165,7 @@ func (s *simulation) disturbWalk(ctx context.Context, w *walker) {
 		s.rekey(ctx, &worker{ip: w.ip, mount: w.mount})
 	case n < 12:
 		s.addToTrace("the connections of %s break", w.ip)
-		w.host.resetConnections()
-	}
-}
-
-func (h *host) resetConnections() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for c := range h.conns {
-		c.in.closeWithError(syscall.ECONNRESET)
-		c.out.closeWithError(syscall.ECONNRESET)
+		w.host.ResetConnections()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 const farRoundTrip = 40 * time.Millisecond
@@ -27,7 +28,7 @@ type rival struct {
 // withRivals runs a test with a near mount and a far one.
 func withRivals(t *testing.T, test func(s *simulation, near, far *rival)) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		s := newSimulation(newCluster(t, disk, 1, 1, 1, 1), 1, 0)
 		near, far := newRival(s, "10.0.3.1", 2*time.Millisecond), newRival(s, "10.0.3.2", farRoundTrip)
 		test(s, near, far)
@@ -41,7 +42,7 @@ func withRivals(t *testing.T, test func(s *simulation, near, far *rival)) {
 }
 
 func newRival(s *simulation, ip string, roundTrip time.Duration) *rival {
-	s.net.changeLinks(func() { s.net.slow[ip] = roundTrip / 2 })
+	s.net.Delay(ip, roundTrip/2)
 	m, err := s.mountAt(ip)
 	must(s.T, err)
 	r := &rival{mount: m}

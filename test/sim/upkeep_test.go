@@ -10,6 +10,7 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestUpkeepSparesSleeper has a mount sleep with a pending change, while the cluster wants to seal
@@ -19,7 +20,7 @@ func TestUpkeepSparesSleeper(t *testing.T) {
 	for _, upkeep := range []string{"compact", "merge", "rotate"} {
 		t.Run(upkeep, func(t *testing.T) {
 			disk := newDisk(t)
-			inVirtualTime(t, func(t *testing.T) {
+			harness.RunInVirtualTime(t, func(t *testing.T) {
 				spareSleeper(t, newMerging(t, newCluster(t, disk, 1, 1, 4, 2)), upkeep)
 			})
 		})
@@ -87,7 +88,7 @@ func spareSleeper(t *testing.T, s *merging, upkeep string) {
 		}
 	}
 	time.Sleep(150 * time.Second) // the first request may go to the sleeper
-	s.net.changeLinks(func() { clear(s.net.cut) })
+	s.net.EndCuts()
 	must(t, f.Sync())
 	must(t, f.Close())
 	if text, err := here.Read("own/file"); err != nil || string(text) != "pending" {

@@ -31,8 +31,8 @@ func (v *volume) number() lcfs.VolumeNumber { return lcfs.VolumeOfClient(v.clien
 func (c *cluster) formatVolume(token string) *volume {
 	join, err := pki.ParseToken(token)
 	must(c.T, err)
-	v, h := &volume{}, c.net.newHost("10.0.3.1")
-	v.client, _, err = h.clientNetwork().Enrol(bg, join, lcfs.RoleClient, "", "", "")
+	v, h := &volume{}, c.net.NewHost("10.0.3.1")
+	v.client, _, err = h.Network().Enrol(bg, join, lcfs.RoleClient, "", "", "")
 	must(c.T, err)
 	v.keys, err = keys.NewIdentity()
 	must(c.T, err)

@@ -12,13 +12,14 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestSalvageInFullVolume loses a write while another mount uses up the volume's quota. The mount
 // must save the bytes beyond the quota, and programs must get none of that room.
 func TestSalvageInFullVolume(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		content := bytes.Repeat([]byte("lost"), 20_000)
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		c.main = c.createVolume("small", 100_000)
@@ -59,7 +60,7 @@ func TestSalvageInFullVolume(t *testing.T) {
 // In the end all three are destroyed, although a snapshot has their files.
 func TestUpkeepOfVolumes(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 4, 2)
 		var volumes []*volume
 		var all []*merging
@@ -108,7 +109,7 @@ func TestUpkeepOfVolumes(t *testing.T) {
 // key has a slot. Hostile masters would so get the machine's next files.
 func TestMixedUpVolumes(t *testing.T) {
 	disk := newDisk(t)
-	inVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		own, trap := c.createVolume("hr", 0), c.createVolume("trap", 0)
 		m, err := c.mountVolume(trap, "10.0.3.2")

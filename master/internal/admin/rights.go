@@ -165,9 +165,12 @@ func ListenLocal(self *local.Master) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
-	l, err := net.Listen("unix", path)
+	l, err := self.Network.ListenService("unix", path)
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
+	}
+	if _, hasFile := l.(*net.UnixListener); !hasFile { // a network in memory
+		return l, nil
 	}
 	if err := os.Chmod(path, 0o600); err != nil { // until then, the directory's mode keeps other users out
 		l.Close()

@@ -55,20 +55,20 @@ func (w *Web) Listen() (err error) {
 	if w.servesOnDemand() {
 		w.host = "127.0.0.1"
 	}
-	if w.plain, w.HTTP, err = listenOn(w.HTTP); err != nil {
+	if w.plain, w.HTTP, err = w.listenOn(w.HTTP); err != nil {
 		return err
 	}
-	if w.secure, w.HTTPS, err = listenOn(w.HTTPS); err != nil {
+	if w.secure, w.HTTPS, err = w.listenOn(w.HTTPS); err != nil {
 		return cmp.Or(err, w.Close())
 	}
 	return nil
 }
 
-func listenOn(addr string) (l net.Listener, at string, err error) {
+func (w *Web) listenOn(addr string) (l net.Listener, at string, err error) {
 	if addr == "" {
 		return nil, "", nil
 	}
-	if l, err = net.Listen("tcp", addr); err != nil {
+	if l, err = w.Self.Network.ListenService("tcp", addr); err != nil {
 		return nil, "", lcfs.E("listen for HTTP", lcfs.KindOf(err), err)
 	}
 	return l, l.Addr().String(), nil
@@ -130,7 +130,7 @@ func (w *Web) listenOnDemand() (string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.demanded == "" && !w.ended {
-		l, addr, err := listenOn(net.JoinHostPort(w.host, "0"))
+		l, addr, err := w.listenOn(net.JoinHostPort(w.host, "0"))
 		if err != nil {
 			return "", err
 		}

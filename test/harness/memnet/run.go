@@ -1,0 +1,42 @@
+package memnet
+
+import (
+	"net"
+	"sync"
+	"testing"
+
+	"lcfs/pkg/client"
+	"lcfs/test/harness"
+)
+
+// hosts has the Host of each test that Run is running.
+var hosts sync.Map
+
+// Run runs a test in virtual time (harness.RunInVirtualTime), on the machine 127.0.0.1 of a steady
+// network of its own. The test and its helpers get that network from Of.
+func Run(t *testing.T, test func(*testing.T)) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		hosts.Store(t, NewSteady().NewHost("127.0.0.1"))
+		t.Cleanup(func() { hosts.Delete(t) })
+		test(t)
+	})
+}
+
+// Of returns the network of a test. That is the kernel's unless Run has started the test, so one
+// helper can serve benchmarks and tests with real sockets, too.
+func Of(t testing.TB) client.Network {
+	if h, ok := hosts.Load(t); ok {
+		return h.(*Host).Network()
+	}
+	return client.Network{}
+}
+
+// FreeAddress returns a HOST:PORT that no listener on the network of Run has or gets by chance. It
+// returns "" if Run has not started the test.
+func FreeAddress(t testing.TB) string {
+	h, ok := hosts.Load(t)
+	if !ok {
+		return ""
+	}
+	return net.JoinHostPort(h.(*Host).name, h.(*Host).net.newPort())
+}
