@@ -121,6 +121,14 @@ need_lcfs() {
   fi
 }
 
+# test_program NAME builds the program in test/NAME, and prints where it is.
+test_program() {
+  local new=$root/bin/.$1.$$
+  go build -C "$root" -buildvcs=false '-ldflags=-s -w' -o "$new" "./test/$1" &&
+    mv "$new" "$root/bin/test-$1" && # whole at once, as another script may start it
+    echo "$root/bin/test-$1"
+}
+
 # build_release FILE builds the program for packages and images, for $GOARCH.
 build_release() {
   local release=go1.26.11 # its standard library has no known vulnerabilities; that of an installed Go may have some

@@ -28,6 +28,7 @@ func StartGuard(script string, args ...string) (*Guard, error) {
 		return nil, err
 	}
 	cmd := exec.Command("bash", append([]string{"-c", "cat >/dev/null\n" + script}, args...)...)
+	cmd.Args[0] = "test-guard" // test/isolate spares a process of this name
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	g := &Guard{cmd: cmd, output: output}
