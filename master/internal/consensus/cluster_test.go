@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // masters is a cluster of three.
@@ -28,7 +30,7 @@ func startMasters(t *testing.T) *masters {
 	if err := c.nodes["m1"].Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 leading", isLeading(c.nodes["m1"]))
+	harness.Await(t, "m1 leading", isLeading(c.nodes["m1"]))
 	for _, id := range []lcfs.ServerID{"m2", "m3"} {
 		c.add(t, id)
 	}
@@ -43,22 +45,17 @@ func (c *masters) start(t *testing.T, id lcfs.ServerID, m *tally) {
 	c.nodes[id] = openNode(t, cfg, m)
 }
 
-// add repeats until it has worked: on a busy machine the leader may change under it.
 func (c *masters) add(t *testing.T, id lcfs.ServerID) {
 	t.Helper()
-	eventually(t, fmt.Sprint(id, " a voter"), func() bool {
-		err := c.awaitLeader(t).Add(t.Context(), c.nodes[id].Peer(), func() bool { return true })
-		if err != nil && !errors.Is(err, lcfs.Unavailable) && !errors.Is(err, lcfs.Unknown) {
-			t.Fatal(err)
-		}
-		return err == nil
-	})
+	if err := c.awaitLeader(t).Add(t.Context(), c.nodes[id].Peer(), func() bool { return true }); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // awaitLeader waits for one among the nodes that are not cut off.
 func (c *masters) awaitLeader(t *testing.T) (n *Node) {
 	t.Helper()
-	eventually(t, "any leader", func() bool {
+	harness.Await(t, "any leader", func() bool {
 		for id, candidate := range c.nodes {
 			if id != c.lan.off && isLeading(candidate)() {
 				n = candidate
@@ -74,7 +71,7 @@ func (c *masters) awaitLeader(t *testing.T) (n *Node) {
 // unknown, so that is no success.
 func (c *masters) propose(t *testing.T, cmd []byte) {
 	t.Helper()
-	eventually(t, "a command taken", func() bool {
+	harness.Await(t, "a command taken", func() bool {
 		_, err := c.awaitLeader(t).Propose(t.Context(), cmd)
 		return err == nil
 	})
@@ -83,19 +80,21 @@ func (c *masters) propose(t *testing.T, cmd []byte) {
 // awaitSameState waits until all nodes have the same state.
 func (c *masters) awaitSameState(t *testing.T) {
 	t.Helper()
-	eventually(t, "one state everywhere", func() bool {
+	harness.Await(t, "one state everywhere", func() bool {
 		a, b := c.machines["m1"].state(), c.machines["m2"].state()
 		return a == b && b == c.machines["m3"].state()
 	})
 }
 
-func TestLeaderDies(t *testing.T) {
+func TestLeaderDies(t *testing.T) { memnet.Run(t, testLeaderDies) }
+
+func testLeaderDies(t *testing.T) {
 	c := startMasters(t)
 	for i := range 50 {
 		c.propose(t, fmt.Append(nil, i))
 	}
 	old := c.awaitLeader(t)
-	if err := old.Verify(t.Context()); err != nil && !errors.Is(err, lcfs.Unavailable) {
+	if err := old.Verify(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	_, _, term := old.Leader()
@@ -105,7 +104,7 @@ func TestLeaderDies(t *testing.T) {
 	if _, _, now := next.Leader(); next == old || now <= term {
 		t.Fatalf("%s leads in term %d after %s in %d", next.cfg.ID, now, id, term)
 	}
-	eventually(t, "the old leader noticing", func() bool { return !isLeading(old)() })
+	harness.Await(t, "the old leader noticing", func() bool { return !isLeading(old)() })
 	_, err := old.Propose(t.Context(), []byte("lost"))
 	if !errors.Is(err, lcfs.Unavailable) {
 		t.Fatalf("a deposed leader answered %v", err)
@@ -126,7 +125,9 @@ func TestLeaderDies(t *testing.T) {
 
 // TestLeadersDiskHangs has the leader wait for its disk: another one leads, whom it
 // follows once the disk answers.
-func TestLeadersDiskHangs(t *testing.T) {
+func TestLeadersDiskHangs(t *testing.T) { memnet.Run(t, testLeadersDiskHangs) }
+
+func testLeadersDiskHangs(t *testing.T) {
 	c := startMasters(t)
 	old := c.awaitLeader(t)
 	faults := old.cfg.Fault
@@ -139,7 +140,7 @@ func TestLeadersDiskHangs(t *testing.T) {
 		lost <- err
 	}()
 	<-reached
-	eventually(t, "the old leader giving up", func() bool { return !isLeading(old)() })
+	harness.Await(t, "the old leader giving up", func() bool { return !isLeading(old)() })
 	c.propose(t, []byte("goes on"))
 	release()
 	if err := <-lost; !errors.Is(err, lcfs.Unknown) {
@@ -149,13 +150,15 @@ func TestLeadersDiskHangs(t *testing.T) {
 }
 
 // TestLeaderCannotBeReached has nobody connect to the leader, who can connect to all.
-func TestLeaderCannotBeReached(t *testing.T) {
+func TestLeaderCannotBeReached(t *testing.T) { memnet.Run(t, testLeaderCannotBeReached) }
+
+func testLeaderCannotBeReached(t *testing.T) {
 	c := startMasters(t)
 	old := c.awaitLeader(t)
 	c.lan.mu.Lock()
 	c.lan.deaf = old.cfg.ID
 	c.lan.mu.Unlock()
-	eventually(t, "another leader", func() bool { return !isLeading(old)() && c.awaitLeader(t) != old })
+	harness.Await(t, "another leader", func() bool { return !isLeading(old)() && c.awaitLeader(t) != old })
 	c.propose(t, []byte("goes on"))
 	if isLeading(old)() {
 		t.Error("the old leader leads again")
@@ -164,28 +167,24 @@ func TestLeaderCannotBeReached(t *testing.T) {
 
 // A leader that is cut off has a long tail that nobody else has. When it comes back, the others
 // have dropped the log that would prove it, so it gets a snapshot that ends before its tail does.
-func TestSnapshotReplacesLongerLog(t *testing.T) {
+func TestSnapshotReplacesLongerLog(t *testing.T) { memnet.Run(t, testSnapshotReplacesLongerLog) }
+
+func testSnapshotReplacesLongerLog(t *testing.T) {
 	c := startMasters(t)
 	big := make([]byte, lcfs.MaxCommand)
 	c.propose(t, big)
-	var old *Node
-	var tail uint64
-	for tail < 100 {
-		// again if the machine was so busy that the leader gave up before it had written them
-		c.lan.disconnect("")
-		old = c.awaitLeader(t)
-		c.lan.disconnect(old.cfg.ID)
-		var wg sync.WaitGroup
-		for range 400 {
-			wg.Go(func() {
-				if _, err := old.Propose(t.Context(), []byte("lost")); err == nil {
-					t.Error("a command was taken without a majority")
-				}
-			})
-		}
-		wg.Wait()
-		_, tail = old.log.Bounds()
+	old := c.awaitLeader(t)
+	c.lan.disconnect(old.cfg.ID)
+	var wg sync.WaitGroup
+	for range 400 {
+		wg.Go(func() {
+			if _, err := old.Propose(t.Context(), []byte("lost")); err == nil {
+				t.Error("a command was taken without a majority")
+			}
+		})
 	}
+	wg.Wait()
+	_, tail := old.log.Bounds()
 	next := c.awaitLeader(t)
 	c.growLogPastSnapshots(t)
 	if first, last := next.log.Bounds(); first < 10 || last >= tail {
@@ -198,7 +197,9 @@ func TestSnapshotReplacesLongerLog(t *testing.T) {
 }
 
 // A snapshot arrives, but not the word that it did.
-func TestAnswerToSnapshotIsLost(t *testing.T) {
+func TestAnswerToSnapshotIsLost(t *testing.T) { memnet.Run(t, testAnswerToSnapshotIsLost) }
+
+func testAnswerToSnapshotIsLost(t *testing.T) {
 	c := startMasters(t)
 	var id lcfs.ServerID
 	for id = range c.nodes {
@@ -216,7 +217,7 @@ func TestAnswerToSnapshotIsLost(t *testing.T) {
 	<-restoring
 	c.lan.disconnect(id)
 	close(goOn)
-	eventually(t, "the snapshot in place", func() bool { return c.nodes[id].applier.applied.Load() > 20 })
+	harness.Await(t, "the snapshot in place", func() bool { return c.nodes[id].applier.applied.Load() > 20 })
 	c.lan.disconnect("")
 	c.propose(t, []byte("more"))
 	c.awaitSameState(t)
@@ -239,7 +240,9 @@ func (c *masters) growLogPastSnapshots(t *testing.T) {
 	}
 }
 
-func TestMemberWithNewDirectory(t *testing.T) {
+func TestMemberWithNewDirectory(t *testing.T) { memnet.Run(t, testMemberWithNewDirectory) }
+
+func testMemberWithNewDirectory(t *testing.T) {
 	c := startMasters(t)
 	big := make([]byte, lcfs.MaxCommand)
 	var gone *Node

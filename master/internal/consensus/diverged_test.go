@@ -11,6 +11,8 @@ import (
 
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // stop ends a node and returns what a disk would have of its machine.
@@ -26,16 +28,20 @@ func (c *masters) stop(t *testing.T, id lcfs.ServerID) *tally {
 // awaitStanding waits until a comparison has shown that.
 func (c *masters) awaitStanding(t *testing.T, id lcfs.ServerID, want Standing) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("standing %d of %s", want, id), func() bool { return c.nodes[id].Standing() == want })
+	harness.Await(t, fmt.Sprintf("standing %d of %s", want, id), func() bool { return c.nodes[id].Standing() == want })
 }
 
 // TestMastersPart has m1 and m2 accept changes while m3 is down. Then m2 comes back with an old
 // copy of its directory, and goes on with m3, without m1. Whose log is the newer one is left to
 // chance.
 func TestMastersPart(t *testing.T) {
-	t.Run("for a moment", func(t *testing.T) { testDivergence(t, func(*masters) {}) })
+	t.Run("for a moment", func(t *testing.T) {
+		memnet.Run(t, func(t *testing.T) { testDivergence(t, false) })
+	})
 	// the others have no log any more that would show what m1 had
-	t.Run("for long", func(t *testing.T) { testDivergence(t, func(c *masters) { c.growLogPastSnapshots(t) }) })
+	t.Run("for long", func(t *testing.T) {
+		memnet.Run(t, func(t *testing.T) { testDivergence(t, true) })
+	})
 }
 
 // makeLogsDiverge has m1 accept changes that m2 has forgotten and m3 has never had, in a term after
@@ -68,7 +74,7 @@ func (c *masters) makeLogsDiverge(t *testing.T, term uint64) (first *tally) {
 	c.start(t, "m2", old)
 	c.start(t, "m3", third)
 	c.propose(t, []byte("other"))
-	eventually(t, "m2 and m3 having it", func() bool { return c.machines["m2"].state() == c.machines["m3"].state() })
+	harness.Await(t, "m2 and m3 having it", func() bool { return c.machines["m2"].state() == c.machines["m3"].state() })
 	return first
 }
 
@@ -87,7 +93,9 @@ func (c *masters) raiseTermWhileDown(t *testing.T, id lcfs.ServerID, term uint64
 
 // TestPartedMastersStart has m1 come back at the same time as the others, and with a later term.
 // They must not wait for what only m1 has: m1 does not lead, so nobody would.
-func TestPartedMastersStart(t *testing.T) {
+func TestPartedMastersStart(t *testing.T) { memnet.Run(t, testPartedMastersStart) }
+
+func testPartedMastersStart(t *testing.T) {
 	c := startMasters(t)
 	first := c.makeLogsDiverge(t, 1<<40)
 	second, third := c.stop(t, "m2"), c.stop(t, "m3")
@@ -104,17 +112,19 @@ func TestPartedMastersStart(t *testing.T) {
 	c.stop(t, c.awaitLeader(t).cfg.ID)
 	for _, id := range []lcfs.ServerID{"m2", "m3"} {
 		if n := c.nodes[id]; n != nil {
-			eventually(t, "the last one leading raft", func() bool { return n.raft.State() == raft.Leader })
+			harness.Await(t, "the last one leading raft", func() bool { return n.raft.State() == raft.Leader })
 			c.stop(t, id)
 		}
 	}
 }
 
-func testDivergence(t *testing.T, meanwhile func(*masters)) {
+func testDivergence(t *testing.T, long bool) {
 	c := startMasters(t)
 	first := c.makeLogsDiverge(t, 0)
 	had := first.state()
-	meanwhile(c)
+	if long {
+		c.growLogPastSnapshots(t)
+	}
 
 	c.start(t, "m1", first)
 	c.awaitStanding(t, "m1", Parted)
@@ -138,7 +148,9 @@ func testDivergence(t *testing.T, meanwhile func(*masters)) {
 
 // TestLeaderHasAnotherState damages the leader's state while one of the others is away: nobody
 // leads until that one says who is right.
-func TestLeaderHasAnotherState(t *testing.T) {
+func TestLeaderHasAnotherState(t *testing.T) { memnet.Run(t, testLeaderHasAnotherState) }
+
+func testLeaderHasAnotherState(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("before"))
 	c.awaitSameState(t)

@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // follower is a node whose leaders are played by the test.
@@ -94,14 +97,16 @@ func stateAfterTerms(terms ...uint64) *tally {
 func (f follower) awaitState(t *testing.T, terms ...uint64) {
 	t.Helper()
 	want := stateAfterTerms(terms...).state()
-	eventually(t, fmt.Sprint("the state behind entries of terms ", terms),
+	harness.Await(t, fmt.Sprint("the state behind entries of terms ", terms),
 		func() bool { return f.state.state() == want })
 }
 
 // TestCommitsOfTheOwnTail has a leader without news say how far the others have committed,
 // while this one has a tail that nobody else has: as its own log has it, or behind a
 // snapshot that has replaced it.
-func TestCommitsOfTheOwnTail(t *testing.T) {
+func TestCommitsOfTheOwnTail(t *testing.T) { memnet.Run(t, testCommitsOfTheOwnTail) }
+
+func testCommitsOfTheOwnTail(t *testing.T) {
 	f := startFollower(t)
 	f.send(t, 1, 1, 9, 0, 2)
 	f.awaitState(t, 1, 1)
@@ -127,7 +132,9 @@ func TestCommitsOfTheOwnTail(t *testing.T) {
 
 // TestNoRoomWhileReplacing has no room for a moment, when a leader's entries are to replace others:
 // those of the log, or those that raft remembers of it behind a snapshot.
-func TestNoRoomWhileReplacing(t *testing.T) {
+func TestNoRoomWhileReplacing(t *testing.T) { memnet.Run(t, testNoRoomWhileReplacing) }
+
+func testNoRoomWhileReplacing(t *testing.T) {
 	for _, installed := range []bool{false, true} {
 		f := startFollower(t)
 		f.send(t, 1, 1, 9, 0, 2)
@@ -157,7 +164,9 @@ func TestNoRoomWhileReplacing(t *testing.T) {
 
 // TestLeaderLacksCommittedEntries has leaders replace entries that the follower has applied: one by
 // one, and by a snapshot that ends before or behind them.
-func TestLeaderLacksCommittedEntries(t *testing.T) {
+func TestLeaderLacksCommittedEntries(t *testing.T) { memnet.Run(t, testLeaderLacksCommittedEntries) }
+
+func testLeaderLacksCommittedEntries(t *testing.T) {
 	f := startFollower(t)
 	f.send(t, 1, 1, 9, 0, 6)
 	f.awaitState(t, 1, 1, 1, 1, 1, 1)

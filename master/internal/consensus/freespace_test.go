@@ -6,6 +6,7 @@ import (
 
 	"lcfs/internal/disktest"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // TestFullCopyingDisk has others fill a disk with btrfs. A master goes on, as its log is written in
@@ -18,7 +19,7 @@ func TestFullCopyingDisk(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	mustPropose(t, n, "with room")
 	free := disktest.Fill(t, dir)
 	for range 10 {
@@ -30,9 +31,9 @@ func TestFullCopyingDisk(t *testing.T) {
 	}
 
 	disktest.Run(t, "btrfs", "subvolume", "snapshot", dir, dir+"/snapshot")
-	eventually(t, "a warning", func() bool { return !n.log.LacksRoom() && n.MayWaitForRoom() })
+	harness.Await(t, "a warning", func() bool { return !n.log.LacksRoom() && n.MayWaitForRoom() })
 	free = disktest.Fill(t, dir)
-	eventually(t, "no room", n.log.LacksRoom)
+	harness.Await(t, "no room", n.log.LacksRoom)
 	if _, err := n.ProposeFreeing(t.Context(), []byte("refused")); !errors.Is(err, lcfs.NoSpace) {
 		t.Errorf("a command on a full disk: %v", err)
 	}
@@ -42,11 +43,11 @@ func TestFullCopyingDisk(t *testing.T) {
 		_, err := wait()
 		late <- err
 	}()
-	eventually(t, "a write that waits", func() bool { return n.log.CurrentWriteAge() > 0 })
+	harness.Await(t, "a write that waits", func() bool { return n.log.CurrentWriteAge() > 0 })
 	free()
 	if err := <-late; err != nil || n.raft.CurrentTerm() != term {
 		t.Errorf("the command that had to wait: %v, in term %d after %d", err, n.raft.CurrentTerm(), term)
 	}
-	eventually(t, "room", func() bool { return !n.log.LacksRoom() })
+	harness.Await(t, "room", func() bool { return !n.log.LacksRoom() })
 	mustPropose(t, n, "with room again")
 }

@@ -20,8 +20,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // tally is a Machine that counts commands and hashes their order. Copies stand for what a disk
@@ -115,7 +118,7 @@ func (m *tally) Restore(r io.Reader) error {
 	return nil
 }
 
-// lan lets nodes find one another by name, over loopback, and can cut one off.
+// lan lets nodes find one another by name, and can cut one off.
 type lan struct {
 	mu        sync.Mutex
 	addresses map[lcfs.ServerID]string
@@ -128,13 +131,14 @@ type lan struct {
 
 type port struct {
 	net.Listener
-	lan *lan
-	id  lcfs.ServerID
+	network client.Network
+	lan     *lan
+	id      lcfs.ServerID
 }
 
 func (l *lan) listen(t testing.TB, id lcfs.ServerID) port {
 	t.Helper()
-	s, err := net.Listen("tcp", "127.0.0.1:0")
+	s, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,21 +148,32 @@ func (l *lan) listen(t testing.TB, id lcfs.ServerID) port {
 		l.addresses, l.conns = map[lcfs.ServerID]string{}, map[net.Conn][2]lcfs.ServerID{}
 	}
 	l.addresses[id] = s.Addr().String()
-	return port{s, l, id}
+	return port{s, memnet.Of(t), l, id}
 }
 
 func (p port) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, error) {
-	p.lan.mu.Lock()
-	defer p.lan.mu.Unlock()
-	if p.lan.off == p.id || p.lan.off == to || p.lan.deaf == to || p.lan.mute == p.id ||
-		p.lan.refuses != nil && p.lan.refuses(p.id, to) {
-		return nil, errors.New("no route to host")
+	l, noRoute := p.lan, errors.New("no route to host")
+	isCut := func() bool {
+		return l.off == p.id || l.off == to || l.deaf == to || l.mute == p.id || l.refuses != nil && l.refuses(p.id, to)
 	}
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.lan.addresses[to])
-	if err == nil {
-		p.lan.conns[c] = [2]lcfs.ServerID{p.id, to}
+	l.mu.Lock()
+	cut, address := isCut(), l.addresses[to]
+	l.mu.Unlock() // virtual time must pass during the dial
+	if cut {
+		return nil, noRoute
 	}
-	return c, err
+	c, err := p.network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if isCut() {
+		c.Close()
+		return nil, noRoute
+	}
+	l.conns[c] = [2]lcfs.ServerID{p.id, to}
+	return c, nil
 }
 
 func (l *lan) withLock(f func()) {
@@ -180,22 +195,9 @@ func (l *lan) disconnect(id lcfs.ServerID) {
 	}
 }
 
-const patience = time.Minute
-
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("still not: %s", what)
-		}
-	}
-}
-
 func testConfig(t testing.TB, l *lan, id lcfs.ServerID, dir string) Config {
 	return Config{
-		ID: id, Dir: dir, Stream: l.listen(t, id), SegmentSize: 8 * lcfs.MaxCommand,
-		Heartbeat: 300 * time.Millisecond, CatchUpTime: 50 * time.Millisecond, SyncTimeout: patience,
-		Fault: new(fault.Set),
+		ID: id, Dir: dir, Stream: l.listen(t, id), SegmentSize: 8 * lcfs.MaxCommand, Fault: new(fault.Set),
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 	}
 }
@@ -221,7 +223,9 @@ func mustPropose(t testing.TB, n *Node, cmd string) uint64 {
 	return answer.(uint64)
 }
 
-func TestSingleNodeRestarts(t *testing.T) {
+func TestSingleNodeRestarts(t *testing.T) { memnet.Run(t, testSingleNodeRestarts) }
+
+func testSingleNodeRestarts(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
 	n := openNode(t, testConfig(t, &l, "m1", dir), m)
@@ -231,7 +235,7 @@ func TestSingleNodeRestarts(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	<-n.Changes()
 	for i := range uint64(100) {
 		if got := mustPropose(t, n, fmt.Sprint(i)); got != i+1 {
@@ -248,7 +252,9 @@ func TestSingleNodeRestarts(t *testing.T) {
 }
 
 // TestLoneStartIsQuiet checks that a normal start logs nothing that looks like a fault.
-func TestLoneStartIsQuiet(t *testing.T) {
+func TestLoneStartIsQuiet(t *testing.T) { memnet.Run(t, testLoneStartIsQuiet) }
+
+func testLoneStartIsQuiet(t *testing.T) {
 	var said strings.Builder
 	c := testConfig(t, new(lan), "m1", t.TempDir())
 	c.Log = slog.New(slog.NewTextHandler(&said, nil))
@@ -256,7 +262,7 @@ func TestLoneStartIsQuiet(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	if err := n.Close(); err != nil || strings.Contains(said.String(), "heartbeat") {
 		t.Errorf("%v; the log has: %s", err, &said)
 	}
@@ -272,7 +278,7 @@ func checkRestarts(t *testing.T, l *lan, dir string, n *Node, m *tally) {
 			t.Fatal(err)
 		}
 		n = openNode(t, testConfig(t, l, "m1", dir), kept)
-		eventually(t, "leading again", isLeading(n))
+		harness.Await(t, "leading again", isLeading(n))
 		if got := kept.state(); got != want {
 			t.Fatalf("state %v, want %v", got, want)
 		}
@@ -281,7 +287,9 @@ func checkRestarts(t *testing.T, l *lan, dir string, n *Node, m *tally) {
 
 // TestBootstrapIsRepeated cuts the first one off when the term is on the disk and the first entry
 // is not.
-func TestBootstrapIsRepeated(t *testing.T) {
+func TestBootstrapIsRepeated(t *testing.T) { memnet.Run(t, testBootstrapIsRepeated) }
+
+func testBootstrapIsRepeated(t *testing.T) {
 	cfg := testConfig(t, new(lan), "a", t.TempDir())
 	cfg.Fault, cfg.Fatal = new(fault.Set), func(error) {}
 	cfg.Fault.Fail("consensus.log.write", 1, nil)
@@ -297,13 +305,15 @@ func TestBootstrapIsRepeated(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a leader", isLeading(n))
+	harness.Await(t, "a leader", isLeading(n))
 	if err := n.Bootstrap(); lcfs.KindOf(err) != lcfs.Exist {
 		t.Errorf("bootstrapped twice: %v", err)
 	}
 }
 
-func TestDiskFails(t *testing.T) {
+func TestDiskFails(t *testing.T) { memnet.Run(t, testDiskFails) }
+
+func testDiskFails(t *testing.T) {
 	var l lan
 	cfg := testConfig(t, &l, "m1", t.TempDir())
 	fatal := make(chan error, 1)
@@ -313,7 +323,7 @@ func TestDiskFails(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	first, second := n.Submit([]byte("a"), false), n.Submit([]byte("b"), true)
 	for i, wait := range []func() (any, error){first, second} {
 		if answer, err := wait(); err != nil || answer != uint64(i+1) {
@@ -333,7 +343,9 @@ func TestDiskFails(t *testing.T) {
 }
 
 // The log is cut behind snapshots by itself, and what is left of it is enough to start from.
-func TestLogStaysShort(t *testing.T) {
+func TestLogStaysShort(t *testing.T) { memnet.Run(t, testLogStaysShort) }
+
+func testLogStaysShort(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
 	cfg := testConfig(t, &l, "m1", dir)
@@ -342,9 +354,9 @@ func TestLogStaysShort(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	big := make([]byte, lcfs.MaxCommand)
-	eventually(t, "the first entries gone", func() bool {
+	harness.Await(t, "the first entries gone", func() bool {
 		if snapshot, _, _ := n.snapshots.nthNewest(0); n.log.SizeAfter(snapshot) < cfg.SnapshotBytes {
 			mustPropose(t, n, string(big))
 		}
@@ -356,7 +368,9 @@ func TestLogStaysShort(t *testing.T) {
 
 // The state may have saved any number of entries, from all to none: the snapshots and the log
 // supply the rest.
-func TestRestartWithAnyState(t *testing.T) {
+func TestRestartWithAnyState(t *testing.T) { memnet.Run(t, testRestartWithAnyState) }
+
+func testRestartWithAnyState(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
 	states := []*tally{{}}
@@ -364,7 +378,7 @@ func TestRestartWithAnyState(t *testing.T) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	for i := range 40 {
 		mustPropose(t, n, fmt.Sprint(i))
 		if i%10 == 5 {
@@ -384,7 +398,7 @@ func TestRestartWithAnyState(t *testing.T) {
 			t.Fatal(err)
 		}
 		n = openNode(t, testConfig(t, &l, "m1", dir), m)
-		eventually(t, "leading again", isLeading(n))
+		harness.Await(t, "leading again", isLeading(n))
 		if got := m.state(); got != want {
 			t.Fatalf("state %v, want %v", got, want)
 		}
@@ -425,14 +439,16 @@ func TestRestartWithAnyState(t *testing.T) {
 
 // TestLeadBehindSnapshots has the state be older than both snapshots, and the log begin behind the
 // entry that names the members.
-func TestLeadBehindSnapshots(t *testing.T) {
+func TestLeadBehindSnapshots(t *testing.T) { memnet.Run(t, testLeadBehindSnapshots) }
+
+func testLeadBehindSnapshots(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)
 	n := openNode(t, testConfig(t, &l, "m1", dir), m)
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "leading", isLeading(n))
+	harness.Await(t, "leading", isLeading(n))
 	states := map[uint64]*tally{}
 	for i := range 65 {
 		mustPropose(t, n, string(make([]byte, 64<<10)))
@@ -454,7 +470,7 @@ func TestLeadBehindSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = openNode(t, testConfig(t, &l, "m1", dir), kept)
-	eventually(t, "leading again", isLeading(n))
+	harness.Await(t, "leading again", isLeading(n))
 	if got := kept.state(); got != want {
 		t.Errorf("state %v, want %v", got, want)
 	}
@@ -462,7 +478,9 @@ func TestLeadBehindSnapshots(t *testing.T) {
 
 // TestOldSnapshotWhileCapturing has one from a leader arrive twice, the second time while this
 // node takes one of its own.
-func TestOldSnapshotWhileCapturing(t *testing.T) {
+func TestOldSnapshotWhileCapturing(t *testing.T) { memnet.Run(t, testOldSnapshotWhileCapturing) }
+
+func testOldSnapshotWhileCapturing(t *testing.T) {
 	n := openNode(t, testConfig(t, new(lan), "m1", t.TempDir()), new(tally))
 	n.applier.applied.Store(7)
 	n.applier.seen = 7
@@ -499,7 +517,7 @@ func BenchmarkPropose(b *testing.B) {
 			if err := n.Bootstrap(); err != nil {
 				b.Fatal(err)
 			}
-			eventually(b, "leading", isLeading(n))
+			harness.Await(b, "leading", isLeading(n))
 			cmd := make([]byte, 200)
 			took := make([]time.Duration, b.N)
 			var wg sync.WaitGroup

@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // follower returns a node that is none of the given ones.
@@ -24,11 +26,15 @@ func (c *masters) follower(but ...*Node) *Node {
 // as they do when the authority is replaced.
 func TestVoteAfterConnectionsEnded(t *testing.T) {
 	t.Parallel()
+	memnet.Run(t, testVoteAfterConnectionsEnded)
+}
+
+func testVoteAfterConnectionsEnded(t *testing.T) {
 	c := startMasters(t)
 	leader := c.awaitLeader(t)
 	candidate := c.follower(leader)
 	voter := c.follower(leader, candidate)
-	eventually(t, "the candidate taking part", candidate.rejoin.isOver)
+	harness.Await(t, "the candidate taking part", candidate.rejoin.isOver)
 	id, address := raft.ServerID(voter.peer), raft.ServerAddress(voter.peer)
 	// the voter has a leader, so it refuses, and nothing changes
 	ask := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
@@ -51,8 +57,9 @@ func TestVoteAfterConnectionsEnded(t *testing.T) {
 
 // TestHandOverIsRepeated has the first transfer of the lead fail: the heir gets no vote, and the
 // leader that no master can connect to is elected again.
-func TestHandOverIsRepeated(t *testing.T) {
-	t.Parallel()
+func TestHandOverIsRepeated(t *testing.T) { t.Parallel(); memnet.Run(t, testHandOverIsRepeated) }
+
+func testHandOverIsRepeated(t *testing.T) {
 	c := startMasters(t)
 	old := c.awaitLeader(t)
 	first := old.leadingTerm()
@@ -63,20 +70,21 @@ func TestHandOverIsRepeated(t *testing.T) {
 			return to == old.cfg.ID || stands && last.Term == first
 		}
 	})
-	eventually(t, "another leader", func() bool { return c.awaitLeader(t) != old })
+	harness.Await(t, "another leader", func() bool { return c.awaitLeader(t) != old })
 }
 
-func TestHears(t *testing.T) {
-	t.Parallel()
+func TestHears(t *testing.T) { t.Parallel(); memnet.Run(t, testHears) }
+
+func testHears(t *testing.T) {
 	c := startMasters(t)
 	var leader, follower *Node
-	eventually(t, "both hearing the other", func() bool {
+	harness.Await(t, "both hearing the other", func() bool {
 		leader = c.awaitLeader(t)
 		follower = c.follower(leader)
 		return leader.Hears(t.Context(), follower.cfg.ID) && follower.Hears(t.Context(), leader.cfg.ID)
 	})
 	c.lan.disconnect(follower.cfg.ID)
-	eventually(t, "neither hearing the other", func() bool {
+	harness.Await(t, "neither hearing the other", func() bool {
 		return !leader.Hears(t.Context(), follower.cfg.ID) && !follower.Hears(t.Context(), leader.cfg.ID)
 	})
 }

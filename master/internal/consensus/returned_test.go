@@ -14,6 +14,8 @@ import (
 
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // kill ends a node without a hand-over of the lead, as if its process had been killed.
@@ -28,7 +30,9 @@ func (c *masters) kill(t *testing.T, id lcfs.ServerID) {
 
 // TestElectionBehindUnknownTerm has a master that lacks committed entries know a later term than
 // the others, as it had just stood for election when the power failed.
-func TestElectionBehindUnknownTerm(t *testing.T) {
+func TestElectionBehindUnknownTerm(t *testing.T) { memnet.Run(t, testElectionBehindUnknownTerm) }
+
+func testElectionBehindUnknownTerm(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("everywhere"))
 	c.awaitSameState(t)
@@ -73,7 +77,9 @@ func (c counter) Handle(_ context.Context, r slog.Record) error {
 // with an old copy of its directory, and m3 too. They are more than half of the masters, but
 // neither may lead: m1 answers and has changes that they lack. It cannot connect to them for a
 // while, so that it cannot win before they have tried.
-func TestOldCopyElectsNobodyBehind(t *testing.T) {
+func TestOldCopyElectsNobodyBehind(t *testing.T) { memnet.Run(t, testOldCopyElectsNobodyBehind) }
+
+func testOldCopyElectsNobodyBehind(t *testing.T) {
 	c := startMasters(t)
 	c.propose(t, []byte("everywhere"))
 	c.awaitSameState(t)
@@ -103,9 +109,9 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 	var tries atomic.Int32
 	c.log = slog.New(counter{slog.DiscardHandler, "restarting election", &tries})
 	c.start(t, "m2", old)
-	eventually(t, "m2 has asked m1", c.nodes["m2"].rejoin.isOver) // that is more than half
+	harness.Await(t, "m2 has asked m1", c.nodes["m2"].rejoin.isOver) // that is more than half
 	c.start(t, "m3", third)
-	eventually(t, "m2 and m3 trying to lead", func() bool {
+	harness.Await(t, "m2 and m3 trying to lead", func() bool {
 		for _, id := range []lcfs.ServerID{"m2", "m3"} {
 			if isLeading(c.nodes[id])() {
 				t.Fatalf("%s leads without what m1 and m2 have acknowledged", id)
@@ -130,7 +136,9 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 
 // TestStoppingMasterHasNotAnswered stops a master while another one asks how far it is. One of an
 // older version, which hangs up each time, has answered.
-func TestStoppingMasterHasNotAnswered(t *testing.T) {
+func TestStoppingMasterHasNotAnswered(t *testing.T) { memnet.Run(t, testStoppingMasterHasNotAnswered) }
+
+func testStoppingMasterHasNotAnswered(t *testing.T) {
 	var l lan
 	s := newStreamLayer(t.Context(), l.listen(t, "m1"), "m1", nil, nil)
 	defer s.Close()

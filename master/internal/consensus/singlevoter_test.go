@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // startAlone returns a cluster whose only member, m1, writes its log past raft. m2 waits to be
@@ -25,7 +27,7 @@ func startAlone(t *testing.T) (*masters, *Node) {
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone", n.singleVoter.isActive)
+	harness.Await(t, "m1 alone", n.singleVoter.isActive)
 	return c, n
 }
 
@@ -61,12 +63,12 @@ func keepProposing(t *testing.T, n *Node) (stop func() uint64) {
 func awaitCommands(t *testing.T, m *tally) {
 	t.Helper()
 	before := m.state()[1]
-	eventually(t, "more commands", func() bool { return m.state()[1] > before+50 })
+	harness.Await(t, "more commands", func() bool { return m.state()[1] > before+50 })
 }
 
 // TestLoneMaster has commands come all the time while the only master takes a snapshot, gets a
 // second master and loses it again. Each command takes effect once, in the same term, and the log
-// has all that the state has.
+// has all that the state has. The commands never pause, so virtual time would stand still.
 func TestLoneMaster(t *testing.T) {
 	c, n := startAlone(t)
 	m, term := c.machines["m1"], n.raft.CurrentTerm()
@@ -75,7 +77,7 @@ func TestLoneMaster(t *testing.T) {
 	if err := n.Snapshot(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone after the snapshot", n.singleVoter.isActive)
+	harness.Await(t, "m1 alone after the snapshot", n.singleVoter.isActive)
 	awaitCommands(t, m)
 	// not Add: on a busy machine m2 may never keep up with commands that do not stop
 	if err := n.changeMembersIfWanted(func() bool { return true }, func() raft.IndexFuture {
@@ -87,7 +89,7 @@ func TestLoneMaster(t *testing.T) {
 	if n.singleVoter.isActive() {
 		t.Error("the leader of two masters writes past raft")
 	}
-	eventually(t, "commands at m2", func() bool { return c.machines["m2"].state()[1] > 100 })
+	harness.Await(t, "commands at m2", func() bool { return c.machines["m2"].state()[1] > 100 })
 	at, sum := c.machines["m2"].Sum(m.AppliedIndex())
 	if _, own := m.Sum(at); own != sum {
 		t.Errorf("the states differ as of entry %d", at)
@@ -98,7 +100,7 @@ func TestLoneMaster(t *testing.T) {
 	if err := n.Remove(t.Context(), "m2"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone again", n.singleVoter.isActive)
+	harness.Await(t, "m1 alone again", n.singleVoter.isActive)
 	awaitCommands(t, m)
 	if answered, applied := stop(), m.state()[1]; answered != applied || n.raft.CurrentTerm() != term {
 		t.Errorf("%d commands are answered, %d applied; term %d after %d", answered, applied, n.raft.CurrentTerm(), term)
@@ -109,6 +111,10 @@ func TestLoneMaster(t *testing.T) {
 // TestLoneMasterAnswersWhatIsSynced holds that a command is neither applied nor answered while its
 // sync has not returned.
 func TestLoneMasterAnswersWhatIsSynced(t *testing.T) {
+	memnet.Run(t, testLoneMasterAnswersWhatIsSynced)
+}
+
+func testLoneMasterAnswersWhatIsSynced(t *testing.T) {
 	c, n := startAlone(t)
 	faults := n.cfg.Fault
 	reached, release := faults.Block("consensus.log.sync", faults.Hits("consensus.log.sync")+1)
@@ -127,16 +133,19 @@ func TestLoneMasterAnswersWhatIsSynced(t *testing.T) {
 	}
 }
 
-// TestLoneMasterLeadsAtOnce starts a master that would wait an hour for a leader. Then the call
-// that spares it this wait comes late, as on a slow machine.
-func TestLoneMasterLeadsAtOnce(t *testing.T) {
-	cfg := testConfig(t, new(lan), "m1", t.TempDir())
-	cfg.Heartbeat = time.Hour
-	n := openNode(t, cfg, new(tally))
+// TestLoneMasterLeadsAtOnce starts a master, which must not wait for a leader's heartbeat. Then the
+// call that spares it this wait comes late, as on a slow machine.
+func TestLoneMasterLeadsAtOnce(t *testing.T) { memnet.Run(t, testLoneMasterLeadsAtOnce) }
+
+func testLoneMasterLeadsAtOnce(t *testing.T) {
+	n, began := openNode(t, testConfig(t, new(lan), "m1", t.TempDir()), new(tally)), time.Now()
 	if err := n.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone", n.singleVoter.isActive)
+	harness.Await(t, "m1 alone", n.singleVoter.isActive)
+	if took := time.Since(began); took >= n.cfg.Heartbeat {
+		t.Errorf("m1 leads after %v", took)
+	}
 	term := n.leadingTerm()
 	if err := n.hastenElection(); err != nil {
 		t.Fatal(err)
@@ -148,7 +157,9 @@ func TestLoneMasterLeadsAtOnce(t *testing.T) {
 
 // TestLoneMasterWithoutRoom has the log refuse a write. No later command of that term takes
 // effect, as it would overtake the refused one; then another term begins.
-func TestLoneMasterWithoutRoom(t *testing.T) {
+func TestLoneMasterWithoutRoom(t *testing.T) { memnet.Run(t, testLoneMasterWithoutRoom) }
+
+func testLoneMasterWithoutRoom(t *testing.T) {
 	c, n := startAlone(t)
 	term, faults := n.raft.CurrentTerm(), n.cfg.Fault
 	faults.Fail("consensus.log.write", faults.Hits("consensus.log.write")+1, syscall.ENOSPC)
@@ -159,7 +170,7 @@ func TestLoneMasterWithoutRoom(t *testing.T) {
 	if !errors.Is(refused, lcfs.Unknown) || !errors.Is(late, lcfs.Unavailable) {
 		t.Errorf("the refused command: %v; the next one: %v", refused, late)
 	}
-	eventually(t, "m1 alone in another term", func() bool { return n.leadingTerm() > term && n.singleVoter.isActive() })
+	harness.Await(t, "m1 alone in another term", func() bool { return n.leadingTerm() > term && n.singleVoter.isActive() })
 	if got := mustPropose(t, n, "with room"); got != 1 {
 		t.Errorf("%d commands took effect, want 1", got)
 	}
@@ -168,7 +179,9 @@ func TestLoneMasterWithoutRoom(t *testing.T) {
 
 // TestLoneMasterHearsOfLaterTerm has a master that is no member speak in a later term, first as a
 // leader and then in an answer. The only master goes on with all its commands.
-func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
+func TestLoneMasterHearsOfLaterTerm(t *testing.T) { memnet.Run(t, testLoneMasterHearsOfLaterTerm) }
+
+func testLoneMasterHearsOfLaterTerm(t *testing.T) {
 	c, n := startAlone(t)
 	other := c.nodes["m2"]
 	for i := range 100 {
@@ -184,7 +197,7 @@ func TestLoneMasterHearsOfLaterTerm(t *testing.T) {
 	if err := beat(other, n, later); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "m1 alone in a later term", func() bool { return n.leadingTerm() > later && n.singleVoter.isActive() })
+	harness.Await(t, "m1 alone in a later term", func() bool { return n.leadingTerm() > later && n.singleVoter.isActive() })
 	if got := mustPropose(t, n, "goes on"); got != 101 {
 		t.Errorf("%d commands took effect, want 101", got)
 	}
