@@ -2,20 +2,42 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"lcfs/pkg/lcfs"
 )
+
+// releasedFacts has, by format, the lines of listFacts that a store has beyond the earlier stores.
+// One script wrote the stores from backupFormat on, each with a real cluster. For the formats
+// before editsFormat, the master raised the cluster version only to 45, 46 and 51.
+var releasedFacts = map[uint8][]string{
+	// lcfs backup; a file is cut from 4 MiB to 1 MiB, and compacted
+	backupFormat: {"backup of master-1, saved: true", "chunk c1 of 4197440 bytes is held"},
+	// lcfs project create p --quota 1G; a file of 1000 bytes
+	metadataFormat: {"project with 1000 of 1073741824 bytes, and 832 of metadata"},
+	// lcfs volume create hr --quota 2G; a file of 2000 bytes
+	volumeFormat: {"project with 2000 of 2147483648 bytes, and 832 of metadata", "volume hr has a file of 2000 bytes"},
+	// after a snapshot: an append, chmod and rm in the first volume, and mv in hr
+	editsFormat: {"volume 0: creator on a changed the content of 4097",
+		"volume 0: creator on a changed the permissions of 4098", "volume 0: creator on a unlinked 4099",
+		"volume 3: creator on a unlinked 16384", "volume 3: creator on a linked 16384"},
+}
 
 // TestReleasedStores opens a store of each format that a released master can leave behind, and
 // restores its raft snapshot. The code of the commit in the file's name wrote both, after a run of
 // a workload. Both must give the same rows, and must reach the newest format.
 func TestReleasedStores(t *testing.T) {
 	for name, format := range map[string]uint8{
-		"1-cf5c48d": 0, "2-815ecf3": versionedFormat, "3-815ecf3": snapshotFormat, "4-815ecf3": indexedFormat,
-		"5-bc2561e6": codedFormat, "6-bc2561e6": projectFormat,
+		"1-cf5c48d": version, "2-815ecf3": versionedFormat, "3-815ecf3": snapshotFormat, "4-815ecf3": indexedFormat,
+		"5-bc2561e6": codedFormat, "6-bc2561e6": projectFormat, "7-7ae0fbbb": backupFormat,
+		"8-7ae0fbbb": metadataFormat, "9-7ae0fbbb": volumeFormat, "10-7ae0fbbb": editsFormat,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "released", name)
@@ -29,17 +51,19 @@ func TestReleasedStores(t *testing.T) {
 			if err := restored.Restore(bytes.NewReader(stream)); err != nil {
 				t.Fatal(err)
 			}
-			if s := opened.totals; s.format != format || s.Counters.Inodes < 20 ||
+			if s := opened.totals; s.encode()[0] != format || s.Counters.Inodes < 20 ||
 				digestRows(opened) != digestRows(restored) {
-				t.Fatalf("the store has format %d and %d inodes, or other rows than its snapshot", s.format,
+				t.Fatalf("the store has format %d and %d inodes, or other rows than its snapshot", s.encode()[0],
 					s.Counters.Inodes)
 			}
 			checkState(t, opened)
+			checkReleasedFacts(t, opened, format)
 			applyNext(t, opened, &RaiseClusterVersion{NewestVersion})
 			sweepAll(t, opened)
 			for applyNext(t, opened, &CountMetadata{}).More {
 			}
 			checkState(t, opened)
+			checkReleasedFacts(t, opened, format)
 			opened.View(func(v *View) {
 				if !v.IsIndexed() {
 					t.Error("the indexes are incomplete")
@@ -50,6 +74,62 @@ func TestReleasedStores(t *testing.T) {
 			})
 		})
 	}
+}
+
+func checkReleasedFacts(t *testing.T, m *Machine, format uint8) {
+	t.Helper()
+	if format < backupFormat {
+		return
+	}
+	var got, want []string
+	for f := uint8(backupFormat); f <= format; f++ {
+		want = append(want, releasedFacts[f]...)
+	}
+	m.View(func(v *View) { got = listFacts(v) })
+	slices.Sort(got)
+	if slices.Sort(want); !slices.Equal(got, want) {
+		t.Errorf("the store has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// listFacts describes the backups, held chunks, projects, further volumes and edits.
+func listFacts(v *View) (facts []string) {
+	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
+	for _, b := range v.Backups() {
+		add("backup of %s, saved: %v", b.Master, b.Saved)
+	}
+	for _, c := range v.ChunksInClass(ClassHeld, 0, MaxList) {
+		if v.Holds().Keeps(&c) {
+			add("chunk %s of %d bytes is held", chunkName(c.ID), c.Length)
+		}
+	}
+	projects, _ := v.Projects(0, MaxList)
+	for _, p := range projects {
+		add("project with %d of %d bytes, and %d of metadata", p.Used.Bytes, p.Quota.Bytes, p.Metadata)
+	}
+	numbers := []lcfs.VolumeNumber{lcfs.FirstVolume}
+	for _, volume := range v.Volumes() {
+		numbers = append(numbers, volume.Number)
+		in := v.In(volume.Number)
+		names, _ := in.List(volume.Number.Root(), nil, MaxList)
+		for _, d := range names {
+			extents, _ := in.Extents(d.Ino, 0, 0)
+			for _, e := range extents {
+				add("volume %s has a file of %d bytes", volume.Name, e.Len)
+			}
+		}
+	}
+	verbs := map[EditKind]string{EditContent: "changed the content of", EditPermissions: "changed the permissions of",
+		EditUnlink: "unlinked", EditLink: "linked"}
+	for _, n := range numbers {
+		for _, row := range v.In(n).ListEdits(v.EditsFrom(), 0, nil, nil).Rows {
+			for _, e := range row.Edits {
+				machine, _ := v.In(n).MachineNames(e.Machine)
+				add("volume %d: %s on %s %s %d", n, machine.Label, machine.Host, verbs[e.Kind], e.Ino)
+			}
+		}
+	}
+	return facts
 }
 
 // unpackStore decompresses a state.db into a new directory.
