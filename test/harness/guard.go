@@ -27,8 +27,10 @@ func StartGuard(script string, args ...string) (*Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command("bash", append([]string{"-c", "cat >/dev/null\n" + script}, args...)...)
-	cmd.Args[0] = "test-guard" // test/isolate spares a process of this name
+	// test/isolate spares a process of this name. Without "exit", bash would turn into the script's
+	// last command, and lose the name.
+	cmd := exec.Command("bash", append([]string{"-c", "cat >/dev/null\n" + script + "\nexit"}, args...)...)
+	cmd.Args[0] = "test-guard"
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	g := &Guard{cmd: cmd, output: output}
