@@ -9,7 +9,7 @@
 //     the calls in openToFurtherVolumes.
 //  2. Service (service.go) answers from this master's state, or finds the leader. A master that
 //     does not lead forwards the call, at most once (forward.go).
-//  3. Leader does the work during one term: settings.go (with age.go), drain.go, remove.go,
+//  3. Leader does the work during one term: settings.go, drain.go, remove.go,
 //     volumes.go. Package access makes tokens and replaces the authority, package snapshots manages
 //     snapshots, and package report gathers the status.
 //

@@ -8,21 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
-	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
-
-// OptionEvery is the cluster setting with the time between two automatic backups of a master. With
-// 0, the masters write none.
-const OptionEvery = "backup-every"
-
-// DefaultEvery applies until the setting is changed.
-const DefaultEvery = 24 * time.Hour
 
 const (
 	keep      = 3                             // backups in the directory
@@ -82,8 +75,8 @@ func (w *Writer) readSchedule() (s schedule) {
 		if _, formatted := v.Keyring(); !formatted {
 			return
 		}
-		s.every = v.TimeOption(OptionEvery, DefaultEvery)
-		s.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
+		s.every = v.TimeSetting(clustersetting.BackupEvery)
+		s.hold = v.TimeSetting(clustersetting.BackupHold)
 		s.unheld = v.ClusterVersion() >= state.WithBackupHolds && !slices.ContainsFunc(v.Backups(),
 			func(b state.Backup) bool { return b.Automatic && b.Master == w.Self.ID && b.Saved && !b.Lapsed })
 	})

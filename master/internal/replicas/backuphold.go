@@ -5,18 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 )
-
-// OptionBackupHold is the cluster setting that says for how long the state holds chunks for a
-// backup of the masters.
-const OptionBackupHold = "backup-hold"
-
-// DefaultBackupHold applies until the setting is changed.
-const DefaultBackupHold = 7 * 24 * time.Hour
 
 const (
 	holdEvery = 2 * time.Second // between two scans of the held chunks
@@ -83,7 +77,7 @@ func (h *holdReleaser) runRound() error {
 	var backups []state.Backup
 	var limit time.Duration
 	h.m.term.View(func(v *state.View) {
-		backups, limit = v.Backups(), v.TimeOption(OptionBackupHold, DefaultBackupHold)
+		backups, limit = v.Backups(), v.TimeSetting(clustersetting.BackupHold)
 	})
 	for _, b := range backups {
 		if h.isOverdue(&b, limit) {

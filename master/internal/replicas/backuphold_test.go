@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/state"
 )
 
@@ -20,7 +21,7 @@ func TestOffsiteLease(t *testing.T) {
 				time.Sleep(state.OffsiteLease)
 			}
 		}
-		if !h.isOverdue(&run, DefaultBackupHold) {
+		if !h.isOverdue(&run, clustersetting.BackupHold.Default) {
 			t.Error("the run of a dead master keeps its lock")
 		}
 	})

@@ -4,18 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 )
-
-// OptionBalance is the name of the cluster setting for rebalancing.
-const OptionBalance = "balance"
-
-// Paces lists the values of OptionBalance. The first is the default.
-var Paces = []string{"gentle", "fast", "off"}
 
 const (
 	balanceEvery = time.Second
@@ -33,7 +28,7 @@ var paces = map[string]struct {
 
 // Balance describes the progress of rebalancing.
 type Balance struct {
-	Setting  string          // one of Paces
+	Setting  string          // of clustersetting.Balance
 	Moving   int             // chunks that are being copied
 	From, To []lcfs.ServerID // the source and target servers of the moves
 	Left     int64           // estimated bytes still to move, even if rebalancing is off
@@ -71,12 +66,8 @@ func (m *Manager) runBalancer() {
 
 // runRound starts moves between unequally full servers, unless a drain or a repair is running.
 func (b *balancer) runRound() *Balance {
-	is := &Balance{Setting: Paces[0]}
-	b.m.term.View(func(v *state.View) {
-		if s := v.Option(OptionBalance); s != "" {
-			is.Setting = s
-		}
-	})
+	is := &Balance{}
+	b.m.term.View(func(v *state.View) { is.Setting = v.Setting(clustersetting.Balance) })
 	if b.m.Draining() == "" && !b.m.isRepairing() {
 		if all := b.listServerFills(); all != nil {
 			is.Left = bytesToRebalance(all)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
@@ -13,18 +14,6 @@ import (
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 )
-
-// The cluster settings for erasure coding.
-const (
-	OptionCoding      = "coding"
-	OptionCodingAfter = "coding-after" // how long a chunk has been closed before it becomes shards
-
-	DefaultCodingAfter = 24 * time.Hour
-	codingOn           = "on"
-)
-
-// Codings lists the values of OptionCoding. The first is the default.
-var Codings = []string{"off", codingOn}
 
 // CodingLeast is the length of the smallest chunk that becomes shards. Each shard costs two files
 // and a place in the chunk's row.
@@ -50,8 +39,8 @@ func (m *Manager) currentCodingPolicy(now *survey) codingPolicy {
 	}
 	var after time.Duration
 	m.term.View(func(v *state.View) {
-		after = v.TimeOption(OptionCodingAfter, DefaultCodingAfter)
-		p.fast = v.Option(OptionBalance) == "fast"
+		after = v.TimeSetting(clustersetting.CodingAfter)
+		p.fast = v.Setting(clustersetting.Balance) == "fast"
 	})
 	p.before = m.term.Now().Add(-after).UnixNano()
 	return p
@@ -85,12 +74,12 @@ func (m *Manager) isMergeable(c *state.Chunk) bool {
 // Coding describes erasure coding. The figures are those of the last census.
 func (m *Manager) Coding() status.Coding {
 	s, now := m.converter.census.Load().Coding, m.takeSurvey()
-	s.Setting, s.Uncoded = Codings[0], append([]status.Uncoded{}, s.Uncoded...)
+	s.Setting, s.Uncoded = "off", append([]status.Uncoded{}, s.Uncoded...)
 	if code := now.Code(); code.Valid() {
 		s.Code = code.String()
 	}
 	if now.Coding {
-		s.Setting = codingOn
+		s.Setting = "on"
 		s.Hindrance, s.Remedy = m.whyCodingIsHeldUp(&now, now.Replicas)
 	}
 	switch faulty := m.converter.faults.firstWaiting(); {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -97,7 +98,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trimQueue, maxTrims),
 		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	m.backlog.Store(newBacklog())
-	m.balanced.Store(&Balance{Setting: Paces[0]})
+	m.balanced.Store(&Balance{Setting: clustersetting.Balance.DefaultValue()})
 	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
 	m.holds, m.lostSearch = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}
 	m.Refiller = newRefiller(m)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
@@ -35,7 +36,7 @@ func (m *Manager) takeSurvey() survey {
 		candidates[c.ID] = c
 	}
 	m.term.View(func(v *state.View) {
-		s.Coding, s.changing = v.Option(OptionCoding) == codingOn, v.RulesChanging()
+		s.Coding, s.changing = v.Setting(clustersetting.Coding) == "on", v.RulesChanging()
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
 			if stream := s.streams[row.ID]; s.alive[row.ID] && row.Role == lcfs.RoleChunkserver &&

@@ -10,9 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
-	"lcfs/master/internal/backups"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 )
@@ -31,9 +31,9 @@ func (r *Reporter) describeBackups(s *status.Backups) (f backupFacts) {
 	held := r.Replicas.Held()
 	s.HeldChunks, s.HeldBytes, f.led = held.Chunks, held.Bytes, r.Term.Now().Sub(r.Term.Began)
 	r.Term.View(func(v *state.View) {
-		f.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
+		f.hold = v.TimeSetting(clustersetting.BackupHold)
 		if _, formatted := v.Keyring(); formatted && !r.Self.Private && v.ClusterVersion() >= state.WithBackupHolds {
-			f.every = v.TimeOption(backups.OptionEvery, backups.DefaultEvery)
+			f.every = v.TimeSetting(clustersetting.BackupEvery)
 		}
 		for _, b := range v.Backups() {
 			newest := &status.Backup{Time: time.Unix(0, b.Began), Master: b.Master, Held: !b.Lapsed}

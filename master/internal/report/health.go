@@ -19,14 +19,6 @@ const (
 	manyCrashes = 2         // of a mount's process within an hour: the operator gets a hint
 )
 
-// OptionTwoMasters is the cluster setting that says whether two voting masters are healthy.
-const OptionTwoMasters = "two-masters"
-
-const acceptTwo = "accept"
-
-// TwoMasters lists the values of OptionTwoMasters. The first is the default.
-var TwoMasters = []string{"warn", acceptTwo}
-
 // diagnosis has all facts from which the health of a cluster follows.
 type diagnosis struct {
 	*status.Cluster
@@ -42,7 +34,7 @@ type diagnosis struct {
 	idleProtection   bool     // see isProtectionIdle
 
 	minReplicas    int                // the setting
-	acceptsTwo     bool               // see OptionTwoMasters
+	acceptsTwo     bool               // see clustersetting.TwoMasters
 	noOptions      bool               // a master is too old for that setting
 	commandToLower func(n int) string // see replicas.Manager.CommandToLower
 }
@@ -239,7 +231,7 @@ func (d *diagnosis) describeTwoMasters() status.Reason {
 	if d.acceptsTwo {
 		r.Health = status.Healthy
 	} else if !d.noOptions {
-		r.Remedy += fmt.Sprintf(", or accept that with 'lcfs set %s=%s'", OptionTwoMasters, acceptTwo)
+		r.Remedy += ", or accept that with 'lcfs set two-masters=accept'"
 	}
 	return r
 }

@@ -1,16 +1,16 @@
 package report
 
 import (
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
-	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 )
 
 // isProtectionIdle reports whether the setting protect is on while the schedule is off.
 func isProtectionIdle(v *state.View) bool {
 	s := v.Schedule()
-	return v.TimeOption(snapshots.OptionProtect, 0) > 0 && s.Hourly+s.Daily+s.Weekly == 0
+	return v.TimeSetting(clustersetting.Protect) > 0 && s.Hourly+s.Daily+s.Weekly == 0
 }
 
 // checkProtection gives the hints about the setting protect. checkFullServers judges whether

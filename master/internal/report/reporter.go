@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/chunkservers"
@@ -137,7 +138,8 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {
-		d.acceptsTwo, d.noOptions = v.Option(OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.WithSnapshots
+		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"
+		d.noOptions = v.ClusterVersion() < state.WithSnapshots
 		d.idleProtection = isProtectionIdle(v)
 	})
 	s.Snapshots.ShortOfSpace = s.Snapshots.Protected > 0 && r.Replicas.LowOnSpace()

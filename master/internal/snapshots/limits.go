@@ -14,7 +14,7 @@ const (
 	maxTemporary = 32
 	maxOfSession = 8 // temporary snapshots of one session
 
-	// maxWithProtected limits the scheduled snapshots together with those that only OptionProtect
+	// maxWithProtected limits the scheduled snapshots together with those that only "protect"
 	// keeps. Some of these fit beside the largest schedule.
 	maxWithProtected = maxScheduled + 8
 )

@@ -5,16 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/state"
 )
 
-// OptionProtect is the cluster setting that says for how long the leader drops no scheduled
-// snapshot. Any value but 0 needs state.WithEdits, because an older leader would ignore it.
-const OptionProtect = "protect"
-
-// ListProtected returns the snapshots that OptionProtect covers, oldest first.
+// ListProtected returns the snapshots that the setting protect covers, oldest first. The leader
+// drops none of them.
 func ListProtected(v *state.View) []state.Snapshot {
-	period := v.TimeOption(OptionProtect, 0)
+	period := v.TimeSetting(clustersetting.Protect)
 	if period == 0 {
 		return nil
 	}

@@ -1,8 +1,10 @@
 package state
 
 import (
+	"cmp"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/pkg/lcfs"
 )
 
@@ -34,12 +36,17 @@ func (v *View) Option(name string) string {
 	return o.Value
 }
 
-// TimeOption returns the time that SetOption has stored under a name, or else the default.
-func (v *View) TimeOption(name string, otherwise time.Duration) time.Duration {
-	if d, err := time.ParseDuration(v.Option(name)); err == nil {
+// Setting returns the value of a setting that is stored as an option, or else its default.
+func (v *View) Setting(s *clustersetting.Setting) string {
+	return cmp.Or(v.Option(s.Name), s.DefaultValue())
+}
+
+// TimeSetting is Setting for a length of time.
+func (v *View) TimeSetting(s *clustersetting.Setting) time.Duration {
+	if d, err := time.ParseDuration(v.Option(s.Name)); err == nil {
 		return d
 	}
-	return otherwise
+	return s.Default
 }
 
 // hostOption is the name of the option that has the name of a server's machine.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -16,7 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
+	"lcfs/internal/clustersetting"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -59,7 +58,7 @@ func setCommand() *cobra.Command {
 				return cli.Fail("show the settings", errors.New("the master runs lcfs 0.1"), "run this version of lcfs on it")
 			}
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-			for _, s := range settings.OfCluster {
+			for _, s := range clustersetting.All {
 				if value, ok := r.Values[s.Name]; ok { // an older master has fewer settings
 					fmt.Fprintf(t, "%s=%s\t%s\n", s.Name, value, s.Meaning)
 				}
@@ -92,43 +91,14 @@ func confirmSettings(cmd *cobra.Command, c wire.AdminClient, values map[string]s
 
 // listRisks returns a sentence for each new value that is less safe than the old one.
 func listRisks(old, values map[string]string) (risks []string) {
-	if n, falls := findLowerCount(old, values, "replicas"); falls && n == 1 {
-		risks = append(risks, "With replicas=1, one failed disk loses files.")
-	} else if falls && n > 1 {
-		risks = append(risks, fmt.Sprintf("With replicas=%d, files survive the loss of only %s.", n,
-			units.Count(n-1, "chunkserver")))
-	}
-	if n, falls := findLowerCount(old, values, "min-replicas"); falls && n > 0 {
-		risks = append(risks, fmt.Sprintf("A write will succeed with only %s.", units.Count(n, "replica")))
-	}
-	if every, ok := units.ParseDuration(values["backup-every"]); ok && every == 0 && old["backup-every"] != "0s" {
-		risks = append(risks, "The masters will write no backups by themselves.")
-	}
-	if isShorterTime(old, values, "backup-hold") {
-		risks = append(risks, "With a shorter backup-hold, the cluster may erase chunks that its backups need.")
-	}
-	if isShorterTime(old, values, "protect") {
-		risks = append(risks, "The cluster may at once delete the snapshots that lose their protection.")
-	}
-	if strings.EqualFold(strings.TrimSpace(values["two-masters"]), "accept") && old["two-masters"] != "accept" {
-		risks = append(risks, "Two masters will count as HEALTHY, although the cluster stops if one fails.")
+	for _, s := range clustersetting.All {
+		if next, given := values[s.Name]; given && s.Risk != nil {
+			if risk := s.Risk(old[s.Name], next); risk != "" {
+				risks = append(risks, risk)
+			}
+		}
 	}
 	return risks
-}
-
-// findLowerCount returns the new value of a setting, and whether it is a number below the old one.
-func findLowerCount(old, values map[string]string, key string) (int, bool) {
-	before, _ := strconv.Atoi(old[key])
-	n, err := strconv.Atoi(strings.TrimSpace(values[key]))
-	return n, err == nil && n >= 0 && n < before
-}
-
-// isShorterTime reports whether the new value of a setting is a time below the old one. "off" is 0.
-func isShorterTime(old, values map[string]string, key string) bool {
-	before, _ := units.ParseDuration(old[key])
-	d, isTime := units.ParseDuration(values[key])
-	on, isSwitch := units.ParseSwitch(values[key])
-	return (isTime || isSwitch && !on) && d >= 0 && d < before
 }
 
 func formatAssignments(values map[string]string) string {
@@ -154,7 +124,7 @@ func explainRefusedSettings(cmd *cobra.Command, values map[string]string, err er
 
 func settingsHelp() string {
 	var b strings.Builder
-	for _, s := range settings.OfCluster {
+	for _, s := range clustersetting.All {
 		fmt.Fprintf(&b, "  %-13s %s\n", s.Name, s.Meaning)
 	}
 	return b.String() + `

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -100,7 +102,9 @@ func confirmSchedule(cmd *cobra.Command, c wire.AdminClient, values map[string]s
 	}
 	fewer, off := false, true
 	for _, key := range []string{"hourly", "daily", "weekly"} {
-		_, falls := findLowerCount(old.Schedule, values, key)
+		before, _ := strconv.Atoi(old.Schedule[key])
+		n, err := strconv.Atoi(strings.TrimSpace(values[key]))
+		falls := err == nil && n >= 0 && n < before
 		fewer, off = fewer || falls, off && cmp.Or(values[key], old.Schedule[key]) == "0"
 	}
 	switch {

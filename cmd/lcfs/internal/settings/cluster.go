@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/clustersetting"
 )
 
 // Key is a setting that the masters keep, and that a command takes as KEY=VALUE.
@@ -21,24 +22,13 @@ type Key struct {
 }
 
 // OfCluster lists the keys of 'lcfs set'.
-var OfCluster = []Key{
-	{"replicas", "copies of each chunk, on as many chunkservers", "3 2 1",
-		"copies size goal replication replication-factor redundancy replica-count rf"},
-	{"min-replicas", "nothing is written with fewer chunkservers than this", "2 1", "min-size min-copies quorum"},
-	{"erase-after", "how long the bytes of deleted files stay, for programs that still read them", "1m 1h 1d",
-		"trash trash-days delete-after gc"},
-	{"balance", "how chunks move from full chunkservers to empty ones: gentle, fast or off", "gentle fast off",
-		"rebalance balancer balancing"},
-	{"coding", "on or off: old chunks become shards, as safe as copies in less room", "on off",
-		"ec erasure erasure-coding erasure-code parity"},
-	{"coding-after", "how long a chunk has to be closed before it becomes shards: 0 to 365d", "1d 7d 0", "ec-after"},
-	{"backup-every", "how often each master writes a backup onto its own disk; 0: never", "1d 1h 0",
-		"backup backups backup-interval backup-meta"},
-	{"backup-hold", "how long the cluster keeps old chunks for the newest backups", "7d 30d",
-		"backup-retention backup-keep"},
-	{"protect", "how long scheduled snapshots stay, even if the disks are full; 0: off", "7d 30d 0",
-		"protection protect-snapshots immutable snapshot-lock"},
-	{"two-masters", "warn or accept: whether a cluster with two masters is AT RISK or HEALTHY", "warn accept", ""},
+var OfCluster = listClusterKeys()
+
+func listClusterKeys() (keys []Key) {
+	for _, s := range clustersetting.All {
+		keys = append(keys, Key{s.Name, s.Meaning, s.Usual, s.Synonyms})
+	}
+	return keys
 }
 
 // OfSchedule lists the keys of 'lcfs snapshot schedule'.
@@ -112,7 +102,7 @@ func SuggestAssignment(cmd *cobra.Command, values map[string]string, keys []Key)
 		} else if strings.Contains(values[name], "=") {
 			return "separate the settings with spaces"
 		} else if slices.Contains(strings.Fields(k.Values), "0") && slices.Contains(neverWords, values[name]) &&
-			name != "coding-after" {
+			name != clustersetting.CodingAfter.Name {
 			return "did you mean " + name + "=0?"
 		}
 	}
