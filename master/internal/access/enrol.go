@@ -100,7 +100,8 @@ func (i *Issuer) recordEnrolment(t *admission, r *wire.EnrolRequest, id string) 
 			return err
 		}
 		if role == lcfs.RoleMaster && t.Role == lcfs.RoleMachine {
-			if _, err := i.Term.Propose(&state.SetOption{Name: local.PairOption(row.ID), Value: "1"}); err != nil {
+			record := &state.SetOption{Name: state.PairPrefix + string(row.ID), Value: "1"}
+			if _, err := i.Term.Propose(record); err != nil {
 				return err
 			}
 		}
@@ -109,7 +110,8 @@ func (i *Issuer) recordEnrolment(t *admission, r *wire.EnrolRequest, id string) 
 	client := t.seat.Names[lcfs.RoleClient]
 	for _, with := range []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver} { // in whichever order they have joined
 		if server := t.seat.Names[with]; server != "" && client != "" {
-			if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: client}); err != nil {
+			record := &state.SetOption{Name: state.ClientOfPrefix + server, Value: client}
+			if _, err := i.Term.Propose(record); err != nil {
 				return err
 			}
 		}
@@ -120,7 +122,7 @@ func (i *Issuer) recordEnrolment(t *admission, r *wire.EnrolRequest, id string) 
 
 // ClientOf returns the name of the client that has joined together with a server, or "".
 func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
-	return lcfs.ServerID(v.Option(clientOfPrefix + string(server)))
+	return lcfs.ServerID(v.Option(state.ClientOfPrefix + string(server)))
 }
 
 // chooseName chooses the name of a machine that enrols. A machine keeps its name if its certificate

@@ -67,7 +67,7 @@ func (m *mailboxes) deliver(hash [32]byte, g *wire.Guest) bool {
 
 // isInvitation reports whether t belongs to an invitation. No other token for one client is shared.
 func isInvitation(v *state.View, t state.Token) bool {
-	return t.Role == lcfs.RoleClient && v.Option(usesPrefix+hexHash(t.Hash)) == "1"
+	return t.Role == lcfs.RoleClient && v.Option(state.UsesPrefix+hexHash(t.Hash)) == "1"
 }
 
 // listInvitations returns the tokens of the open invitations to a client's volume, by hexHash.

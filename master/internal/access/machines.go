@@ -29,7 +29,7 @@ func ListServerClients(v *state.View) (all []status.ServerClient) {
 	}
 	creator := ring.Slots()[0].Member()
 	for i := range all {
-		all[i].MadeVolume = v.Option(keyOfPrefix+string(all[i].ID)) == hex.EncodeToString(creator[:])
+		all[i].MadeVolume = v.Option(state.KeyOfPrefix+string(all[i].ID)) == hex.EncodeToString(creator[:])
 	}
 	for _, m := range v.LastMounts() { // RecordKey keeps only the first key of a client
 		if i, listed := index[lcfs.ServerID(m.Client)]; listed && m.MemberKey == creator {

@@ -32,11 +32,11 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 		return nil // other clients may come and go without number
 	}
 	var shown string
-	t.View(func(v *state.View) { shown = v.Option(keyOfPrefix + client) })
+	t.View(func(v *state.View) { shown = v.Option(state.KeyOfPrefix + client) })
 	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.WithSnapshots) {
 		return nil
 	}
-	_, err := t.Propose(&state.SetOption{Name: keyOfPrefix + client, Value: hex.EncodeToString(member[:])})
+	_, err := t.Propose(&state.SetOption{Name: state.KeyOfPrefix + client, Value: hex.EncodeToString(member[:])})
 	return err
 }
 
@@ -45,7 +45,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 func HasShownKey(v *state.View, client string) bool {
 	row, _ := v.Keyring()
 	ring, err := keys.ParseKeyring(row.Data)
-	return err == nil && isMember(ring, v.Option(keyOfPrefix+client)) ||
+	return err == nil && isMember(ring, v.Option(state.KeyOfPrefix+client)) ||
 		MountedLast(v, client) || HasSession(v, client)
 }
 

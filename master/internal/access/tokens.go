@@ -20,18 +20,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const (
-	// enoughMasters is the number of masters at which a token of lcfs.RoleMachine admits no more.
-	enoughMasters = 3
-
-	// These begin the names of options; the hash of a secret follows.
-	usesPrefix = "uses/" // the number of uses of a shared token
-	seatPrefix = "seat/" // a seat, as JSON
-	// A server's name follows this prefix; see ClientOf.
-	clientOfPrefix = "client/"
-	// A client's name follows this prefix; see RecordKey.
-	keyOfPrefix = "key/"
-)
+// enoughMasters is the number of masters at which a token of lcfs.RoleMachine admits no more.
+const enoughMasters = 3
 
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
 // secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
@@ -78,7 +68,8 @@ func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.
 	if shared {
 		err := i.forgetUsesOfExpiredTokens()
 		if err == nil {
-			_, err = i.Term.Propose(&state.SetOption{Name: usesPrefix + hexHash(t.Hash()), Value: strconv.Itoa(uses)})
+			name := state.UsesPrefix + hexHash(t.Hash())
+			_, err = i.Term.Propose(&state.SetOption{Name: name, Value: strconv.Itoa(uses)})
 		}
 		if err != nil {
 			return nil, err
@@ -115,7 +106,7 @@ func (i *Issuer) ListTokens() (list []*wire.ListedToken) {
 			used[s.Token]++
 		}
 		for hash, t := range liveTokens(v) {
-			uses, _ := strconv.Atoi(v.Option(usesPrefix + hash))
+			uses, _ := strconv.Atoi(v.Option(state.UsesPrefix + hash))
 			if left := max(uses, 1) - used[hash]; left > 0 || isInvitation(v, t) {
 				list = append(list, &wire.ListedToken{Id: pki.TokenID(t.Hash), Role: uint32(t.Role),
 					UsesLeft: uint32(left), Expires: t.Expiry, Invitation: isInvitation(v, t),
@@ -139,7 +130,7 @@ func (i *Issuer) RevokeToken(id string) (int, error) {
 // one, and must not come back with it.
 func (i *Issuer) RevokeSharedTokens(volume lcfs.VolumeNumber) error {
 	_, err := i.expireTokens(func(v *state.View, t state.Token) bool {
-		return t.Volume == volume && v.Option(usesPrefix+hexHash(t.Hash)) != "" && !isInvitation(v, t)
+		return t.Volume == volume && v.Option(state.UsesPrefix+hexHash(t.Hash)) != "" && !isInvitation(v, t)
 	})
 	return err
 }
@@ -177,8 +168,8 @@ func (i *Issuer) forgetUsesOfExpiredTokens() error {
 	var stale []string
 	i.Term.View(func(v *state.View) {
 		live := liveTokens(v)
-		for name := range v.Options(usesPrefix) {
-			if _, ok := live[strings.TrimPrefix(name, usesPrefix)]; !ok {
+		for name := range v.Options(state.UsesPrefix) {
+			if _, ok := live[strings.TrimPrefix(name, state.UsesPrefix)]; !ok {
 				stale = append(stale, name)
 			}
 		}
@@ -218,7 +209,7 @@ type seat struct {
 // readSeats returns all seats by the names of their options.
 func readSeats(v *state.View) map[string]seat {
 	seats := map[string]seat{}
-	for name, value := range v.Options(seatPrefix) {
+	for name, value := range v.Options(state.SeatPrefix) {
 		var s seat
 		_ = json.Unmarshal([]byte(value), &s) // takeSeat wrote it
 		seats[name] = s
@@ -260,7 +251,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "a secret of %d bytes with a seat of %d", len(secret), len(seatSecret))
 	}
 	hash := pki.TokenHash([16]byte(secret))
-	a := &admission{seatName: seatPrefix + hexHash(pki.TokenHash([16]byte(seatSecret)))}
+	a := &admission{seatName: state.SeatPrefix + hexHash(pki.TokenHash([16]byte(seatSecret)))}
 	others := 0 // machines that have used the token
 	self.State.View(func(v *state.View) {
 		for _, t := range v.Tokens() {
@@ -269,7 +260,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 			}
 		}
 		a.volumeName = nameVolume(v, a.Volume)
-		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.isShared() {
+		if a.uses, _ = strconv.Atoi(v.Option(state.UsesPrefix + hexHash(hash))); !a.isShared() {
 			return
 		}
 		a.invitation = isInvitation(v, a.Token)

@@ -99,6 +99,6 @@ func (l *Leader) evictDestination(all []status.Offsite) error {
 }
 
 func (l *Leader) storeDestination(address string, record []byte) error {
-	_, err := l.Term.Propose(&state.SetOption{Name: report.OptionDestination + address, Value: string(record)})
+	_, err := l.Term.Propose(&state.SetOption{Name: state.DestinationPrefix + address, Value: string(record)})
 	return err
 }

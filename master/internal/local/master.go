@@ -74,13 +74,11 @@ func (m *Master) Voters() (n int) {
 	return n
 }
 
-// PairOption names the option that marks a master which a token of lcfs.RoleMachine has admitted.
-func PairOption(id lcfs.ServerID) string { return "pair/" + string(id) }
-
 // AwaitsThird reports whether a master must not become the second voter by itself. Two voters stop
-// when either fails, so the master gets its vote together with a third.
+// when either fails, so the master gets its vote together with a third. A token of
+// lcfs.RoleMachine marks the masters that it admits in this way.
 func (m *Master) AwaitsThird(id lcfs.ServerID) (marked bool) {
-	m.State.View(func(v *state.View) { marked = v.Option(PairOption(id)) != "" })
+	m.State.View(func(v *state.View) { marked = v.Option(state.PairPrefix+string(id)) != "" })
 	return marked && m.Voters() == 1
 }
 

@@ -15,17 +15,13 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// OptionDestination, with an address behind it, names the option that has the JSON of a
-// status.Offsite.
-const OptionDestination = "offsite/destination/"
-
 // ListDestinations returns the destinations of offsite copies, sorted by address.
 func ListDestinations(v *state.View, now time.Time) []status.Offsite {
-	all, options := []status.Offsite{}, v.Options(OptionDestination)
+	all, options := []status.Offsite{}, v.Options(state.DestinationPrefix)
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		var o status.Offsite
 		if json.Unmarshal([]byte(options[name]), &o) == nil {
-			o.Address, o.Overdue = strings.TrimPrefix(name, OptionDestination), o.IsOverdue(now)
+			o.Address, o.Overdue = strings.TrimPrefix(name, state.DestinationPrefix), o.IsOverdue(now)
 			all = append(all, o)
 		}
 	}

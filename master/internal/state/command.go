@@ -284,7 +284,8 @@ type FreeSnapshot struct{ Number uint64 }
 // SetSchedule replaces the schedule of snapshots.
 type SetSchedule struct{ Schedule }
 
-// SetOption changes a cluster setting that is not in Settings. An empty Value restores the default.
+// SetOption changes a cluster setting that is not in Settings, or a record; see options.go. An
+// empty Value deletes the option.
 type SetOption struct{ Name, Value string }
 
 // RecordEvents numbers and stores events. It also stores the values that the events report

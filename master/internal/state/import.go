@@ -177,10 +177,6 @@ func (v *View) CheckProjects() error {
 	return nil
 }
 
-// optionsOfCluster has the prefixes of the options that describe a cluster's machines, tokens and
-// destinations. The other options are settings.
-var optionsOfCluster = []string{"host ", "pair/", "client/", "key/", "seat/", "uses/", "offsite/"}
-
 // MoveToCluster makes an imported state that of a new cluster, which has no servers and so no
 // replicas. The old servers' names become free, because the new authority has given none of them
 // out. Call BeginIncarnation first. Like Load, MoveToCluster bypasses the log.
@@ -203,7 +199,7 @@ func (m *Machine) MoveToCluster(ctx context.Context, cid lcfs.ClusterID, secrets
 		for _, t := range []table{tServer, tTold, tSample} {
 			l.t.deleteWithPrefix(tableKey(t))
 		}
-		for _, prefix := range optionsOfCluster {
+		for _, prefix := range recordPrefixes {
 			l.t.deleteWithPrefix(tableKey(tOption, []byte(prefix)))
 		}
 	})

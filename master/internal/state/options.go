@@ -8,6 +8,26 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// An option is a setting (package clustersetting), or a record about the machines, tokens and
+// destinations of one cluster. The name of a record begins with one of these prefixes.
+var (
+	PairPrefix        = defineRecord("pair/")                     // a master; see local.Master.AwaitsThird
+	ClientOfPrefix    = defineRecord("client/")                   // a server; see access.ClientOf
+	KeyOfPrefix       = defineRecord("key/")                      // a client; see access.RecordKey
+	UsesPrefix        = defineRecord("uses/")                     // a shared token's hash: its uses
+	SeatPrefix        = defineRecord("seat/")                     // a seat's hash: the seat, as JSON
+	DestinationPrefix = defineRecord("offsite/") + "destination/" // an address: a status.Offsite
+	hostPrefix        = defineRecord("host ")                     // a server: the name of its machine
+)
+
+// recordPrefixes has all those prefixes. MoveToCluster deletes the records, and keeps the settings.
+var recordPrefixes []string
+
+func defineRecord(prefix string) string {
+	recordPrefixes = append(recordPrefixes, prefix)
+	return prefix
+}
+
 // setOption stores an option. An empty value deletes the row, which restores the default.
 func (t *tx) setOption(k *SetOption) *Result {
 	if k.Name == "" || len(k.Name) > maxText || len(k.Value) > maxText {
@@ -49,13 +69,10 @@ func (v *View) TimeSetting(s *clustersetting.Setting) time.Duration {
 	return s.Default
 }
 
-// hostOption is the name of the option that has the name of a server's machine.
-func hostOption(id lcfs.ServerID) string { return "host " + string(id) }
-
 // SetHost returns the command that stores the name of a server's machine. It needs WithSnapshots.
 func SetHost(id lcfs.ServerID, host string) Command {
-	return &SetOption{Name: hostOption(id), Value: host}
+	return &SetOption{Name: hostPrefix + string(id), Value: host}
 }
 
 // Host returns the name of the machine on which a server ran last, or "".
-func (v *View) Host(id lcfs.ServerID) string { return v.Option(hostOption(id)) }
+func (v *View) Host(id lcfs.ServerID) string { return v.Option(hostPrefix + string(id)) }
