@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/internal/election"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -68,17 +68,15 @@ func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Res
 	return result, err
 }
 
-// askLeader repeats a call while the masters elect a leader.
+// askLeader repeats a call that reads, or renews the lock, while the masters elect a leader.
 func askLeader(ctx context.Context, call func(context.Context) error) error {
-	for began := time.Now(); ; {
+	patience, cancel := context.WithTimeout(ctx, leaderPatience)
+	defer cancel()
+	return election.RepeatCall(patience, func() error {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
-		err := wire.FromStatus(call(attempt))
-		cancel()
-		if kind := lcfs.KindOf(err); kind != lcfs.Unavailable && kind != lcfs.Unknown ||
-			time.Since(began) > leaderPatience || wait.Sleep(ctx, time.Second) != nil {
-			return err
-		}
-	}
+		defer cancel()
+		return wire.FromStatus(call(attempt))
+	})
 }
 
 func (c *lockedCluster) ConfirmLock(ctx context.Context) error {

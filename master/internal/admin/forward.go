@@ -6,15 +6,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lcfs/internal/wait"
+	"lcfs/internal/election"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
-const (
-	retryEvery     = time.Second // between two attempts of relayAcrossTerms
-	connectTimeout = 2 * time.Second
-)
+const connectTimeout = 2 * time.Second
 
 // method is a method of wire.AdminClient, such as wire.AdminClient.Status.
 type method[Q, R any] func(wire.AdminClient, context.Context, Q, ...grpc.CallOption) (R, error)
@@ -102,21 +99,18 @@ func relayToLeader[Q, P any, M progress[P]](ctx context.Context, s *Service,
 
 // relayAcrossTerms is relayToLeader for work that outlasts a term. Once a leader has begun the
 // work, which its first message shows, the operator's master repeats the call whenever it loses
-// that leader.
+// that leader. So own must go on with work that is begun, and not begin it again.
 func relayAcrossTerms[Q, P any, M progress[P]](s *Service, call method[Q, grpc.ServerStreamingClient[P]], q Q,
 	stream grpc.ServerStreamingServer[P], own func(*Leader, func(*P) error) error) (begun bool, err error) {
 	send := func(p *P) error {
 		begun = true
 		return stream.Send(p)
 	}
-	for {
-		err = relayToLeader[Q, P, M](stream.Context(), s, call, q, send, own)
-		kind := lcfs.KindOf(wire.FromStatus(err))
-		if err == nil || !s.Local || !begun || kind != lcfs.Unavailable && kind != lcfs.Unknown {
-			return begun, err
+	_ = election.RepeatCall(stream.Context(), func() error { // the caller needs err in gRPC's form
+		if err = relayToLeader[Q, P, M](stream.Context(), s, call, q, send, own); !s.Local || !begun {
+			return nil
 		}
-		if wait.Sleep(stream.Context(), retryEvery) != nil {
-			return begun, err
-		}
-	}
+		return wire.FromStatus(err)
+	})
+	return begun, err
 }

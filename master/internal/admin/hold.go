@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"lcfs/internal/election"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -51,22 +52,22 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	q := &wire.BeginBackupRequest{Master: string(s.Self.ID), Automatic: automatic}
-	r, err := s.BeginBackup(ctx, q)
-	for ; err != nil; r, err = s.BeginBackup(ctx, q) {
-		if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch { // an older leader lacks the call
-			return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master runs lcfs 0.3 or older")
-		}
-		select { // the masters may be electing a leader
-		case <-time.After(retryEvery):
-		case <-ctx.Done():
-			return 0, err
-		}
-	}
-	if err := s.awaitApplied(ctx, r.Number); err != nil {
-		_ = s.endHold(ctx, r.Number, false) // otherwise the hold ends with its time
+	// The hold of an attempt without an answer ends with its time.
+	err = election.RepeatCall(ctx, func() error {
+		r, err := s.BeginBackup(ctx, q)
+		number = r.GetNumber()
+		return wire.FromStatus(err)
+	}, lcfs.Busy) // a new cluster builds its indexes
+	if lcfs.KindOf(err) == lcfs.VersionMismatch { // an older leader lacks the call
+		return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master runs lcfs 0.3 or older")
+	} else if err != nil {
 		return 0, err
 	}
-	return r.Number, nil
+	if err := s.awaitApplied(ctx, number); err != nil {
+		_ = s.endHold(ctx, number, false) // otherwise the hold ends with its time
+		return 0, err
+	}
+	return number, nil
 }
 
 // awaitApplied waits until this master's state has an entry of the log. Kind Unavailable.

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lcfs/internal/election"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -100,24 +101,25 @@ func (s *Service) beginOffsiteRun(ctx context.Context) (run uint64, err error) {
 	return run, err
 }
 
-// holdPatiently repeats HoldOffsite while the masters elect a leader.
+// holdPatiently repeats HoldOffsite while the masters elect a leader. That is harmless: a new run
+// replaces an earlier one of its master.
 func (s *Service) holdPatiently(ctx context.Context, q *wire.HoldOffsiteRequest,
-	patience time.Duration) (uint64, error) {
+	patience time.Duration) (index uint64, err error) {
 	timeout := holdTimeout
 	if q.Flush {
 		timeout = flushTimeout
 	}
-	for began := time.Now(); ; {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	err = election.RepeatCall(ctx, func() error {
 		// The caller must learn the number of a run that has begun, to end it.
 		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+		defer cancel()
 		r, err := s.HoldOffsite(attempt, q)
-		cancel()
-		err = wire.FromStatus(err)
-		if kind := lcfs.KindOf(err); kind != lcfs.Unavailable && kind != lcfs.Unknown ||
-			time.Since(began) > patience || wait.Sleep(ctx, retryEvery) != nil {
-			return r.GetIndex(), err
-		}
-	}
+		index = r.GetIndex()
+		return wire.FromStatus(err)
+	})
+	return index, err
 }
 
 // HoldOffsite proposes a state.HoldOffsite.

@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/fs"
+	"lcfs/internal/election"
 	"lcfs/internal/status"
 	"lcfs/internal/wait"
 	"lcfs/pkg/client"
@@ -143,10 +144,12 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 	}
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
-	r, err := v.callLeader(ctx, wire.AdminClient.OpenInvitation)
-	for lcfs.KindOf(err) == lcfs.Unavailable && wait.Sleep(ctx, time.Second) == nil { // an election
+	var r *wire.InviterReply
+	// An attempt without an answer may leave an invitation, whose token nobody has. It expires.
+	err := election.RepeatCall(ctx, func() (err error) {
 		r, err = v.callLeader(ctx, wire.AdminClient.OpenInvitation)
-	}
+		return err
+	})
 	if lcfs.KindOf(err) == lcfs.VersionMismatch {
 		return cli.Fail(inviting, errors.New("a master runs lcfs 0.3 or older"),
 			"upgrade and restart the masters, or see 'lcfs key add --help'")
