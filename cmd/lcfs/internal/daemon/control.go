@@ -57,7 +57,7 @@ type State struct {
 	IsCopy bool `json:"is_copy,omitempty"`
 }
 
-// Request is the body of all other calls.
+// Request is the body of all other calls. A new call gets one field, with a type of its own.
 type Request struct {
 	Mount string `json:"mount"`          // mount point
 	Path  string `json:"path,omitempty"` // relative to the mount point
@@ -79,7 +79,7 @@ type Request struct {
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
-	From       string         `json:"from,omitempty"` // From and To name snapshots
+	From       string         `json:"from,omitempty"` // a snapshot, a tag, a recipient or a machine
 	To         string         `json:"to,omitempty"`
 
 	Until  time.Time `json:"until,omitzero"`   // for key-add-until
