@@ -99,7 +99,7 @@ func (p *planner) planName(at place, route []string) {
 	switch {
 	case v.occupants[0].link != nil && asideName.MatchString(at.name):
 		p.strays = append(p.strays, stray{at: at, entry: now, isAside: true})
-	case !v.touched || v.wanted >= 0 && v.occupants[v.wanted].entry == now:
+	case v.wanted >= 0 && v.occupants[v.wanted].entry == now:
 		p.keepEntry(at, v, route)
 	case v.wanted >= 0 && v.occupants[v.wanted].isDir:
 		p.restoreDir(at, v, route)

@@ -145,10 +145,11 @@ func (m *moments) locateOld(old inodeAt, dirs []lcfs.Ino) *undoplan.File {
 	return nil
 }
 
-// hasContentOf reports whether a live file has the type, the bytes and the mtime of an old one.
+// hasContentOf reports whether a live file has the type, the bytes and the mtime of an old one,
+// which must be readable.
 func (m *moments) hasContentOf(ino lcfs.Ino, old inodeAt) bool {
 	was, is := m.readAttr(old.moment, old.ino), m.readAttr(m.present, ino)
-	if was == nil || is == nil || (was.Mode^is.Mode)&meta.TypeMask != 0 || was.Size != is.Size ||
+	if is == nil || (was.Mode^is.Mode)&meta.TypeMask != 0 || was.Size != is.Size ||
 		was.Mtime != is.Mtime || was.Rdev != is.Rdev {
 		return false
 	}
@@ -160,10 +161,10 @@ func (m *moments) hasContentOf(ino lcfs.Ino, old inodeAt) bool {
 }
 
 // hasPermissionsOf reports whether a live inode has the mode, the owner and the extended attributes
-// of an old one.
+// of an old one, which must be readable.
 func (m *moments) hasPermissionsOf(ino lcfs.Ino, old inodeAt) bool {
 	was, is := m.readAttr(old.moment, old.ino), m.readAttr(m.present, ino)
-	return was != nil && is != nil && was.Mode == is.Mode && was.UID == is.UID && was.GID == is.GID &&
+	return is != nil && was.Mode == is.Mode && was.UID == is.UID && was.GID == is.GID &&
 		maps.Equal(m.readXattrs(old), m.readXattrs(inodeAt{m.present, ino}))
 }
 

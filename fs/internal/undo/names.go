@@ -22,8 +22,7 @@ type occupant struct {
 // verdict says which inode should have a name.
 type verdict struct {
 	occupants []occupant  // the oldest first
-	wanted    int         // index of the occupant; -1 if the name should be free
-	touched   bool        // the culprit has changed the name, or harmed an inode that has lost it
+	wanted    int         // index of the occupant; -1 if the name should be free, or is untouched
 	later     *edits.Edit // another machine has changed the name after the culprit
 }
 
@@ -74,8 +73,8 @@ func (h *history) judgeName(dirs []lcfs.Ino, name string) verdict {
 	for last >= 0 && !h.isTouched(list[last]) {
 		last--
 	}
-	v := verdict{occupants: list, wanted: last, touched: last >= 0}
-	if !v.touched {
+	v := verdict{occupants: list, wanted: last}
+	if last < 0 {
 		return v
 	}
 	if last < len(list)-1 {
