@@ -1,0 +1,90 @@
+package changelog
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/edits/editstest"
+	"lcfs/fs/internal/ops"
+)
+
+// TestScripts runs testdata/*.txt; see package editstest. The query prints the newest entry first:
+//
+//	log [PATH] [since=SNAPSHOT] [since=TIME] [by=MACHINE] [top=PATH] [unlisted=SNAPSHOT]
+func TestScripts(t *testing.T) { editstest.RunScripts(t, answerQuery) }
+
+func answerQuery(v *editstest.Volume, words []string, options map[string]string) ([]string, error) {
+	log, err := readLog(v, words, options)
+	if err != nil {
+		return nil, err
+	}
+	return describeLog(log), nil
+}
+
+func readLog(v *editstest.Volume, words []string, options map[string]string) (Log, error) {
+	volume := Volume{Top: v.Stat(options["top"]).Ino, Edits: v.NewReader(), ListChanged: v.ListChanged,
+		Open: func(_ context.Context, names [2]string) ([2]Moment, diff.SameBytes, error) {
+			was, is := v.FindMoment(names[before]), v.FindMoment(names[after])
+			return [2]Moment{was, is},
+				func(_ context.Context, a ops.Attr) (bool, error) { return was.HasSameContent(a.Ino, is, a.Ino) }, nil
+		}}
+	for _, s := range v.Snapshots() {
+		if s.Name != options["unlisted"] {
+			volume.Snapshots = append(volume.Snapshots, s.Info)
+		}
+	}
+	return Read(context.Background(), volume, Query{Path: []byte(strings.Join(words[1:], "")),
+		Since: options["since"], SinceTime: editstest.ParseTime(options["since"]), By: options["by"]})
+}
+
+func describeLog(log Log) (lines []string) {
+	for _, e := range log.Entries {
+		lines = append(lines, editstest.FormatLine(e.What+" "+editstest.FormatPath(string(e.Path), e.Dir),
+			"from", string(e.From), "by", e.Machine, "at", editstest.FormatTime(e.Time), "in", e.Snapshot,
+			"last-in", e.LastIn))
+	}
+	for _, machine := range slices.Sorted(maps.Keys(log.Forgotten)) {
+		lines = append(lines, fmt.Sprintf("forgotten: %d of %s", log.Forgotten[machine], machine))
+	}
+	last := map[bool]string{false: "(a file", true: "(a directory"}[log.Dir]
+	if log.Truncated {
+		last += ", truncated"
+	}
+	return append(lines, editstest.FormatLine(last, "oldest", log.Oldest)+")")
+}
+
+// TestManyNames shows the rename of a file with too many new names as a removal.
+func TestManyNames(t *testing.T) {
+	got := editstest.Run(t, answerQuery, "pc: write a\nsnapshot\nlaptop: mv a b"+listLinks("b", maxNamings)+"\nlog a")
+	if !strings.HasPrefix(got, "removed a") {
+		t.Error(got)
+	}
+}
+
+// TestManyEntries reads no further span once the log is long.
+func TestManyEntries(t *testing.T) {
+	const changes = "write a; set a mode=600\n"
+	input := "pc: write a" + listLinks("a", maxChanges/6) + "\nsnapshot\nsnapshot\n" +
+		"pc: " + changes + "laptop: " + changes + "desk: " + changes + "log\nlog since=s2"
+	got := editstest.Run(t, func(v *editstest.Volume, words []string, options map[string]string) ([]string, error) {
+		log, err := readLog(v, words, options)
+		log.Entries = nil
+		return describeLog(log), err
+	}, input)
+	if want := "(a directory, truncated oldest=s2)\n(a directory oldest=s2)"; got != want {
+		t.Errorf("%s\nwant %s", got, want)
+	}
+}
+
+func listLinks(file string, n int) string {
+	var changes strings.Builder
+	for i := range n {
+		fmt.Fprintf(&changes, "; ln %s %d", file, i)
+	}
+	return changes.String()
+}
