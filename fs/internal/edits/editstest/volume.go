@@ -100,7 +100,7 @@ func (v *Volume) findInode(at string) *inode {
 // Change makes one change on a machine. A new name gets its missing directories. OLD may be
 // SNAPSHOT:PATH in cp and like.
 //
-//	write PATH [TEXT]      creates or overwrites a file; without TEXT, with a new text of fixed size
+//	write PATH [TEXT]      creates or overwrites a file; the default is a new text of one size
 //	symlink PATH TEXT
 //	mkdir PATH
 //	rm PATH                removes a name, and all below it
