@@ -28,7 +28,8 @@ lcfs offsite run --take-over ./usb; lcfs umount mnt`
 )
 
 // TestStoredCopies restores the copies that earlier versions of lcfs have written, which must never
-// change. LCFS_TEST_STORE_COPY=NAME adds testdata/stored-NAME.
+// change. LCFS_TEST_STORE_COPY=NAME adds testdata/stored-NAME. stored-7ae0fbbb has a second copy,
+// from the cluster that was restored from the first; its name has an incarnation.
 func TestStoredCopies(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); os.Getenv("CI") != "true" && (err != nil || os.Geteuid() != 0) {
 		t.Skip("mounting needs root and /dev/fuse")
