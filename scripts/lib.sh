@@ -56,7 +56,7 @@ lcfs_release() {
     mkdir -p "$dir"
     tree=$(mktemp -d "$dir.XXXXXX")
     git -C "$root" archive "$1" | tar -x -C "$tree" &&
-      go build -C "$tree" -buildvcs=false -ldflags "-s -w -X main.version=$1" ./cmd/lcfs &&
+      go build -C "$tree" -buildvcs=false -ldflags "-s -w" ./cmd/lcfs &&
       mv "$tree/lcfs" "$dir" # whole at once, as another script may look for it
     rm -rf "$tree"
     [ -x "$dir/lcfs" ] || die "$1 does not build"

@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -149,13 +148,7 @@ func TestLogAfterUpgrade(t *testing.T) {
 		t.Skip("building an earlier release is slow")
 	}
 	h := newHome(t)
-	point := h.path("@/mnt")
-	must(t, os.Mkdir(point, 0o755))
-	cmd := h.command("mount", point)
-	cmd.Path = cluster.Release(t, "815ecf3")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	point := h.mountRelease(t, "mnt", "815ecf3")
 	for i, script := range []string{`echo >a`, `echo >>a`, `mv a b`, `echo >c; mv c b`} {
 		h.shellIn(t, point, script)
 		h.run(t, "snapshot", "create", fmt.Sprint("s", i))

@@ -13,8 +13,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"lcfs/test/cluster"
 )
 
 // wantPast checks whether a mount shows the snapshot "before" with the deleted file "gone".
@@ -153,13 +151,8 @@ func TestOlderReleaseShowsNoSnapshots(t *testing.T) {
 		t.Skip("building an earlier release is slow")
 	}
 	h := newHome(t)
-	on, off, old := h.path("@/on"), h.path("@/off"), cluster.Release(t, "815ecf3")
-	must(t, errors.Join(os.Mkdir(on, 0o755), os.Mkdir(off, 0o755)))
-	cmd := h.command("mount", on)
-	cmd.Path = old
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	on, off := h.mountRelease(t, "on", "815ecf3"), h.path("@/off")
+	must(t, os.Mkdir(off, 0o755))
 	if got := h.refused(t, 1, "mount", "--snapshots=off", off); !strings.Contains(got, "older release") {
 		t.Errorf("beside an older process: %s", got)
 	}

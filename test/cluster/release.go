@@ -10,6 +10,9 @@ import (
 	"testing"
 )
 
+// LastRelease is the commit of the newest release.
+const LastRelease = "7ae0fbbb"
+
 // Release returns the path of lcfs as of an earlier commit. The program is built once for each
 // machine. Without the commit, as in a shallow clone, the test is skipped.
 func Release(t testing.TB, commit string) string {

@@ -16,20 +16,21 @@ import (
 const lastWithout = "815ecf3"
 
 // TestUpgrade replaces the processes of an earlier release one by one. Conversion waits for the
-// last of them, and the status names them.
+// last of them, and the status names them. A master, a chunkserver and a mount go only to the last
+// release, which must not hinder the conversion.
 func TestUpgrade(t *testing.T) {
 	if why := cluster.Unavailable(); why != "" || testing.Short() {
 		t.Skip("building an earlier release is slow;", why)
 	}
-	old, programs := cluster.Release(t, lastWithout), map[string]string{}
+	old, last, programs := cluster.Release(t, lastWithout), cluster.Release(t, cluster.LastRelease), map[string]string{}
 	for _, name := range []string{"master-1", "master-2", "master-3", "chunkserver-1", "chunkserver-2", "chunkserver-3",
 		"chunkserver-4", "mount-1", "mount-2"} {
 		programs[name] = old
 	}
 	r := newRig(t, cluster.Config{Masters: 3, Chunkservers: 4, Replicas: 2, Programs: programs})
-	for _, name := range []string{"mount-1", "chunkserver-1", "chunkserver-2"} {
-		r.restart(name, "")
-	}
+	r.restart("mount-1", "")
+	r.restart("chunkserver-1", "")
+	r.restart("chunkserver-2", last)
 	r.Votes(2)
 	r.restart("master-2", "")
 	r.restart("master-3", "")
@@ -38,13 +39,13 @@ func TestUpgrade(t *testing.T) {
 		r.Leader()
 		r.Up(t)
 	}
-	r.write("amid both releases", least+1)
+	r.write("amid three releases", least+1)
 	r.Remount(0)
 	r.keepReading()
 
 	r.wantWords(r.lcfs(1, "set", "coding=on"), "master-1 runs an lcfs older than 0.3")
 	r.wantWords(r.lcfs(1, "set", "protect=7d"), "master-1 runs an lcfs older than 0.4")
-	r.restart("master-1", "")
+	r.restart("master-1", last)
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
 	r.awaitHindrance("chunkserver-3", "chunkserver-4")
 	r.restart("chunkserver-3", "")
@@ -53,8 +54,9 @@ func TestUpgrade(t *testing.T) {
 	r.restart("mount-2", old)
 	r.restart("chunkserver-4", "")
 	r.awaitHindrance(r.Mounts[1])
-	r.restart("mount-2", "")
+	r.restart("mount-2", last)
 	r.awaitForm(form{shards: 3})
+	r.checkFiles(1)
 
 	server := r.holder("large", "data 1").server
 	r.restart("mount-2", old)

@@ -5,6 +5,7 @@
 //     result. `scripts/soak handover` runs these tests for minutes, and limits the pauses.
 //   - once_test.go has the worker die at exact places in each kind of request.
 //   - pause_test.go has things happen while no worker runs.
+//   - release_test.go takes over a mount of the last release.
 //
 // Each test runs in its own process. A child process closes its parent's files when it starts, so
 // it would wait for the paused mount of another test.

@@ -15,7 +15,8 @@ import (
 // lastWithout is the last release that knows no projects.
 const lastWithout = "815ecf3"
 
-// TestOldRelease upgrades a cluster of an earlier release, except for its second mount.
+// TestOldRelease upgrades a cluster of an earlier release, except for its second mount. In the end,
+// the first mount runs the last release.
 func TestOldRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("building an earlier release is slow")
@@ -57,6 +58,21 @@ func TestOldRelease(t *testing.T) {
 	if names, err := os.ReadDir(r.path(0, "alone")); len(names) != 100 {
 		t.Errorf("%d of 100 files are left: %v", len(names), err)
 	}
+	r.checkLastRelease()
+}
+
+// checkLastRelease has a mount of the last release move a file out of the project p and fill p.
+// That mount must undo no change.
+func (r *rig) checkLastRelease() {
+	r.Helper()
+	r.Must(r.SetProgram("mount-1", cluster.Release(r, cluster.LastRelease)))
+	r.End("mount-1")
+	r.Up(r)
+	r.wantErr("mkdir in the last release", os.Mkdir(r.path(0, "p/sixth"), 0o755), unix.EDQUOT)
+	r.Must(os.Rename(r.path(0, "p/large"), r.path(0, "large")))
+	r.wantContent("p/last", r.put(0, "p/last", mib/2))
+	r.wantFull(0, "p")
+	r.awaitUse("p", mib, 4)
 }
 
 // checkRefusals makes changes in the old mount that the masters refuse. Before and after each, it
