@@ -16,13 +16,15 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // replaceAuthority runs the command on a master's machine, and gives who was left out. first is
 // called after the first answer.
 func replaceAuthority(t *testing.T, m *Master, force bool, first func()) (without []string, err error) {
 	t.Helper()
-	conn, err := client.DialLocal(m.self.Dir.File(client.ControlSocket))
+	conn, err := memnet.Of(t).DialControlSocket(m.self.Dir.File(client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +46,7 @@ func replaceAuthority(t *testing.T, m *Master, force bool, first func()) (withou
 // isServed reports whether a master answers somebody.
 func isServed(t *testing.T, m *Master, i *pki.Identity) bool {
 	t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), i)
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), i)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,6 +60,7 @@ func startChunkserver(ctx context.Context, t *testing.T, m *Master) (ended chan 
 	t.Helper()
 	c := chunkserver.Default()
 	c.Disks, c.Listen, c.Gossip, c.HTTP = []string{t.TempDir()}, "127.0.0.1:0", "", ""
+	c.Network, c.Log = memnet.Of(t), nil
 	token, err := m.CreateToken(lcfs.RoleChunkserver, time.Minute)
 	if err == nil {
 		err = chunkserver.Join(ctx, c, token)
@@ -78,8 +81,9 @@ func startChunkserver(ctx context.Context, t *testing.T, m *Master) (ended chan 
 // TestReplaceAuthority has a thief with a master's disk, who can make any certificate, until the
 // authority is replaced: from the first moment on he makes none that counts, and at the end nothing
 // that he has does. The cluster's own go on with new ones.
-func TestReplaceAuthority(t *testing.T) {
-	t.Parallel()
+func TestReplaceAuthority(t *testing.T) { inVirtualTime(t, testReplaceAuthority) }
+
+func testReplaceAuthority(t *testing.T) {
 	m, _, masters := startThree(t, nil, func(c *Config) { c.CertificateLife = time.Minute })
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -87,7 +91,7 @@ func TestReplaceAuthority(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	addrs := []string{masters["master-2"].Addr(), m.Addr()}
-	go client.Network{}.KeepRenewed(ctx, f.identity, dir, func() []string { return addrs },
+	go memnet.Of(t).KeepRenewed(ctx, f.identity, dir, func() []string { return addrs },
 		slog.New(slog.DiscardHandler))
 	ended := startChunkserver(ctx, t, m)
 	stolen := m.authority.Secrets()
@@ -121,7 +125,7 @@ func TestReplaceAuthority(t *testing.T) {
 		t.Fatalf("without %q, %v", without, err)
 	}
 	for id, m := range masters {
-		waitFor(t, string(id)+" to hear of it", func() bool {
+		harness.Await(t, string(id)+" to hear of it", func() bool {
 			return m.self.Dir.Identity.Current().Former == nil &&
 				m.authority.Secrets().CA.CID() == m.CID()
 		})
@@ -130,7 +134,7 @@ func TestReplaceAuthority(t *testing.T) {
 				t.Errorf("%s serves %s %s with the old authority's certificate", id, i.Role, i.ID)
 			}
 		}
-		waitFor(t, string(id)+" to have its new certificate on its disk", func() bool {
+		harness.Await(t, string(id)+" to have its new certificate on its disk", func() bool {
 			kept, err := pki.Load(m.self.Dir.Path)
 			return err == nil && m.authority.Secrets().CA.Issued(kept.Cert.Leaf)
 		})
@@ -159,8 +163,9 @@ func compareKeys(t *testing.T, stolen, now *secrets.Secrets) {
 }
 
 // TestAuthorityLeavesOut refuses to shut out who is away, unless it is told to.
-func TestAuthorityLeavesOut(t *testing.T) {
-	t.Parallel()
+func TestAuthorityLeavesOut(t *testing.T) { inVirtualTime(t, testAuthorityLeavesOut) }
+
+func testAuthorityLeavesOut(t *testing.T) {
 	c := testConfig(t)
 	c.CertificateLife = time.Minute
 	m, _ := startNew(t, c)
@@ -188,8 +193,9 @@ func TestAuthorityLeavesOut(t *testing.T) {
 // of that when it starts again, and its certificate is due: the one that it makes itself counts
 // with the others. If nobody goes on with the replacing until the old certificates have ended, it
 // comes back all the same.
-func TestAuthorityMissed(t *testing.T) {
-	t.Parallel()
+func TestAuthorityMissed(t *testing.T) { inVirtualTime(t, testAuthorityMissed) }
+
+func testAuthorityMissed(t *testing.T) {
 	var c Config
 	m, stop, masters := startThree(t, nil, func(of *Config) {
 		if c.Dir == "" { // the first
@@ -213,7 +219,7 @@ func TestAuthorityMissed(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, stop = start(t, c)
-	waitFor(t, "it to hear of the new authority", func() bool { return m.self.Dir.Identity.Current().Former != nil })
+	harness.Await(t, "it to hear of the new authority", func() bool { return m.self.Dir.Identity.Current().Former != nil })
 	stop()
 	if err := ended.Save(c.Dir); err != nil {
 		t.Fatal(err)
@@ -223,8 +229,9 @@ func TestAuthorityMissed(t *testing.T) {
 
 // TestAuthorityKnowsIssued has a certificate count that was made just before the authority is
 // replaced, and was shown to nobody yet: its owner has no other any more.
-func TestAuthorityKnowsIssued(t *testing.T) {
-	t.Parallel()
+func TestAuthorityKnowsIssued(t *testing.T) { inVirtualTime(t, testAuthorityKnowsIssued) }
+
+func testAuthorityKnowsIssued(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.identity = agedIdentity(t, m, lcfs.RoleClient, f.identity.ID, 2)

@@ -16,6 +16,8 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // markLeft has the log say that a server has left, as at the end of a drain.
@@ -40,12 +42,13 @@ func wantOut(t *testing.T, what string, err error) {
 
 // TestMasterThatLeft goes on with the certificate of a master that has left: the masters answer
 // neither it nor its part of the consensus, on connections that it had and on new ones.
-func TestMasterThatLeft(t *testing.T) {
-	t.Parallel()
+func TestMasterThatLeft(t *testing.T) { inVirtualTime(t, testMasterThatLeft) }
+
+func testMasterThatLeft(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	old := join(t, m, lcfs.RoleMaster, "master-9")
 	dial := func() wire.AdminClient {
-		conn, err := client.Network{}.DialMaster(m.Addr(), old)
+		conn, err := memnet.Of(t).DialMaster(m.Addr(), old)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +58,7 @@ func TestMasterThatLeft(t *testing.T) {
 	token := &wire.CreateTokenRequest{Role: uint32(lcfs.RoleMaster), Ttl: int64(time.Hour)}
 	// vote asks for a connection of the consensus, and for one byte of an answer.
 	vote := func() *tls.Conn {
-		conn, err := tls.Dial("tcp", m.Addr(), old.ClientTLS(lcfs.RoleMaster, "", pki.ProtoRaft))
+		conn, err := dialTLS(t, m.Addr(), old.ClientTLS(lcfs.RoleMaster, "", pki.ProtoRaft))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,11 +132,11 @@ func testNameThatLeft(t *testing.T, m *Master, network client.Network) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _, err = client.Network{}.Enrol(t.Context(), token, lcfs.RoleChunkserver, old.ID, "", "")
+	_, _, err = memnet.Of(t).Enrol(t.Context(), token, lcfs.RoleChunkserver, old.ID, "", "")
 	if !errors.Is(err, lcfs.Exist) || !wire.FromMaster(err) {
 		t.Errorf("another machine asks for the name: %v", err)
 	}
-	if again, _, err := (client.Network{}).Enrol(t.Context(), token, lcfs.RoleChunkserver, "", "", ""); err != nil ||
+	if again, _, err := memnet.Of(t).Enrol(t.Context(), token, lcfs.RoleChunkserver, "", "", ""); err != nil ||
 		again.ID != "chunkserver-2" {
 		t.Errorf("another machine asks for a name: %v, %v", again, err)
 	}
@@ -141,10 +144,11 @@ func testNameThatLeft(t *testing.T, m *Master, network client.Network) {
 
 // TestDrainLeader drains the master that leads, from its own machine. Then another one leads
 // although the log says that it has left: it does not take itself back, and goes.
-func TestDrainLeader(t *testing.T) {
-	t.Parallel()
+func TestDrainLeader(t *testing.T) { inVirtualTime(t, testDrainLeader) }
+
+func testDrainLeader(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
-	conn, err := client.DialLocal(m.self.Dir.File(client.ControlSocket))
+	conn, err := memnet.Of(t).DialControlSocket(m.self.Dir.File(client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +163,7 @@ func TestDrainLeader(t *testing.T) {
 		t.Fatal(wire.FromStatus(err))
 	}
 	leader := nextLeader(t, masters)
-	waitFor(t, "the first master to be out", func() bool { return len(leader.self.Node.Members()) == 2 })
+	harness.Await(t, "the first master to be out", func() bool { return len(leader.self.Node.Members()) == 2 })
 	stop()
 
 	l := leader.leading.Load()
@@ -172,7 +176,7 @@ func TestDrainLeader(t *testing.T) {
 	if heir == leader {
 		heir = masters["master-3"]
 	}
-	waitFor(t, "the other master to lead alone", func() bool {
+	harness.Await(t, "the other master to lead alone", func() bool {
 		return heir.leading.Load() != nil &&
 			!heir.self.IsMember(leader.self.ID)
 	})

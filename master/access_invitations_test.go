@@ -5,15 +5,16 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
-func TestInvitations(t *testing.T) {
-	t.Parallel()
+func TestInvitations(t *testing.T) { inVirtualTime(t, testInvitations) }
+
+func testInvitations(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, _ := inviteMember(t, m, k, owner)
 	ctx, own := t.Context(), newMount(t, m).identity
@@ -57,14 +58,14 @@ func TestInvitations(t *testing.T) {
 	if _, err := inviter.CloseInvitation(ctx, sign(owner, closed)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := (client.Network{}).Enrol(ctx, closed, lcfs.RoleClient, "", "", ""); err == nil || answer(closed, "late") {
+	if _, _, err := memnet.Of(t).Enrol(ctx, closed, lcfs.RoleClient, "", "", ""); err == nil || answer(closed, "late") {
 		t.Error("a closed invitation works")
 	}
-	guest, _, err := client.Network{}.Enrol(ctx, token, lcfs.RoleClient, "", "", "") // the invitation stays open
+	guest, _, err := memnet.Of(t).Enrol(ctx, token, lcfs.RoleClient, "", "", "") // the invitation stays open
 	if err != nil {
 		t.Fatal(err)
 	}
-	keyless := &fakeMount{t: t, addr: m.Addr(), identity: guest, sid: lcfs.NewSessionID()}
+	keyless := newMountAs(t, m, guest)
 	if d := keyless.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
 		t.Errorf("the token alone gives a session: %v", d)
 	}

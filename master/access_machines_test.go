@@ -6,12 +6,13 @@ import (
 
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // joinedMachine is a machine of 'lcfs cluster join' with a chunkserver.
@@ -25,10 +26,10 @@ type joinedMachine struct {
 func joinMachine(t *testing.T, m *Master, roles ...lcfs.Role) *joinedMachine {
 	t.Helper()
 	j := &joinedMachine{token: sharedToken(t, m, lcfs.RoleMachine, 1),
-		fakeMount: &fakeMount{t: t, addr: m.Addr(), sid: lcfs.NewSessionID()}}
+		fakeMount: newMountAs(t, m, nil)}
 	j.token.Seat = pki.NewTokenSecret()
 	for _, role := range roles {
-		identity, _, err := client.Network{}.Enrol(t.Context(), j.token, role, "", "", "")
+		identity, _, err := memnet.Of(t).Enrol(t.Context(), j.token, role, "", "", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +53,7 @@ func (j *joinedMachine) drain(t *testing.T, m *Master) {
 
 func awaitLastMount(t *testing.T, m *Master, f *fakeMount) {
 	t.Helper()
-	waitFor(t, "the masters to record the mount", func() (recorded bool) {
+	harness.Await(t, "the masters to record the mount", func() (recorded bool) {
 		m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, f.identity.ID) })
 		return recorded
 	})
@@ -60,7 +61,7 @@ func awaitLastMount(t *testing.T, m *Master, f *fakeMount) {
 
 func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClient {
 	t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), identity)
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), identity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,8 +70,9 @@ func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClie
 }
 
 // A drain takes the machine's token and its keyless client, but ends no mount.
-func TestDrainTakesRights(t *testing.T) {
-	t.Parallel()
+func TestDrainTakesRights(t *testing.T) { inVirtualTime(t, testDrainTakesRights) }
+
+func testDrainTakesRights(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	for _, roles := range [][]lcfs.Role{
 		{lcfs.RoleChunkserver, lcfs.RoleClient}, {lcfs.RoleClient, lcfs.RoleChunkserver},
@@ -90,7 +92,7 @@ func TestDrainTakesRights(t *testing.T) {
 	if err := m.gate.CheckMember(lcfs.RoleClient, mounting.identity.ID); err != nil {
 		t.Errorf("a machine with a mount: %v", err)
 	}
-	_, _, err := client.Network{}.Enrol(t.Context(), mounting.token, lcfs.RoleMaster, "", "", "")
+	_, _, err := memnet.Of(t).Enrol(t.Context(), mounting.token, lcfs.RoleMaster, "", "", "")
 	if !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("the machine comes back as a master: %v", err)
 	}
@@ -98,8 +100,9 @@ func TestDrainTakesRights(t *testing.T) {
 
 // The machine that has made the volume has a key, although it has never mounted. So has a machine
 // whose member has mounted elsewhere since. Both keep their rights until that key is removed.
-func TestMachineWithKeyAndNoMount(t *testing.T) {
-	t.Parallel()
+func TestMachineWithKeyAndNoMount(t *testing.T) { inVirtualTime(t, testMachineWithKeyAndNoMount) }
+
+func testMachineWithKeyAndNoMount(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	owner, err := keys.NewIdentity()
 	if err != nil {
@@ -151,8 +154,9 @@ func TestMachineWithKeyAndNoMount(t *testing.T) {
 }
 
 // A machine with two servers loses its keyless client with the second.
-func TestClientLeavesWithLastServer(t *testing.T) {
-	t.Parallel()
+func TestClientLeavesWithLastServer(t *testing.T) { inVirtualTime(t, testClientLeavesWithLastServer) }
+
+func testClientLeavesWithLastServer(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	for _, order := range [][]lcfs.Role{
 		{lcfs.RoleChunkserver, lcfs.RoleMaster}, {lcfs.RoleMaster, lcfs.RoleChunkserver},
@@ -174,8 +178,9 @@ func TestClientLeavesWithLastServer(t *testing.T) {
 }
 
 // A server's machine takes snapshots only with a key, and sees nothing once its client is shut out.
-func TestRightsOfServersMachine(t *testing.T) {
-	t.Parallel()
+func TestRightsOfServersMachine(t *testing.T) { inVirtualTime(t, testRightsOfServersMachine) }
+
+func testRightsOfServersMachine(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	j := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
 	asServer, asClient := dialAdminAs(t, m, j.server), dialAdminAs(t, m, j.identity)
@@ -215,15 +220,16 @@ func TestRightsOfServersMachine(t *testing.T) {
 	}
 }
 
-func TestSeatOfClientThatMounted(t *testing.T) {
-	t.Parallel()
+func TestSeatOfClientThatMounted(t *testing.T) { inVirtualTime(t, testSeatOfClientThatMounted) }
+
+func testSeatOfClientThatMounted(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	j := joinMachine(t, m, lcfs.RoleClient, lcfs.RoleClient) // the first answer was lost
 	plain := newMount(t, m)                                  // a session that names no member leaves no other record
 	token := sharedToken(t, m, lcfs.RoleClient, 2)
 	token.Seat = [16]byte{1}
 	var err error
-	if plain.identity, _, err = (client.Network{}).Enrol(t.Context(), token, lcfs.RoleClient, "", "", ""); err != nil {
+	if plain.identity, _, err = memnet.Of(t).Enrol(t.Context(), token, lcfs.RoleClient, "", "", ""); err != nil {
 		t.Fatal(err)
 	}
 	plain.connect(&wire.Hello{})
@@ -233,18 +239,19 @@ func TestSeatOfClientThatMounted(t *testing.T) {
 	j.helloAs(owner)
 	awaitLastMount(t, m, j.fakeMount)
 	j.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
-	_, _, err = client.Network{}.Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")
+	_, _, err = memnet.Of(t).Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")
 	if !errors.Is(err, lcfs.Exist) {
 		t.Errorf("another certificate after a mount: %v", err)
 	}
 }
 
-func TestNamesOfClientsAreReserved(t *testing.T) {
-	t.Parallel()
+func TestNamesOfClientsAreReserved(t *testing.T) { inVirtualTime(t, testNamesOfClientsAreReserved) }
+
+func testNamesOfClientsAreReserved(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	laptop, token := join(t, m, lcfs.RoleClient, "").ID, sharedToken(t, m, lcfs.RoleMachine, 1)
 	for _, role := range []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver} {
-		if _, _, err := (client.Network{}).Enrol(t.Context(), token, role, laptop, "", ""); !errors.Is(err, lcfs.Invalid) {
+		if _, _, err := memnet.Of(t).Enrol(t.Context(), token, role, laptop, "", ""); !errors.Is(err, lcfs.Invalid) {
 			t.Errorf("a %s joins as %s: %v", role, laptop, err)
 		}
 	}

@@ -11,10 +11,10 @@ import (
 
 	"lcfs/chunkserver"
 	"lcfs/internal/status"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 const year = 365 * 24 * time.Hour
@@ -32,7 +32,7 @@ func agedIdentity(t *testing.T, m *Master, role lcfs.Role, id string, years time
 // renew asks once, as client.KeepRenewed does. nil: the certificate is good for long.
 func renew(t *testing.T, m *Master, i *pki.Identity) ([]byte, error) {
 	t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), i)
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), i)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,8 +46,9 @@ func renew(t *testing.T, m *Master, i *pki.Identity) ([]byte, error) {
 }
 
 // TestRenew renews what is due, for whoever still belongs to the cluster.
-func TestRenew(t *testing.T) {
-	t.Parallel()
+func TestRenew(t *testing.T) { inVirtualTime(t, testRenew) }
+
+func testRenew(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	for id, role := range map[string]lcfs.Role{join(t, m, lcfs.RoleChunkserver, "").ID: lcfs.RoleChunkserver,
 		join(t, m, lcfs.RoleClient, "").ID: lcfs.RoleClient} {
@@ -76,8 +77,9 @@ func TestRenew(t *testing.T) {
 
 // TestReturn has machines come back whose certificates have ended while they were off. With a token
 // they get their names again.
-func TestReturn(t *testing.T) {
-	t.Parallel()
+func TestReturn(t *testing.T) { inVirtualTime(t, testReturn) }
+
+func testReturn(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	id := join(t, m, lcfs.RoleChunkserver, "").ID
 	token := func() pki.Token {
@@ -95,28 +97,30 @@ func TestReturn(t *testing.T) {
 	if _, err := renew(t, m, old); err == nil {
 		t.Error("it is renewed without a token")
 	}
-	back, _, err := client.Network{}.Rejoin(t.Context(), first, old)
+	back, _, err := memnet.Of(t).Rejoin(t.Context(), first, old)
 	if err != nil || back.ID != id {
 		t.Fatalf("it comes back as %+v, %v", back, err)
 	}
 	if got, err := renew(t, m, back); got != nil || err != nil {
 		t.Errorf("with the new certificate: %v", err)
 	}
-	if _, _, err := (client.Network{}).Rejoin(t.Context(), first, old); !errors.Is(err, lcfs.Unauthenticated) {
+	if _, _, err := memnet.Of(t).Rejoin(t.Context(), first, old); !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("with a used token: %v", err)
 	}
 	markLeft(t, m.leading.Load(), lcfs.ServerID(id))
-	_, _, err = client.Network{}.Rejoin(t.Context(), token(), old)
+	_, _, err = memnet.Of(t).Rejoin(t.Context(), token(), old)
 	wantOut(t, "it has left", err)
 }
 
 // TestChunkserverReturns does so with a chunkserver that has chunks on its disk: it says what is to
 // be done, and then goes on with them.
-func TestChunkserverReturns(t *testing.T) {
-	t.Parallel()
+func TestChunkserverReturns(t *testing.T) { inVirtualTime(t, testChunkserverReturns) }
+
+func testChunkserverReturns(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	c := chunkserver.Default()
 	c.Disks, c.Listen, c.Gossip, c.HTTP = []string{t.TempDir()}, "127.0.0.1:0", "", ""
+	c.Network, c.Log = memnet.Of(t), nil
 	join := func() error {
 		token, err := m.CreateToken(lcfs.RoleChunkserver, time.Minute)
 		if err != nil {
@@ -150,8 +154,9 @@ func TestChunkserverReturns(t *testing.T) {
 
 // TestOwnCertificate starts the only master of a cluster that was off until its certificate had
 // ended.
-func TestOwnCertificate(t *testing.T) {
-	t.Parallel()
+func TestOwnCertificate(t *testing.T) { inVirtualTime(t, testOwnCertificate) }
+
+func testOwnCertificate(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	old := agedIdentity(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
@@ -170,8 +175,9 @@ func TestOwnCertificate(t *testing.T) {
 
 // TestLateCertificates has those named in the status whose certificates are near their
 // end, until they show others.
-func TestLateCertificates(t *testing.T) {
-	t.Parallel()
+func TestLateCertificates(t *testing.T) { inVirtualTime(t, testLateCertificates) }
+
+func testLateCertificates(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	server, mount := prepareServer(t, m, "cs-1"), newMount(t, m)
 	server.identity, mount.identity = agedIdentity(t, m, lcfs.RoleChunkserver, "cs-1", 9),

@@ -2,11 +2,11 @@ package master
 
 import (
 	"net"
-	"sync"
 	"testing"
 	"time"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // slowListener delays each handshake for longer than a TCP connection may take.
@@ -14,24 +14,28 @@ type slowListener struct{ net.Listener }
 
 func (l slowListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	return slowConn{conn, sync.OnceFunc(func() { time.Sleep(3200 * time.Millisecond) })}, err
+	return &slowConn{Conn: conn}, err
 }
 
 type slowConn struct {
 	net.Conn
-	delay func()
+	begun bool
 }
 
-func (c slowConn) Read(p []byte) (int, error) {
-	c.delay()
+func (c *slowConn) Read(p []byte) (int, error) {
+	if !c.begun {
+		c.begun = true
+		time.Sleep(3200 * time.Millisecond)
+	}
 	return c.Conn.Read(p)
 }
 
-func TestSlowHandshake(t *testing.T) {
-	t.Parallel()
+func TestSlowHandshake(t *testing.T) { inVirtualTime(t, testSlowHandshake) }
+
+func testSlowHandshake(t *testing.T) {
 	c := testConfig(t)
 	c.Network.Listener = func(addr string) (net.Listener, error) {
-		l, err := net.Listen("tcp", addr)
+		l, err := memnet.Of(t).Listen(addr)
 		return slowListener{l}, err
 	}
 	m, _ := startNew(t, c)

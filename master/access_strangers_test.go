@@ -3,7 +3,6 @@ package master
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -16,14 +15,17 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/test/harness/memnet"
 )
 
 // TestStrangersCalls has somebody without a certificate begin calls with large messages and finish
 // none. The master keeps next to nothing of it and ends the connection.
-func TestStrangersCalls(t *testing.T) {
+func TestStrangersCalls(t *testing.T) { memnet.Run(t, testStrangersCalls) } // alone, as it measures the heap
+
+func testStrangersCalls(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	before := heapInUse()
-	conn, err := tls.Dial("tcp", m.Addr(), pki.EnrolTLS(pki.Fingerprint(m.self.Dir.Identity.CA)))
+	conn, err := dialTLS(t, m.Addr(), pki.EnrolTLS(pki.Fingerprint(m.self.Dir.Identity.CA)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,6 +59,7 @@ func TestStrangersCalls(t *testing.T) {
 		err = errors.Join(f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: header.Bytes(),
 			EndHeaders: true}),
 			f.WriteData(id, false, piece))
+		time.Sleep(time.Millisecond) // or the network itself would hold all the bytes
 	}
 	for err == nil {
 		_, err = f.ReadFrame()
@@ -81,7 +84,9 @@ func (c slowLine) Write(b []byte) (n int, err error) {
 	return c.Conn.Write(b)
 }
 
-func TestJoinOverSlowLine(t *testing.T) {
+func TestJoinOverSlowLine(t *testing.T) { inVirtualTime(t, testJoinOverSlowLine) }
+
+func testJoinOverSlowLine(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	text, err := m.CreateToken(lcfs.RoleClient, time.Minute)
 	if err != nil {
@@ -93,7 +98,7 @@ func TestJoinOverSlowLine(t *testing.T) {
 	}
 	var sent int
 	n := client.Network{Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		conn, err := memnet.Of(t).Dial(ctx, addr)
 		return slowLine{conn, &sent}, err
 	}}
 	if _, _, err := n.Enrol(t.Context(), token, lcfs.RoleClient, "", "", ""); err != nil {

@@ -2,7 +2,6 @@ package master
 
 import (
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -14,11 +13,11 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
-	"lcfs/test/cluster"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 func sharedToken(t *testing.T, m *Master, role lcfs.Role, uses int) pki.Token {
@@ -37,15 +36,16 @@ func sharedToken(t *testing.T, m *Master, role lcfs.Role, uses int) pki.Token {
 // enrolSeat enrols the machine with this number, and returns its name.
 func enrolSeat(t *testing.T, token pki.Token, machine byte, role lcfs.Role) (string, error) {
 	token.Seat = [16]byte{machine}
-	identity, _, err := client.Network{}.Enrol(t.Context(), token, role, "", "", "")
+	identity, _, err := memnet.Of(t).Enrol(t.Context(), token, role, "", "", "")
 	if err != nil {
 		return "", err
 	}
 	return identity.ID, nil
 }
 
-func TestSharedToken(t *testing.T) {
-	t.Parallel()
+func TestSharedToken(t *testing.T) { inVirtualTime(t, testSharedToken) }
+
+func testSharedToken(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	want := func(token pki.Token, machine byte, role lcfs.Role, name string) string {
 		t.Helper()
@@ -97,8 +97,9 @@ func TestSharedToken(t *testing.T) {
 	refused("a token that claims more roles", clients, 5, lcfs.RoleChunkserver, lcfs.Unauthenticated)
 }
 
-func TestTokenUsesAtOnce(t *testing.T) {
-	t.Parallel()
+func TestTokenUsesAtOnce(t *testing.T) { inVirtualTime(t, testTokenUsesAtOnce) }
+
+func testTokenUsesAtOnce(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	token := sharedToken(t, m, lcfs.RoleChunkserver, 3)
 	names := make([]string, 8)
@@ -114,8 +115,9 @@ func TestTokenUsesAtOnce(t *testing.T) {
 }
 
 // The options of a token go with the token.
-func TestSeatsAreForgotten(t *testing.T) {
-	t.Parallel()
+func TestSeatsAreForgotten(t *testing.T) { inVirtualTime(t, testSeatsAreForgotten) }
+
+func testSeatsAreForgotten(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	for machine := range byte(3) {
 		if _, err := m.leading.Load().issuer.RevokeTokens(); err != nil {
@@ -134,12 +136,13 @@ func TestSeatsAreForgotten(t *testing.T) {
 
 // A server of 'lcfs cluster join' has a client's certificate, but must not pass for a mount of the
 // first release, which could remove files.
-func TestMachineWithoutKey(t *testing.T) {
-	t.Parallel()
+func TestMachineWithoutKey(t *testing.T) { inVirtualTime(t, testMachineWithoutKey) }
+
+func testMachineWithoutKey(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
 	var err error
-	f.identity, _, err = client.Network{}.Enrol(t.Context(), sharedToken(t, m, lcfs.RoleMachine, 1), lcfs.RoleClient,
+	f.identity, _, err = memnet.Of(t).Enrol(t.Context(), sharedToken(t, m, lcfs.RoleMachine, 1), lcfs.RoleClient,
 		"", "", "")
 	if err != nil {
 		t.Fatal(err)
@@ -153,8 +156,9 @@ func TestMachineWithoutKey(t *testing.T) {
 }
 
 // The client of a server's machine goes with the server, and so does the token that it knows.
-func TestRemoveMachine(t *testing.T) {
-	t.Parallel()
+func TestRemoveMachine(t *testing.T) { inVirtualTime(t, testRemoveMachine) }
+
+func testRemoveMachine(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	token := sharedToken(t, m, lcfs.RoleMachine, 10)
 	server, err1 := enrolSeat(t, token, 1, lcfs.RoleChunkserver)
@@ -173,37 +177,39 @@ func TestRemoveMachine(t *testing.T) {
 	}
 }
 
-func TestPrecheck(t *testing.T) {
-	t.Parallel()
+func TestPrecheck(t *testing.T) { inVirtualTime(t, testPrecheck) }
+
+func testPrecheck(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
-	open, err := net.Listen("tcp", "127.0.0.1:0")
+	open, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer open.Close()
-	probe := []string{open.Addr().String(), cluster.FreeAddress()}
+	probe := []string{open.Addr().String(), freeAddress(t)}
 	token := sharedToken(t, m, lcfs.RoleMachine, 1)
-	r, err := client.Network{}.Precheck(t.Context(), token, probe)
+	r, err := memnet.Of(t).Precheck(t.Context(), token, probe)
 	if err != nil || !slices.Equal(r.Unreachable, probe[1:]) || !r.TakesMaster || len(r.Servers) != 1 {
 		t.Fatalf("%v, %v", r, err)
 	}
 	if _, err := enrolSeat(t, token, 1, lcfs.RoleClient); err != nil {
 		t.Errorf("the check has used the token: %v", err)
 	}
-	if _, err := (client.Network{}).Precheck(t.Context(), token, probe); !errors.Is(err, lcfs.Unauthenticated) {
+	if _, err := memnet.Of(t).Precheck(t.Context(), token, probe); !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("a token that is used up: %v", err)
 	}
-	_, err = client.Network{}.Precheck(t.Context(), sharedToken(t, m, lcfs.RoleClient, 1), probe)
+	_, err = memnet.Of(t).Precheck(t.Context(), sharedToken(t, m, lcfs.RoleClient, 1), probe)
 	if !errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a client has the master connect to its addresses: %v", err)
 	}
 }
 
 // TestPrecheckBesideOlderMaster: the token's first master does not know the call, the second does.
-func TestPrecheckBesideOlderMaster(t *testing.T) {
-	t.Parallel()
+func TestPrecheckBesideOlderMaster(t *testing.T) { inVirtualTime(t, testPrecheckBesideOlderMaster) }
+
+func testPrecheckBesideOlderMaster(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,11 +218,11 @@ func TestPrecheckBesideOlderMaster(t *testing.T) {
 	go func() { _ = older.Serve(l) }()
 	token := sharedToken(t, m, lcfs.RoleChunkserver, 1)
 	token.Masters = []string{l.Addr().String()}
-	if _, err := (client.Network{}).Precheck(t.Context(), token, nil); !errors.Is(err, lcfs.VersionMismatch) {
+	if _, err := memnet.Of(t).Precheck(t.Context(), token, nil); !errors.Is(err, lcfs.VersionMismatch) {
 		t.Errorf("the older master alone: %v", err)
 	}
 	token.Masters = append(token.Masters, m.Addr())
-	if _, err := (client.Network{}).Precheck(t.Context(), token, nil); err != nil {
+	if _, err := memnet.Of(t).Precheck(t.Context(), token, nil); err != nil {
 		t.Errorf("both masters: %v", err)
 	}
 }
@@ -226,72 +232,69 @@ func TestPrecheckBesideOlderMaster(t *testing.T) {
 func joinPaired(t *testing.T, first *Master, token pki.Token) (m *Master, stop func()) {
 	t.Helper()
 	c := testConfig(t)
-	c.ID, c.heartbeat = "", first.cfg.heartbeat
+	c.ID = ""
 	if err := Join(t.Context(), c, token.String()); err != nil {
 		t.Fatal(err)
 	}
 	m, stop = start(t, c)
-	waitFor(t, "the master to follow", func() bool { return first.self.IsMember(m.self.ID) })
+	harness.Await(t, "the master to follow", func() bool { return first.self.IsMember(m.self.ID) })
 	return m, stop
 }
 
 // startPair returns a first master and a second one that has had the time to get a vote.
 func startPair(t *testing.T) (first, second *Master, token pki.Token) {
 	t.Helper()
-	c := testConfig(t)
-	c.heartbeat = slowHeartbeat
-	first, _ = startNew(t, c)
+	first, _ = startNew(t, testConfig(t))
 	token = sharedToken(t, first, lcfs.RoleMachine, 10)
 	second, _ = joinPaired(t, first, token)
-	for end := time.Now().Add(5 * c.CatchUp); time.Now().Before(end); time.Sleep(c.CatchUp / 10) {
-		if first.self.Voters() != 1 {
+	for range 50 { // five times as long as a master has to keep up
+		if time.Sleep(time.Second); first.self.Voters() != 1 {
 			t.Fatal("the second master votes without a third")
 		}
 	}
 	return first, second, token
 }
 
-func TestSecondMasterAwaitsThird(t *testing.T) {
-	t.Parallel()
+func TestSecondMasterAwaitsThird(t *testing.T) { inVirtualTime(t, testSecondMasterAwaitsThird) }
+
+func testSecondMasterAwaitsThird(t *testing.T) {
 	first, _, token := startPair(t)
 	s := first.leading.Load().reporter.Status()
 	if r := s.Reasons[len(s.Reasons)-1]; !strings.Contains(r.What, "master-2") || !strings.Contains(r.What, "third") {
 		t.Errorf("the status says %v", s.Reasons)
 	}
 	joinPaired(t, first, token)
-	waitFor(t, "three voters", func() bool { return first.self.Voters() == 3 })
+	harness.Await(t, "three voters", func() bool { return first.self.Voters() == 3 })
 }
 
 // The only voter can be drained although its successor awaits a third. The token stays good,
 // although it names no master that leads.
-func TestDrainBeforeThird(t *testing.T) {
-	t.Parallel()
+func TestDrainBeforeThird(t *testing.T) { inVirtualTime(t, testDrainBeforeThird) }
+
+func testDrainBeforeThird(t *testing.T) {
 	first, second, token := startPair(t)
-	begun, drain := false, first.leading.Load().admin.Drain
-	waitFor(t, "the successor to keep up", func() bool { // on a busy machine, one try can be too short
-		err := drain(t.Context(), first.self.ID, func(*wire.DrainProgress) error { begun = true; return nil })
-		if !errors.Is(err, lcfs.Unavailable) {
-			t.Fatalf("the leader does not step down: %v", err)
-		}
-		return begun
-	})
-	waitFor(t, "the second master to lead", func() bool { return second.leading.Load() != nil })
+	begun := false
+	err := first.leading.Load().admin.Drain(t.Context(), first.self.ID,
+		func(*wire.DrainProgress) error { begun = true; return nil })
+	if !begun || !errors.Is(err, lcfs.Unavailable) {
+		t.Fatalf("the drain has begun: %v; the leader steps down: %v", begun, err)
+	}
+	harness.Await(t, "the second master to lead", func() bool { return second.leading.Load() != nil })
 	if _, err := enrolSeat(t, token, 1, lcfs.RoleChunkserver); err != nil {
 		t.Error(err)
 	}
 }
 
 // While the second and the third master catch up, the status asks for no further machine.
-func TestThirdIsThere(t *testing.T) {
-	t.Parallel()
-	c := testConfig(t)
-	c.heartbeat, c.CatchUp = slowHeartbeat, time.Hour
-	first, _ := startNew(t, c)
+func TestThirdIsThere(t *testing.T) { inVirtualTime(t, testThirdIsThere) }
+
+func testThirdIsThere(t *testing.T) {
+	first, _ := startNew(t, testConfig(t))
 	token := sharedToken(t, first, lcfs.RoleMachine, 2)
 	joinPaired(t, first, token)
 	joinPaired(t, first, token)
 	var s *status.Cluster
-	waitFor(t, "three masters to answer", func() bool {
+	harness.Await(t, "three masters to answer", func() bool {
 		s = statusAt(t, first)
 		return len(s.Masters) == 3 && !slices.ContainsFunc(s.Masters, func(m status.Master) bool { return !m.Alive })
 	})

@@ -13,12 +13,15 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // TestLaterLeader has a chunkserver that obeyed masters of whom these know nothing: sessions end
 // and numbers go on elsewhere.
-func TestLaterLeader(t *testing.T) {
-	t.Parallel()
+func TestLaterLeader(t *testing.T) { inVirtualTime(t, testLaterLeader) }
+
+func testLaterLeader(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -89,7 +92,9 @@ func heapInUse() uint64 {
 }
 
 // TestBackupMemory has a backup take no more memory than its buffers, however large the state is.
-func TestBackupMemory(t *testing.T) {
+func TestBackupMemory(t *testing.T) { memnet.Run(t, testBackupMemory) } // alone, as it measures the heap
+
+func testBackupMemory(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -101,7 +106,7 @@ func TestBackupMemory(t *testing.T) {
 	f.did = nil
 	var file heapPeak
 	var before uint64
-	waitFor(t, "the state to be on its disk", func() bool {
+	harness.Await(t, "the state to be on its disk", func() bool {
 		before = heapInUse()
 		return before < 2*names*size
 	})
@@ -114,8 +119,9 @@ func TestBackupMemory(t *testing.T) {
 }
 
 // TestRestoreLeftName restores masters under the name of one that had left, which gets another one.
-func TestRestoreLeftName(t *testing.T) {
-	t.Parallel()
+func TestRestoreLeftName(t *testing.T) { inVirtualTime(t, testRestoreLeftName) }
+
+func testRestoreLeftName(t *testing.T) {
 	m, stop := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -140,8 +146,9 @@ func TestRestoreLeftName(t *testing.T) {
 
 // TestRefusedBackups holds what Restore refuses, and that it leaves nothing that a later
 // attempt would stumble over.
-func TestRefusedBackups(t *testing.T) {
-	t.Parallel()
+func TestRefusedBackups(t *testing.T) { inVirtualTime(t, testRefusedBackups) }
+
+func testRefusedBackups(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	var file bytes.Buffer
 	if err := admin.Backup(m.self, &file); lcfs.KindOf(err) != lcfs.NotFound {
@@ -201,7 +208,7 @@ func TestRefusedBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	follower, _ := start(t, second)
-	waitFor(t, "another master to have the state, which no log entry has", func() (ok bool) {
+	harness.Await(t, "another master to have the state, which no log entry has", func() (ok bool) {
 		follower.self.State.View(func(v *state.View) { _, ok = v.Keyring() })
 		return ok
 	})
@@ -209,8 +216,9 @@ func TestRefusedBackups(t *testing.T) {
 
 // TestRestoreOpenChunks restores a backup that was made while chunks were open, one of them with
 // bytes that only the masters had.
-func TestRestoreOpenChunks(t *testing.T) {
-	t.Parallel()
+func TestRestoreOpenChunks(t *testing.T) { inVirtualTime(t, testRestoreOpenChunks) }
+
+func testRestoreOpenChunks(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	w.write(100_000, false)
 	w.redo = true
@@ -222,23 +230,23 @@ func TestRestoreOpenChunks(t *testing.T) {
 	w.stop()
 	c := testConfig(t)
 	c.Listen = w.m.Addr() // where the chunkservers look for it
-	c.now = func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
 	if err := Restore(c, w.owner, &file); err != nil {
 		t.Fatal(err)
 	}
 	w.m, _ = start(t, c)
 	w.mount = newMount(t, w.m)
 	w.mount.connect(&wire.Hello{})
-	waitFor(t, "copies that wait",
+	harness.Await(t, "copies that wait",
 		func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
-	w.ahead.Add(int64(2 * replicas.RepairDelay))
+	time.Sleep(2 * replicas.RepairDelay)
 	w.awaitHealthy(2)
 }
 
 // TestNewMasterIdentifiesCluster makes the first call of 'lcfs offsite fetch' on a master that
 // has joined, and whose state is still empty.
-func TestNewMasterIdentifiesCluster(t *testing.T) {
-	t.Parallel()
+func TestNewMasterIdentifiesCluster(t *testing.T) { inVirtualTime(t, testNewMasterIdentifiesCluster) }
+
+func testNewMasterIdentifiesCluster(t *testing.T) {
 	m, k, _ := startWithVolume(t)
 	empty := mustGet(state.Open(state.Config{Dir: t.TempDir(), Log: m.cfg.Log}))
 	defer empty.Close()
@@ -249,10 +257,11 @@ func TestNewMasterIdentifiesCluster(t *testing.T) {
 	}
 	second, _ := start(t, c)
 	s := second.newAdminService(true)
-	s.Self = &local.Master{ID: c.ID, Dir: second.self.Dir, Node: second.self.Node, State: empty, Log: c.Log}
+	s.Self = &local.Master{ID: c.ID, Dir: second.self.Dir, Node: second.self.Node, State: empty, Log: c.Log,
+		Network: c.Network}
 	var got *wire.IdentifyClusterReply
 	var err error
-	eventually(t, "no leader answers", func() bool {
+	harness.Await(t, "a leader to answer", func() bool {
 		got, err = s.IdentifyCluster(t.Context(), &wire.IdentifyClusterRequest{})
 		return kindOfCall(got, err) != lcfs.Unavailable
 	})

@@ -8,12 +8,14 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestRemove takes out a chunkserver as it is, which goes on running: others copy what it had from
 // one another. Where it has the only copy of a chunk that has to be said.
-func TestRemove(t *testing.T) {
-	t.Parallel()
+func TestRemove(t *testing.T) { inVirtualTime(t, testRemove) }
+
+func testRemove(t *testing.T) {
 	w := newCheckedCluster(t, 3, 2)
 	for range 6 {
 		w.write(100_000, true)
@@ -29,12 +31,12 @@ func TestRemove(t *testing.T) {
 	if err != nil || r.Lost != 0 || r.Role != uint32(lcfs.RoleChunkserver) {
 		t.Fatalf("%v, %v", r, err)
 	}
-	waitFor(t, "the masters to forget its replicas", func() (none bool) {
+	harness.Await(t, "the masters to forget its replicas", func() (none bool) {
 		l.admin.Term.View(func(v *state.View) { none = len(v.ChunksOn("cs-0", 0, 1)) == 0 })
 		return none
 	})
 	w.awaitHealthy(2)
-	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
+	harness.Await(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
 	if _, err := l.admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("once more: %v", err)
 	}
@@ -53,15 +55,16 @@ func TestRemove(t *testing.T) {
 
 // TestRemoveBesideDeadServer needs force for a server, alive or dead, whose chunk has its other
 // replica on a dead server. The chunk is back when that server is.
-func TestRemoveBesideDeadServer(t *testing.T) {
-	t.Parallel()
+func TestRemoveBesideDeadServer(t *testing.T) { inVirtualTime(t, testRemoveBesideDeadServer) }
+
+func testRemoveBesideDeadServer(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	w.write(100_000, true)
 	w.awaitHealthy(2)
 	l := w.m.leading.Load()
 	for i, id := range []lcfs.ServerID{"cs-0", "cs-1"} {
 		w.stopServer(i)
-		waitFor(t, "the server to be dead", func() bool {
+		harness.Await(t, "the server to be dead", func() bool {
 			row, _ := w.m.self.Server(id)
 			return row.State == state.ServerDead
 		})
@@ -91,7 +94,7 @@ func testRemoveClient(t *testing.T, m *Master, network client.Network) {
 	if err != nil || r.Role != uint32(lcfs.RoleClient) || r.Mounts != 1 {
 		t.Fatalf("%v, %v", r, err)
 	}
-	waitFor(t, "its stream to end", func() bool {
+	harness.Await(t, "its stream to end", func() bool {
 		select {
 		case _, more := <-lost.answers:
 			return !more

@@ -6,15 +6,16 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // TestAdminRights makes every call of the Admin service, also one that is added later, as a client
 // and as a chunkserver. The master refuses all calls but the listed ones.
-func TestAdminRights(t *testing.T) {
-	t.Parallel()
+func TestAdminRights(t *testing.T) { inVirtualTime(t, testAdminRights) }
+
+func testAdminRights(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	var methods []string
 	for _, d := range wire.Admin_ServiceDesc.Methods {
@@ -28,7 +29,7 @@ func TestAdminRights(t *testing.T) {
 		if role == lcfs.RoleClient {
 			open = append(open, "OpenInvitation", "AwaitGuest", "CloseInvitation", "AnswerInvitation")
 		}
-		conn, err := client.Network{}.DialMaster(m.Addr(), join(t, m, role, ""))
+		conn, err := memnet.Of(t).DialMaster(m.Addr(), join(t, m, role, ""))
 		if err != nil {
 			t.Fatal(err)
 		}

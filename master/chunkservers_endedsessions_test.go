@@ -7,6 +7,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // refuses reports whether a chunkserver knows that a session has ended.
@@ -16,8 +17,9 @@ func (s *fakeServer) refuses(sid lcfs.SessionID) bool {
 
 // TestTellEnded ends sessions in each way. The chunkservers that are there hear of it, those that
 // come later too, and from the next leader as well.
-func TestTellEnded(t *testing.T) {
-	t.Parallel()
+func TestTellEnded(t *testing.T) { inVirtualTime(t, testTellEnded) }
+
+func testTellEnded(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	here := newServer(t, m, "here", 1)
 	removed, left, stays := newMount(t, m), newMount(t, m), newMount(t, m)
@@ -31,7 +33,7 @@ func TestTellEnded(t *testing.T) {
 	}
 	hears := func(who string, s *fakeServer) {
 		t.Helper()
-		waitFor(t, who+" to hear of both", func() bool { return s.refuses(removed.sid) && s.refuses(left.sid) })
+		harness.Await(t, who+" to hear of both", func() bool { return s.refuses(removed.sid) && s.refuses(left.sid) })
 		if s.refuses(stays.sid) {
 			t.Errorf("%s refuses a session that goes on", who)
 		}
@@ -46,13 +48,14 @@ func TestTellEnded(t *testing.T) {
 
 // TestTellManyEnded has more sessions end at once than one message names, or than there may
 // be messages on their way.
-func TestTellManyEnded(t *testing.T) {
-	t.Parallel()
+func TestTellManyEnded(t *testing.T) { inVirtualTime(t, testTellManyEnded) }
+
+func testTellManyEnded(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	s := newServer(t, m, "cs-1", 1)
 	l := m.leading.Load()
 	var stream *chunkservers.Stream
-	waitFor(t, "its stream", func() bool { stream = l.servers.Streams()["cs-1"]; return stream != nil })
+	harness.Await(t, "its stream", func() bool { stream = l.servers.Streams()["cs-1"]; return stream != nil })
 	all := make([]lcfs.SessionID, 2*(16<<10)+1)
 	for i := range all {
 		all[i] = lcfs.NewSessionID()
@@ -62,7 +65,7 @@ func TestTellManyEnded(t *testing.T) {
 	}
 	l.servers.Refuse(all[1000:]...)
 	for _, sid := range all {
-		waitFor(t, "all to be told", func() bool { return s.refuses(sid) })
+		harness.Await(t, "all to be told", func() bool { return s.refuses(sid) })
 	}
 	if l.servers.Streams()["cs-1"] != stream {
 		t.Error("the stream was lost")

@@ -8,12 +8,13 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // withChunk starts a master, a mount and a chunkserver, on which the mount has an open chunk.
@@ -26,14 +27,15 @@ func withChunk(t *testing.T) (*Master, *fakeMount, *fakeServer, *wire.ChunkRow) 
 	f.connect(&wire.Hello{})
 	f.format()
 	s := newServer(t, m, "cs-1", 1)
-	waitFor(t, "the server to be told", func() bool { return len(f.servers.Load().GetServers()) == 1 })
+	harness.Await(t, "the server to be told", func() bool { return len(f.servers.Load().GetServers()) == 1 })
 	return m, f, s, f.openChunk().GetResult().Rows.Chunks[0]
 }
 
 // TestOldInventory: what happens to a chunk while a server's inventory is on its way is
 // not held against the server.
-func TestOldInventory(t *testing.T) {
-	t.Parallel()
+func TestOldInventory(t *testing.T) { inVirtualTime(t, testOldInventory) }
+
+func testOldInventory(t *testing.T) {
 	m, f, s, row := withChunk(t)
 	s.stop() // the stream; the process goes on
 
@@ -96,16 +98,17 @@ func (s *fakeServer) fill(f *fakeMount, row *wire.ChunkRow) (k meta.ChunkCommit)
 }
 
 // TestRangesAreEnough: a server that has what it should have is not asked for its replicas.
-func TestRangesAreEnough(t *testing.T) {
-	t.Parallel()
+func TestRangesAreEnough(t *testing.T) { inVirtualTime(t, testRangesAreEnough) }
+
+func testRangesAreEnough(t *testing.T) {
 	m, f, s, row := withChunk(t)
 	k := s.fill(f, row)
-	waitFor(t, "a good replica", func() bool {
+	harness.Await(t, "a good replica", func() bool {
 		return f.get(&wire.Get{Chunks: []uint64{row.Id}}).Chunks[0].Replicas[0].State == uint32(meta.ReplicaGood)
 	})
 	s.stop()
 	l := m.leading.Load()
-	waitFor(t, "the end of its stream, and sums", func() (known bool) {
+	harness.Await(t, "the end of its stream, and sums", func() (known bool) {
 		l.term.View(func(v *state.View) { known = v.HeldRangesKnown() })
 		return known && len(l.servers.Streams()) == 0
 	})
@@ -121,7 +124,7 @@ func TestRangesAreEnough(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "the server to take orders", func() bool { return len(l.servers.Streams()) == 1 })
+	harness.Await(t, "the server to take orders", func() bool { return len(l.servers.Streams()) == 1 })
 	l.servers.TellMasters()
 	for attached := 0; attached < 2; {
 		o, err := stream.Recv()
@@ -149,7 +152,7 @@ func saltOf(header []byte) []byte {
 // openControl opens a chunkserver's stream, on which the test speaks for it.
 func openControl(t *testing.T, m *Master, i *pki.Identity) grpc.BidiStreamingClient[wire.Report, wire.Order] {
 	t.Helper()
-	conn, err := client.Network{}.Master(i)(m.Addr())
+	conn, err := memnet.Of(t).Master(i)(m.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // getsReplicaOn reports whether any of some new chunks gets a replica on a server. Each must get
@@ -35,8 +36,9 @@ func (f *fakeMount) getsReplicaOn(server string) bool {
 
 // TestUnreachedServer: the reports of a mount and of one server only show in the status. The
 // reports of two servers send new chunks elsewhere, as long as that costs no replica.
-func TestUnreachedServer(t *testing.T) {
-	t.Parallel()
+func TestUnreachedServer(t *testing.T) { inVirtualTime(t, testUnreachedServer) }
+
+func testUnreachedServer(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	var up atomic.Bool
 	up.Store(true)
@@ -55,7 +57,7 @@ func TestUnreachedServer(t *testing.T) {
 	lies := append([]string{"cs-0", "cs-0", "nobody", strings.Repeat("x", 1<<16)}, make([]string, 1000)...)
 	await := func(byServers, byMounts int) (s *status.Cluster) {
 		t.Helper()
-		waitFor(t, "the reports in the status", func() bool {
+		harness.Await(t, "the reports in the status", func() bool {
 			f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Unreached: lies}}})
 			s = m.leading.Load().reporter.Status()
 			u := s.Chunkservers[0].Unreached
@@ -81,7 +83,7 @@ func TestUnreachedServer(t *testing.T) {
 		t.Error("cs-0 gets chunks, although two servers cannot connect to it")
 	}
 	servers[2].usage.Store(&wire.Usage{Capacity: 10 << 30, Unreached: []string{"cs-0"}}) // full
-	waitFor(t, "chunks to use cs-0 for lack of others", func() bool { return f.getsReplicaOn("cs-0") })
+	harness.Await(t, "chunks to use cs-0 for lack of others", func() bool { return f.getsReplicaOn("cs-0") })
 
 	// A mount that keeps failing on cs-0 gets rid of it, as of any other server. Only the full
 	// server is then left for the second replica.
@@ -97,13 +99,14 @@ func TestUnreachedServer(t *testing.T) {
 		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id,
 			Suspects: []string{"cs-0"}}}})
 	}
-	waitFor(t, "the hope for room to end", func() bool { return f.openChunk("cs-0").Kind == uint32(lcfs.NoSpace) })
+	harness.Await(t, "the hope for room to end", func() bool { return f.openChunk("cs-0").Kind == uint32(lcfs.NoSpace) })
 }
 
 // TestClosedPortOutlastsLeader: a new leader does not call the cluster healthy before it has judged
 // a port that was closed.
-func TestClosedPortOutlastsLeader(t *testing.T) {
-	t.Parallel()
+func TestClosedPortOutlastsLeader(t *testing.T) { inVirtualTime(t, testClosedPortOutlastsLeader) }
+
+func testClosedPortOutlastsLeader(t *testing.T) {
 	c := testConfig(t)
 	c.Replicas = 1
 	m, stop := startNew(t, c)
@@ -113,7 +116,7 @@ func TestClosedPortOutlastsLeader(t *testing.T) {
 	s.attach(m, 1)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
-	waitFor(t, "the closed port to be recorded", func() (closed bool) {
+	harness.Await(t, "the closed port to be recorded", func() (closed bool) {
 		f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Unreached: []string{"cs-0"}}}})
 		m.self.State.View(func(v *state.View) { closed = events.PortWasClosed(v, "cs-0") })
 		return closed
@@ -122,9 +125,9 @@ func TestClosedPortOutlastsLeader(t *testing.T) {
 	m, _ = start(t, c)
 	reporter := m.leading.Load().reporter
 	s.attach(m, 1)
-	got := reporter.Status() // on a busy machine, the next check may be over
-	if !got.Chunkservers[0].PortsJudged && !strings.Contains(fmt.Sprint(got.Reasons), "cs-0 could not be reached") {
+	got := reporter.Status()
+	if !strings.Contains(fmt.Sprint(got.Reasons), "cs-0 could not be reached") {
 		t.Errorf("the new leader says %s: %+v", got.Health, got.Reasons)
 	}
-	waitFor(t, "the next check", func() bool { return reporter.Status().Health == status.Healthy })
+	harness.Await(t, "the next check", func() bool { return reporter.Status().Health == status.Healthy })
 }

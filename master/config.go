@@ -74,8 +74,7 @@ type Config struct {
 	// because another process runs on a copy of its directory or on the original.
 	KeptOut func(why error)
 
-	now       func() time.Time // the clock by which credentials expire; nil = time.Now
-	heartbeat time.Duration    // consensus.Config.Heartbeat; for tests
+	now func() time.Time // for the test of a clock that jumps; nil = time.Now
 
 	Log   *slog.Logger // nil for silence
 	Fault *fault.Set   // nil but for tests

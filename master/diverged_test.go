@@ -12,11 +12,12 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // launch runs a master until the test ends. wait returns it once it serves.
@@ -47,7 +48,7 @@ func launch(t *testing.T, c Config) (wait func() *Master) {
 // writeMarker makes a change that can be found again.
 func writeMarker(t *testing.T, text string, masters ...*Master) {
 	t.Helper()
-	waitFor(t, "a change", func() bool {
+	harness.Await(t, "a change", func() bool {
 		_, err := awaitLeading(t, masters...).settle(&state.RecordEvents{Events: []state.Event{{Kind: "test", Text: text,
 			At: time.Now().UnixNano()}}})
 		return err == nil
@@ -68,7 +69,7 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 	t.Helper()
 	for _, id := range []lcfs.ServerID{"master-1", "master-2", "master-3"} {
 		c := testConfig(t)
-		c.ID, c.heartbeat = id, slowHeartbeat
+		c.ID = id
 		var m *Master
 		var stop func()
 		if first == nil {
@@ -84,9 +85,8 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 			}
 			m, stop = start(t, c)
 		}
-		c.heartbeat = 0 // for later starts, whose elections would take too long
 		configs, stops = append(configs, c), append(stops, stop)
-		waitFor(t, string(id)+" to vote", func() bool { return first.self.Votes(m.self.Node.Peer()) })
+		harness.Await(t, string(id)+" to vote", func() bool { return first.self.Votes(m.self.Node.Peer()) })
 	}
 	f := newMount(t, first)
 	f.connect(&wire.Hello{})
@@ -98,7 +98,7 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 // awaitLeading waits until one of them leads.
 func awaitLeading(t *testing.T, masters ...*Master) (l *leader) {
 	t.Helper()
-	waitFor(t, "a leader", func() bool {
+	harness.Await(t, "a leader", func() bool {
 		for _, m := range masters {
 			if l == nil {
 				l = m.leading.Load()
@@ -113,7 +113,7 @@ func awaitLeading(t *testing.T, masters ...*Master) (l *leader) {
 func statusFrom(t *testing.T, as *pki.Identity, addrs ...string) (s status.Cluster) {
 	t.Helper()
 	for _, addr := range addrs {
-		conn, err := client.Network{}.DialMaster(addr, as)
+		conn, err := memnet.Of(t).DialMaster(addr, as)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,10 +128,11 @@ func statusFrom(t *testing.T, as *pki.Identity, addrs ...string) (s status.Clust
 
 // TestMasterParts has master-1 and master-2 accept a change while master-3 is down. Then master-2
 // comes back with an old copy of its directory, and goes on with master-3, without master-1.
-func TestMasterParts(t *testing.T) {
-	t.Parallel()
+func TestMasterParts(t *testing.T) { inVirtualTime(t, testMasterParts) }
+
+func testMasterParts(t *testing.T) {
 	first, configs, stops, owner := threeMasters(t)
-	waitFor(t, "events to be kept", func() (yes bool) {
+	harness.Await(t, "events to be kept", func() (yes bool) {
 		first.self.State.View(func(v *state.View) { yes = v.LastReport("begin") != "" })
 		return yes
 	})
@@ -143,7 +144,7 @@ func TestMasterParts(t *testing.T) {
 	}
 	again, stop := start(t, configs[1])
 	writeMarker(t, "first", first, again) // either may lead now
-	waitFor(t, "master-1 to have the change", func() bool { return hasMarker(first, "first") })
+	harness.Await(t, "master-1 to have the change", func() bool { return hasMarker(first, "first") })
 	stop()
 	stops[0]()
 	configs[1].Dir = old
@@ -153,7 +154,7 @@ func TestMasterParts(t *testing.T) {
 
 	launch(t, configs[0])
 	var file string
-	waitFor(t, "the parted master to keep its state", func() bool {
+	harness.Await(t, "the parted master to keep its state", func() bool {
 		files, _ := filepath.Glob(filepath.Join(configs[0].Dir, keptFiles))
 		if len(files) > 0 {
 			file = files[0]
@@ -163,7 +164,7 @@ func TestMasterParts(t *testing.T) {
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
-	waitFor(t, "status and events to say so, and all to vote", func() bool {
+	harness.Await(t, "status and events to say so, and all to vote", func() bool {
 		s, said := statusFrom(t, others[0].self.Dir.Identity,
 			first.Addr(), others[0].Addr(), others[1].Addr()), false
 		for _, r := range s.Reasons {

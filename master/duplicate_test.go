@@ -13,10 +13,10 @@ import (
 
 	"lcfs/chunkserver"
 	"lcfs/internal/status"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
-	"lcfs/test/cluster"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // copyOf copies a directory that no process uses.
@@ -68,13 +68,12 @@ func startDuplicateMaster(t *testing.T, c Config, original string) (stop func())
 func TestCopiedChunkserver(t *testing.T) {
 	t.Parallel()
 	for _, advertised := range []bool{false, true} {
-		t.Run(map[bool]string{false: "own address", true: "same address"}[advertised], func(t *testing.T) {
-			t.Parallel()
+		runCase(t, map[bool]string{false: "own address", true: "same address"}[advertised], func(t *testing.T) {
 			w := newCheckedCluster(t, 0, 1)
 			w.add(filepath.Join(t.TempDir(), "a"))
 			w.stopServer(0)
 			c := w.servers[0].cfg
-			c.Disks, c.Listen = []string{copyOf(t, c.Disks[0])}, cluster.FreeAddress()
+			c.Disks, c.Listen = []string{copyOf(t, c.Disks[0])}, freeAddress(t)
 			w.start(0)
 			server := func() status.Chunkserver { return w.m.leading.Load().reporter.Status().Chunkservers[0] }
 			original := server().Addr
@@ -110,7 +109,10 @@ func TestCopiedChunkserver(t *testing.T) {
 
 // TestOriginalKeepsPlaceUnderNewLeader: the copy finds a new leader first, and must still give way.
 func TestOriginalKeepsPlaceUnderNewLeader(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testOriginalKeepsPlaceUnderNewLeader)
+}
+
+func testOriginalKeepsPlaceUnderNewLeader(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	original := prepareServer(t, m, "cs-1")
@@ -123,7 +125,7 @@ func TestOriginalKeepsPlaceUnderNewLeader(t *testing.T) {
 	ping := sync.OnceFunc(func() { close(pinged) })
 	c.Network.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
 		ping()
-		return client.Network{}.Dial(ctx, addr)
+		return memnet.Of(t).Dial(ctx, addr)
 	}
 	m, _ = start(t, c)
 	second := openControl(t, m, original.identity)
@@ -143,21 +145,18 @@ func TestOriginalKeepsPlaceUnderNewLeader(t *testing.T) {
 
 // TestCopiedMaster: a copy stays out while the original runs. It may take the place of an original
 // that has stopped, which then stays out in turn.
-func TestCopiedMaster(t *testing.T) {
-	t.Parallel()
+func TestCopiedMaster(t *testing.T) { inVirtualTime(t, testCopiedMaster) }
+
+func testCopiedMaster(t *testing.T) {
 	first, configs, stops, _ := threeMasters(t)
 	stops[2]()
 	original, other := configs[2], configs[2]
-	other.Dir, other.Listen = copyOf(t, original.Dir), cluster.FreeAddress()
+	other.Dir, other.Listen = copyOf(t, original.Dir), freeAddress(t)
 	_, stopOriginal := start(t, original)
 	want := func(serves, keptOut Config) {
 		t.Helper()
-		waitFor(t, "both addresses in the status", func() bool {
-			l := first.leading.Load()
-			if l == nil { // a busy machine has moved the lead
-				return first.self.MasterAddr("master-3") == serves.Listen
-			}
-			m := l.reporter.Status().Masters[2]
+		harness.Await(t, "both addresses in the status", func() bool {
+			m := first.leading.Load().reporter.Status().Masters[2]
 			return m.Addr == serves.Listen && m.Duplicate != nil && m.Duplicate.Addr == keptOut.Listen
 		})
 	}
@@ -168,15 +167,16 @@ func TestCopiedMaster(t *testing.T) {
 	stopOriginal()
 	moved, _ := start(t, other)
 	writeMarker(t, "moved", first, moved)
-	waitFor(t, "the moved master to follow", func() bool { return hasMarker(moved, "moved") })
+	harness.Await(t, "the moved master to follow", func() bool { return hasMarker(moved, "moved") })
 	startDuplicateMaster(t, original, other.Listen)
 	want(other, original)
 }
 
 // TestCopiedLoneMaster: the copy of an only master does not lead a second cluster, even if it
 // advertises the original's address. The master itself may change its address.
-func TestCopiedLoneMaster(t *testing.T) {
-	t.Parallel()
+func TestCopiedLoneMaster(t *testing.T) { inVirtualTime(t, testCopiedLoneMaster) }
+
+func testCopiedLoneMaster(t *testing.T) {
 	c := testConfig(t)
 	_, stop := startNew(t, c)
 	stop()
@@ -184,13 +184,13 @@ func TestCopiedLoneMaster(t *testing.T) {
 	m, stop := start(t, c)
 	for i, advertise := range []string{"", c.Listen} {
 		other := c
-		other.Dir, other.Listen, other.Advertise = dirs[i], cluster.FreeAddress(), advertise
+		other.Dir, other.Listen, other.Advertise = dirs[i], freeAddress(t), advertise
 		startDuplicateMaster(t, other, c.Listen)()
 	}
 	if s := m.leading.Load().reporter.Status(); s.Masters[0].Duplicate == nil {
 		t.Errorf("the status has no duplicate: %+v", s.Reasons)
 	}
 	stop()
-	c.Advertise = cluster.FreeAddress() // the old address leads to the master itself
+	c.Advertise = freeAddress(t) // the old address leads to the master itself
 	start(t, c)
 }

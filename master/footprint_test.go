@@ -2,7 +2,6 @@ package master
 
 import (
 	"bytes"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -31,7 +30,7 @@ type rawCaller struct {
 
 func dialRaw(t *testing.T, m *Master, identity *pki.Identity) *rawCaller {
 	t.Helper()
-	conn, err := tls.Dial("tcp", m.Addr(), identity.ClientTLS(lcfs.RoleMaster, ""))
+	conn, err := dialTLS(t, m.Addr(), identity.ClientTLS(lcfs.RoleMaster, ""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,8 +98,9 @@ func (c *rawCaller) isConnected(t *testing.T) bool {
 }
 
 // Unfinished messages share one limit, on all connections and in all kinds of calls.
-func TestUnfinishedMessages(t *testing.T) {
-	t.Parallel()
+func TestUnfinishedMessages(t *testing.T) { inVirtualTime(t, testUnfinishedMessages) }
+
+func testUnfinishedMessages(t *testing.T) {
 	const size, fit = 7 << 20, footprint.Limit / (7 << 20)
 	m, _ := startNew(t, testConfig(t))
 	for role, method := range map[lcfs.Role]string{lcfs.RoleClient: wire.Session_Stream_FullMethodName,
@@ -123,8 +123,9 @@ func TestUnfinishedMessages(t *testing.T) {
 
 // Calls count although they send nothing, unless the machine has a key: the nodes of a Kubernetes
 // cluster share a certificate.
-func TestCallsOfOneCertificate(t *testing.T) {
-	t.Parallel()
+func TestCallsOfOneCertificate(t *testing.T) { inVirtualTime(t, testCallsOfOneCertificate) }
+
+func testCallsOfOneCertificate(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	member := newMount(t, m)
 	flood := func(identity *pki.Identity) (cut bool) {
@@ -166,11 +167,12 @@ func TestCallsOfOneCertificate(t *testing.T) {
 }
 
 // A message counts with its size in memory, and only until the master has dealt with it.
-func TestSizeOfDecodedMessages(t *testing.T) {
+func TestSizeOfDecodedMessages(t *testing.T) { inVirtualTime(t, testSizeOfDecodedMessages) }
+
+func testSizeOfDecodedMessages(t *testing.T) {
 	if testing.Short() {
-		t.Skip("with the race detector, one such message keeps its stream silent for too long")
+		t.Skip("slow with the race detector")
 	}
-	t.Parallel()
 	m, _, _ := startWithVolume(t)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -190,8 +192,9 @@ func TestSizeOfDecodedMessages(t *testing.T) {
 }
 
 // The queues of all sessions of a client without a key share the limit.
-func TestQueuesOfOneCertificate(t *testing.T) {
-	t.Parallel()
+func TestQueuesOfOneCertificate(t *testing.T) { inVirtualTime(t, testQueuesOfOneCertificate) }
+
+func testQueuesOfOneCertificate(t *testing.T) {
 	const size, each = 4 << 20, mounts.MaxKept/(4<<20) - 1
 	m, _ := startNew(t, testConfig(t))
 	holder := newMount(t, m)
@@ -201,7 +204,7 @@ func TestQueuesOfOneCertificate(t *testing.T) {
 	}
 	identity := join(t, m, lcfs.RoleClient, "")
 	for range footprint.Limit/(size*each) + 1 {
-		f := &fakeMount{t: t, identity: identity, addr: m.Addr(), sid: lcfs.NewSessionID()}
+		f := newMountAs(t, m, identity)
 		f.connect(&wire.Hello{})
 		for range each {
 			f.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Names: []*wire.Name{{Name: make([]byte, size)}}}}})
@@ -214,12 +217,13 @@ func TestQueuesOfOneCertificate(t *testing.T) {
 	t.Error("the master keeps all requests")
 }
 
-func TestSessionsWithoutKey(t *testing.T) {
-	t.Parallel()
+func TestSessionsWithoutKey(t *testing.T) { inVirtualTime(t, testSessionsWithoutKey) }
+
+func testSessionsWithoutKey(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	identity := join(t, m, lcfs.RoleClient, "")
 	mount := func() *fakeMount {
-		return &fakeMount{t: t, identity: identity, addr: m.Addr(), sid: lcfs.NewSessionID()}
+		return newMountAs(t, m, identity)
 	}
 	var f *fakeMount
 	for range mounts.MaxKeyless {
@@ -234,7 +238,7 @@ func TestSessionsWithoutKey(t *testing.T) {
 	if d := f.connect(&wire.Hello{}); d.Kind != 0 {
 		t.Fatalf("a session cannot go on: %v", d)
 	}
-	lane, err := tls.Dial("tcp", m.Addr(), identity.ClientTLS(lcfs.RoleMaster, "", pki.ProtoLane))
+	lane, err := dialTLS(t, m.Addr(), identity.ClientTLS(lcfs.RoleMaster, "", pki.ProtoLane))
 	if err != nil {
 		t.Fatal(err)
 	}

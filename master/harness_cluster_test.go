@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +21,8 @@ import (
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // checkedCluster is a master with real chunkservers, and a mount that writes chunks.
@@ -34,11 +35,9 @@ type checkedCluster struct {
 	data    *client.Data
 	next    lcfs.Ino
 	servers []*realServer
-	ahead   atomic.Int64              // of the master's clock, nanoseconds
-	stands  atomic.Pointer[time.Time] // where the master's clock does, if it does
-	redo    bool                      // the masters get the bytes of new chunks, and nobody else
-	garbage int                       // bytes behind the file in each new chunk
-	between func()                    // runs after a chunk's commit; the chunk then grows by a second one
+	redo    bool   // the masters get the bytes of new chunks, and nobody else
+	garbage int    // bytes behind the file in each new chunk
+	between func() // runs after a chunk's commit; the chunk then grows by a second one
 	chunks  []uint64
 	made    map[uint64]*meta.Commit // what made the file of each chunk
 }
@@ -48,29 +47,26 @@ type realServer struct {
 	stop func() // nil while it does not run
 }
 
-func newCheckedCluster(t *testing.T, servers, replicas int) *checkedCluster {
+func newCheckedCluster(t *testing.T, servers, replicas int, change ...func(*Config)) *checkedCluster {
 	t.Helper()
 	c := testConfig(t)
 	c.Replicas = replicas
 	w := &checkedCluster{t: t, made: map[uint64]*meta.Commit{}}
-	c.now = func() time.Time {
-		if at := w.stands.Load(); at != nil {
-			return *at
-		}
-		return time.Now().Add(time.Duration(w.ahead.Load()))
+	for _, f := range change {
+		f(&c)
 	}
 	w.m, w.stop = startNew(t, c)
 	w.mount = newMount(t, w.m)
 	w.mount.connect(&wire.Hello{})
 	w.owner = w.mount.format()
 	w.next = w.mount.newRange()
-	w.data = client.NewData(client.Config{CID: w.m.CID()})
+	w.data = client.NewData(client.Config{CID: w.m.CID(), Network: c.Network})
 	t.Cleanup(w.data.Close)
 	for range servers {
 		w.add(filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b"))
 	}
 	// Tests take a shorter list for the news that a server has died.
-	waitFor(t, "the mount to hear of all servers", func() bool {
+	harness.Await(t, "the mount to hear of all servers", func() bool {
 		return len(w.mount.servers.Load().GetServers()) == servers
 	})
 	return w
@@ -82,7 +78,7 @@ func (w *checkedCluster) add(disks ...string) {
 	t.Helper()
 	s := &realServer{cfg: chunkserver.Default()}
 	s.cfg.ID = lcfs.ServerID(fmt.Sprintf("cs-%d", i))
-	s.cfg.Disks = disks
+	s.cfg.Disks, s.cfg.Network = disks, memnet.Of(t)
 	s.cfg.Listen, s.cfg.Gossip, s.cfg.HTTP, s.cfg.Log, s.cfg.Fault = "127.0.0.1:0", "", "", w.m.cfg.Log, new(fault.Set)
 	token, err := w.m.CreateToken(lcfs.RoleChunkserver, time.Minute)
 	if err == nil {
@@ -124,7 +120,7 @@ func (w *checkedCluster) write(size int, closed bool) uint64 {
 		w.t.Fatal(d)
 	}
 	row := d.GetResult().Rows.Chunks[0]
-	waitFor(w.t, "the mount to hear of the chunk's servers", func() bool {
+	harness.Await(w.t, "the mount to hear of the chunk's servers", func() bool {
 		list := w.mount.servers.Load()
 		w.data.SetServers(list)
 		return !slices.ContainsFunc(row.Replicas, func(r *wire.Replica) bool {
@@ -184,7 +180,7 @@ func (w *checkedCluster) awaitHealthy(replicas int) {
 			w.t.Log("not healthy: ", sick)
 		}
 	}()
-	waitFor(w.t, "healthy chunks", func() bool {
+	harness.Await(w.t, "healthy chunks", func() bool {
 		sick = w.listUnhealthy(replicas)
 		return len(sick) == 0
 	})
@@ -267,7 +263,7 @@ func (w *checkedCluster) change(path string, f func(b []byte) []byte) {
 func (w *checkedCluster) remove(chunk uint64) {
 	w.t.Helper()
 	w.unlink(chunk)
-	waitFor(w.t, "the chunk to be gone",
+	harness.Await(w.t, "the chunk to be gone",
 		func() bool { return len(w.mount.get(&wire.Get{Chunks: []uint64{chunk}}).Chunks) == 0 })
 }
 

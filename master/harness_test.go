@@ -3,7 +3,6 @@ package master
 import (
 	"context"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -21,21 +20,21 @@ import (
 	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
-	"lcfs/test/cluster"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
-const patience = 2 * time.Minute
+const patience = harness.Patience
 
-// slowHeartbeat keeps a leader in place on a busy machine, where the race detector can stall a
-// master for seconds. A leader that stops hands the lead over without this wait.
-const slowHeartbeat = 8 * time.Second
-
-// testConfig returns a master on loopback that keeps nothing for longer than it must.
+// testConfig returns a master on the test's network, with the product's timeouts.
 func testConfig(t testing.TB) Config {
+	if _, isTest := t.(*testing.T); isTest && memnet.Of(t).Dialer == nil {
+		t.Fatal("a stall would fail this test: start it with inVirtualTime")
+	}
 	c := Default()
 	c.Dir = filepath.Join(shortDir(t), "m")
-	c.Listen, c.Gossip, c.HTTP = cluster.FreeAddress(), "", "127.0.0.1:0"
-	c.Replicas, c.EraseGrace, c.CatchUp = 2, 0, 200*time.Millisecond
+	c.Listen, c.Gossip, c.HTTP = freeAddress(t), "", "127.0.0.1:0"
+	c.Network, c.Replicas = memnet.Of(t), 2
 	c.CodingLeast, c.ShardDelay = 10*lcfs.LeafSize, time.Second
 	if testing.Verbose() {
 		c.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
@@ -85,22 +84,6 @@ func startNew(t testing.TB, c Config) (m *Master, stop func()) {
 	return start(t, c)
 }
 
-// eachWay runs a test with a master that is reached from elsewhere, and with one that is reached
-// from its own process.
-func eachWay(t *testing.T, test func(*testing.T, *Master, client.Network)) {
-	t.Parallel()
-	for name, network := range map[string]func(*Master) client.Network{
-		"tcp":    func(*Master) client.Network { return client.Network{} },
-		"inside": (*Master).Network,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m, _ := startNew(t, testConfig(t))
-			test(t, m, network(m))
-		})
-	}
-}
-
 func join(t testing.TB, m *Master, role lcfs.Role, id string) *pki.Identity {
 	t.Helper()
 	text, err := m.CreateToken(role, time.Minute)
@@ -111,7 +94,7 @@ func join(t testing.TB, m *Master, role lcfs.Role, id string) *pki.Identity {
 	if err != nil {
 		t.Fatal(err)
 	}
-	identity, _, err := client.Network{}.Enrol(t.Context(), token, role, id, "", "")
+	identity, _, err := memnet.Of(t).Enrol(t.Context(), token, role, id, "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +131,11 @@ type done struct {
 }
 
 func newMount(t testing.TB, m *Master) *fakeMount {
-	return &fakeMount{t: t, identity: join(t, m, lcfs.RoleClient, ""), addr: m.Addr(), sid: lcfs.NewSessionID()}
+	return newMountAs(t, m, join(t, m, lcfs.RoleClient, ""))
+}
+
+func newMountAs(t testing.TB, m *Master, identity *pki.Identity) *fakeMount {
+	return &fakeMount{t: t, identity: identity, addr: m.Addr(), network: memnet.Of(t), sid: lcfs.NewSessionID()}
 }
 
 // connect opens a stream and says hello. The answer is the welcome, or a refusal.
@@ -214,7 +201,7 @@ func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers
 
 func (f *fakeMount) keepAlive(ctx context.Context, s grpc.BidiStreamingClient[wire.Up, wire.Down]) {
 	for ctx.Err() == nil {
-		time.Sleep(500 * time.Millisecond)
+		time.Sleep(2 * time.Second) // as a mount does
 		f.send(s, &wire.Up{Id: 1 << 60, Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{}}})
 	}
 }
@@ -366,7 +353,7 @@ type fakeServer struct {
 
 // dataPort has a server greet those who come to its data port, as long as up is true.
 func (s *fakeServer) dataPort(cid lcfs.ClusterID, up *atomic.Bool) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(s.t).Listen("127.0.0.1:0")
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -406,7 +393,7 @@ func prepareServer(t testing.TB, m *Master, id string) *fakeServer {
 
 func (s *fakeServer) attach(m *Master, boot uint64) {
 	s.t.Helper()
-	conn, err := client.Network{}.Master(s.identity)(m.Addr())
+	conn, err := memnet.Of(s.t).Master(s.identity)(m.Addr())
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -444,7 +431,7 @@ func (s *fakeServer) sendHeartbeats(ctx context.Context, stream grpc.BidiStreami
 		s.sending.Lock()
 		_ = stream.Send(&wire.Report{Body: &wire.Report_Usage{Usage: s.usage.Load()}})
 		s.sending.Unlock()
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(time.Second) // as a chunkserver does
 	}
 }
 

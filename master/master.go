@@ -172,7 +172,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	stream := &raftStream{Listener: forRaft, m: m}
 	m.self.Node, err = consensus.Open(consensus.Config{ID: m.self.ID, Dir: m.self.Dir.File(datadir.LogDir),
 		Stream: stream, Addr: m.self.Addr, Log: m.log, Fault: m.cfg.Fault, Fatal: stop, CatchUpTime: m.cfg.CatchUp,
-		Heartbeat: m.cfg.heartbeat, SnapshotBytes: m.cfg.SnapshotBytes}, m.self.State)
+		SnapshotBytes: m.cfg.SnapshotBytes}, m.self.State)
 	if err != nil {
 		return errors.Join(err, forRaft.Close())
 	}

@@ -16,7 +16,9 @@ import (
 
 // TestSnapshotWithoutRoom has the disk get full while a snapshot of the state is written. The
 // masters go on without it, and another one is whole once there is room.
-func TestSnapshotWithoutRoom(t *testing.T) {
+func TestSnapshotWithoutRoom(t *testing.T) { inVirtualTime(t, testSnapshotWithoutRoom) }
+
+func testSnapshotWithoutRoom(t *testing.T) {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("making a disk full needs root, to mount one")
 	}

@@ -13,6 +13,8 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // statusAt returns the status that the operator gets on a master's machine.
@@ -31,14 +33,15 @@ func statusAt(t *testing.T, m *Master) *status.Cluster {
 
 // TestJoinBehindFirewall has a master join whose port has never been open. Raft has told it
 // nothing, and it asks for no votes; only its search for a leader shows that it runs.
-func TestJoinBehindFirewall(t *testing.T) {
-	t.Parallel()
+func TestJoinBehindFirewall(t *testing.T) { inVirtualTime(t, testJoinBehindFirewall) }
+
+func testJoinBehindFirewall(t *testing.T) {
 	c, second := testConfig(t), testConfig(t)
 	c.Network.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
 		if addr == second.Listen {
 			return nil, errors.New("filtered")
 		}
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return memnet.Of(t).Dial(ctx, addr)
 	}
 	m, _ := startNew(t, c)
 	second.ID = "master-2"
@@ -55,20 +58,21 @@ func TestJoinBehindFirewall(t *testing.T) {
 	}
 	_, port, _ := net.SplitHostPort(second.Listen)
 	for _, m := range []*Master{m, closed} {
-		waitFor(t, "the closed port", says(m, "runs, but the leader cannot connect to its port "+port))
+		harness.Await(t, "the closed port", says(m, "runs, but the leader cannot connect to its port "+port))
 	}
 	stop()
-	waitFor(t, "the end of master-2", says(m, "does not run"))
+	harness.Await(t, "the end of master-2", says(m, "does not run"))
 }
 
 // TestNewLeaderKnowsNoChunkserver restarts the only master, and the chunkserver stays away.
-func TestNewLeaderKnowsNoChunkserver(t *testing.T) {
-	t.Parallel()
+func TestNewLeaderKnowsNoChunkserver(t *testing.T) { inVirtualTime(t, testNewLeaderKnowsNoChunkserver) }
+
+func testNewLeaderKnowsNoChunkserver(t *testing.T) {
 	c := testConfig(t)
 	c.Replicas = 1
 	m, stop := startNew(t, c)
 	server := prepareServer(t, m, "cs-1")
-	port, err := net.Listen("tcp", "127.0.0.1:0") // so that no probe finds the server dead
+	port, err := memnet.Of(t).Listen("127.0.0.1:0") // so that no probe finds the server dead
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,15 +87,16 @@ func TestNewLeaderKnowsNoChunkserver(t *testing.T) {
 		t.Errorf("before the server has reported, the status is %+v", s)
 	}
 	server.attach(m, 1)
-	waitFor(t, "a healthy cluster", func() bool {
+	harness.Await(t, "a healthy cluster", func() bool {
 		s := statusAt(t, m)
 		return s.Health == status.Healthy && !s.Chunks.Unknown
 	})
 }
 
 // A master that was taken out while it was down says so, instead of waiting for an election.
-func TestRemovedWhileDown(t *testing.T) {
-	t.Parallel()
+func TestRemovedWhileDown(t *testing.T) { inVirtualTime(t, testRemovedWhileDown) }
+
+func testRemovedWhileDown(t *testing.T) {
 	first, stop, masters := startThree(t, nil)
 	stop()
 	delete(masters, first.self.ID)
@@ -105,8 +110,8 @@ func TestRemovedWhileDown(t *testing.T) {
 		cancel()
 		<-ended
 	}()
-	waitFor(t, "the master to know that it has left", func() bool {
-		conn, err := client.DialLocal(first.self.Dir.File(client.ControlSocket))
+	harness.Await(t, "the master to know that it has left", func() bool {
+		conn, err := memnet.Of(t).DialControlSocket(first.self.Dir.File(client.ControlSocket))
 		if err != nil {
 			t.Fatal(err)
 		}

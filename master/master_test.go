@@ -20,10 +20,13 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
-func TestEnrolment(t *testing.T) {
-	t.Parallel()
+func TestEnrolment(t *testing.T) { inVirtualTime(t, testEnrolment) }
+
+func testEnrolment(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	other, _ := startNew(t, testConfig(t))
 	token := func(m *Master, role lcfs.Role) pki.Token {
@@ -38,7 +41,7 @@ func TestEnrolment(t *testing.T) {
 		return token
 	}
 	enrol := func(token pki.Token, role lcfs.Role, id string) error {
-		_, _, err := client.Network{}.Enrol(t.Context(), token, role, id, "", "")
+		_, _, err := memnet.Of(t).Enrol(t.Context(), token, role, id, "", "")
 		return err
 	}
 	good := token(m, lcfs.RoleChunkserver)
@@ -82,8 +85,9 @@ func TestEnrolment(t *testing.T) {
 	}
 }
 
-func TestDirectory(t *testing.T) {
-	t.Parallel()
+func TestDirectory(t *testing.T) { inVirtualTime(t, testDirectory) }
+
+func testDirectory(t *testing.T) {
 	c := testConfig(t)
 	if err := Run(t.Context(), c, nil); !errors.Is(err, lcfs.NotFound) {
 		t.Errorf("run without a master: %v", err)
@@ -129,11 +133,12 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
-func TestAdmin(t *testing.T) {
-	t.Parallel()
+func TestAdmin(t *testing.T) { inVirtualTime(t, testAdmin) }
+
+func testAdmin(t *testing.T) {
 	c := testConfig(t)
 	m, _ := startNew(t, c)
-	conn, err := client.DialLocal(filepath.Join(c.Dir, client.ControlSocket))
+	conn, err := memnet.Of(t).DialControlSocket(filepath.Join(c.Dir, client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +155,7 @@ func TestAdmin(t *testing.T) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 
-	remote, err := client.Network{}.DialMaster(m.Addr(), f.identity)
+	remote, err := memnet.Of(t).DialMaster(m.Addr(), f.identity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +190,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 	masters map[lcfs.ServerID]*Master) {
 	t.Helper()
 	first := testConfig(t)
-	first.Fault, first.heartbeat = faults, slowHeartbeat
+	first.Fault = faults
 	for _, f := range change {
 		f(&first)
 	}
@@ -193,7 +198,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 	masters = map[lcfs.ServerID]*Master{m.self.ID: m}
 	for _, id := range []lcfs.ServerID{"master-2", "master-3"} {
 		c := testConfig(t)
-		c.ID, c.heartbeat = id, slowHeartbeat
+		c.ID = id
 		for _, f := range change {
 			f(&c)
 		}
@@ -206,7 +211,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 		}
 		masters[id], _ = start(t, c)
 	}
-	waitFor(t, "three voters", func() bool {
+	harness.Await(t, "three voters", func() bool {
 		voters := 0
 		for _, m := range m.self.Node.Members() {
 			if m.Voter {
@@ -221,7 +226,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 // nextLeader waits until another master leads than the first, which has been stopped.
 func nextLeader(t *testing.T, masters map[lcfs.ServerID]*Master) (leader *Master) {
 	t.Helper()
-	waitFor(t, "a new leader", func() bool {
+	harness.Await(t, "a new leader", func() bool {
 		for id, m := range masters {
 			if id != "master-1" && m.leading.Load() != nil {
 				leader = m
@@ -232,8 +237,9 @@ func nextLeader(t *testing.T, masters map[lcfs.ServerID]*Master) (leader *Master
 	return leader
 }
 
-func TestThreeMasters(t *testing.T) {
-	t.Parallel()
+func TestThreeMasters(t *testing.T) { inVirtualTime(t, testThreeMasters) }
+
+func testThreeMasters(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -241,7 +247,7 @@ func TestThreeMasters(t *testing.T) {
 
 	at := m.self.State.AppliedIndex()
 	for id, other := range masters {
-		waitFor(t, string(id)+" to have the same state", func() bool { return other.self.State.AppliedIndex() >= at })
+		harness.Await(t, string(id)+" to have the same state", func() bool { return other.self.State.AppliedIndex() >= at })
 		_, want := m.self.State.Sum(at)
 		if _, sum := other.self.State.Sum(at); sum != want || sum == 0 {
 			t.Errorf("the state of %s differs", id)
@@ -265,8 +271,9 @@ func TestThreeMasters(t *testing.T) {
 }
 
 // TestMasterMoves has a master tell another address: all who would look for it there learn that.
-func TestMasterMoves(t *testing.T) {
-	t.Parallel()
+func TestMasterMoves(t *testing.T) { inVirtualTime(t, testMasterMoves) }
+
+func testMasterMoves(t *testing.T) {
 	m, _, masters := startThree(t, nil)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -278,15 +285,16 @@ func TestMasterMoves(t *testing.T) {
 	}
 	for !slices.Contains(f.awaitUnasked().GetWelcome().GetMasters(), addr) {
 	}
-	waitFor(t, "the chunkserver told", func() bool { return slices.Contains(s.attached.Load().GetMasters(), addr) })
+	harness.Await(t, "the chunkserver told", func() bool { return slices.Contains(s.attached.Load().GetMasters(), addr) })
 	if b, err := m.askStatus(t.Context()); err != nil || !strings.Contains(string(b), `"addr":"`+addr+`"`) {
 		t.Errorf("the status is %s, %v", b, err)
 	}
 }
 
 // TestLeaderWithoutRoom has the disk of the leader's state get full: another master leads.
-func TestLeaderWithoutRoom(t *testing.T) {
-	t.Parallel()
+func TestLeaderWithoutRoom(t *testing.T) { inVirtualTime(t, testLeaderWithoutRoom) }
+
+func testLeaderWithoutRoom(t *testing.T) {
 	faults := new(fault.Set)
 	m, _, masters := startThree(t, faults)
 	l := m.leading.Load()
@@ -297,14 +305,15 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	if _, err := l.settle(&state.CloseChunk{Chunk: 1}); err != nil { // something to write
 		t.Fatal(err)
 	}
-	waitFor(t, "another leader", func() bool { return m.leading.Load() == nil })
+	harness.Await(t, "another leader", func() bool { return m.leading.Load() == nil })
 	nextLeader(t, masters)
-	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
+	harness.Await(t, "room", func() bool { return !m.self.State.IsFull() })
 }
 
 // TestStopped stops a master as a signal does, whose context has a reason.
-func TestStopped(t *testing.T) {
-	t.Parallel()
+func TestStopped(t *testing.T) { inVirtualTime(t, testStopped) }
+
+func testStopped(t *testing.T) {
 	c := testConfig(t)
 	if err := Init(t.Context(), c); err != nil {
 		t.Fatal(err)
@@ -329,8 +338,9 @@ func removeMaster(t *testing.T, leader *Master, lost lcfs.ServerID) {
 
 // TestDeadJoiner: a master that dies as soon as it has registered does not keep the next one from
 // voting, and can be drained.
-func TestDeadJoiner(t *testing.T) {
-	t.Parallel()
+func TestDeadJoiner(t *testing.T) { inVirtualTime(t, testDeadJoiner) }
+
+func testDeadJoiner(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	join := func(id lcfs.ServerID) Config {
 		t.Helper()
@@ -351,18 +361,6 @@ func TestDeadJoiner(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, _ := start(t, join("master-3"))
-	waitFor(t, "master-3 to vote", func() bool { return m.self.Votes(second.self.Node.Peer()) })
+	harness.Await(t, "master-3 to vote", func() bool { return m.self.Votes(second.self.Node.Peer()) })
 	removeMaster(t, m, dead.ID)
-}
-
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for !ok() {
-		if ctx.Err() != nil {
-			t.Fatalf("waited in vain for %s", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
 }

@@ -7,12 +7,14 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestMachineKeepsItsLabel has a machine come back without its key. The key is then renamed
 // and removed.
-func TestMachineKeepsItsLabel(t *testing.T) {
-	t.Parallel()
+func TestMachineKeepsItsLabel(t *testing.T) { inVirtualTime(t, testMachineKeepsItsLabel) }
+
+func testMachineKeepsItsLabel(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	key, k := inviteMember(t, m, k, owner)
 	boss, guest := projectMount{fakeMount: newMount(t, m)}, newMount(t, m)
@@ -24,19 +26,20 @@ func TestMachineKeepsItsLabel(t *testing.T) {
 			return m.Id == uint64(state.MachineOf(guest.identity.ID)) && m.Label == k.Slots()[1].Label && m.Host == "here"
 		})
 	}
-	eventually(t, "the machine has no names", isListed)
+	harness.Await(t, "the machine's names", isListed)
 	guest.connect(&wire.Hello{})
 	k = mustGet(k.RenameSlot(owner, key.Recipient(), "laptop"))
 	boss.must(putKeyring(k))
-	eventually(t, "the machine has its old label", isListed)
+	harness.Await(t, "the machine's new label", isListed)
 	boss.must(putKeyring(mustGet(k.Rotate(owner, k.Slots()[1].ID))))
 	if guest.fencedSoon(); !isListed() {
 		t.Error("the machine has lost its names")
 	}
 }
 
-func TestBadRequestsForEdits(t *testing.T) {
-	t.Parallel()
+func TestBadRequestsForEdits(t *testing.T) { inVirtualTime(t, testBadRequestsForEdits) }
+
+func testBadRequestsForEdits(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := projectMount{fakeMount: newMount(t, m)}
 	f.helloAs(owner)

@@ -11,7 +11,9 @@ import (
 
 // TestOlder asks for the inodes that are sealed under old epochs, among more than a
 // master looks at for one answer.
-func TestOlder(t *testing.T) {
+func TestOlder(t *testing.T) { inVirtualTime(t, testOlder) }
+
+func testOlder(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})

@@ -12,6 +12,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 func putKeyring(k *keys.Keyring) *wire.Command {
@@ -33,8 +34,9 @@ func addSlot(t *testing.T, k *keys.Keyring, root *keys.Identity) *keys.Keyring {
 
 // TestStrangersKeyring has a client without a key put a keyring of its own in the place of the
 // volume's: backups would be for it.
-func TestStrangersKeyring(t *testing.T) {
-	t.Parallel()
+func TestStrangersKeyring(t *testing.T) { inVirtualTime(t, testStrangersKeyring) }
+
+func testStrangersKeyring(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	mount := newMount(t, m)
 	mount.connect(&wire.Hello{})
@@ -88,8 +90,9 @@ func TestStrangersKeyring(t *testing.T) {
 
 // TestKeyringCatchesUp has masters that lack three keyrings. The status names the mount that knows
 // them, and the masters take the last.
-func TestKeyringCatchesUp(t *testing.T) {
-	t.Parallel()
+func TestKeyringCatchesUp(t *testing.T) { inVirtualTime(t, testKeyringCatchesUp) }
+
+func testKeyringCatchesUp(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	f := newMount(t, m)
 	f.helloAs(owner)
@@ -99,7 +102,7 @@ func TestKeyringCatchesUp(t *testing.T) {
 			return r.Health == status.Degraded && strings.Contains(r.What, "older than that of here:/mnt/test")
 		})
 	}
-	waitFor(t, "the status to name the mount", func() bool {
+	harness.Await(t, "the status to name the mount", func() bool {
 		f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{OldKeyring: true}}})
 		return named()
 	})
@@ -118,12 +121,13 @@ func TestKeyringCatchesUp(t *testing.T) {
 			t.Errorf("the row has serial %d, or another keyring", row.Serial)
 		}
 	})
-	waitFor(t, "the reason to go", func() bool { return !named() })
+	harness.Await(t, "the reason to go", func() bool { return !named() })
 }
 
 // TestPublishedKeyring brings keyrings of a later generation. Only the creator's own counts.
-func TestPublishedKeyring(t *testing.T) {
-	t.Parallel()
+func TestPublishedKeyring(t *testing.T) { inVirtualTime(t, testPublishedKeyring) }
+
+func testPublishedKeyring(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, _ := keys.NewIdentity()
 	stranger, _ := keys.NewIdentity()

@@ -11,8 +11,9 @@ import (
 )
 
 // TestLaneOfAnother holds that only the machine of a stream can open its lane, even with the token.
-func TestLaneOfAnother(t *testing.T) {
-	t.Parallel()
+func TestLaneOfAnother(t *testing.T) { inVirtualTime(t, testLaneOfAnother) }
+
+func testLaneOfAnother(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	token := f.connect(&wire.Hello{}).GetWelcome().GetLane()
@@ -29,7 +30,7 @@ func TestLaneOfAnother(t *testing.T) {
 		{"a chunkserver", as(join(t, m, lcfs.RoleChunkserver, "chunkserver-1")), false},
 		{"the mount", as(f.identity), true},
 	} {
-		conn, err := tls.Dial("tcp", m.Addr(), c.cfg)
+		conn, err := dialTLS(t, m.Addr(), c.cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

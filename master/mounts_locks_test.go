@@ -10,11 +10,9 @@ import (
 // TestLockLeaseIsKept has a mount that lives, and does not return its lease on a file's locks.
 // Another mount's request that must not wait is refused in the end, and the lease ends with the
 // holder's next hello.
-func TestLockLeaseIsKept(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for 15 s")
-	}
-	t.Parallel()
+func TestLockLeaseIsKept(t *testing.T) { inVirtualTime(t, testLockLeaseIsKept) }
+
+func testLockLeaseIsKept(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	holder, other := newMount(t, m), newMount(t, m)
 	holder.connect(&wire.Hello{})

@@ -9,11 +9,12 @@ import (
 
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // helloAs says hello with a claim signed by id.
@@ -73,19 +74,10 @@ func inviteMember(t *testing.T, m *Master, k *keys.Keyring, owner *keys.Identity
 	return guest, k
 }
 
-// eventually waits until ok.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(what)
-		}
-	}
-}
-
 // TestMembersOnly changes a volume's key and takes one of its three members out.
-func TestMembersOnly(t *testing.T) {
-	t.Parallel()
+func TestMembersOnly(t *testing.T) { inVirtualTime(t, testMembersOnly) }
+
+func testMembersOnly(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	var guests [2]*keys.Identity
 	for i := range guests {
@@ -165,8 +157,9 @@ func (f *fakeMount) helloWithClaimOf(other *fakeMount, id *keys.Identity) *wire.
 
 // TestStrangerInVolume: who says who he is needs a slot even before the key was
 // changed for the first time.
-func TestStrangerInVolume(t *testing.T) {
-	t.Parallel()
+func TestStrangerInVolume(t *testing.T) { inVirtualTime(t, testStrangerInVolume) }
+
+func testStrangerInVolume(t *testing.T) {
 	m, k, _ := startWithVolume(t)
 	stranger, err := keys.NewIdentity()
 	if err != nil {
@@ -186,8 +179,9 @@ func TestStrangerInVolume(t *testing.T) {
 }
 
 // TestRestoreMembers restores masters from a backup that is older than the last change of the key.
-func TestRestoreMembers(t *testing.T) {
-	t.Parallel()
+func TestRestoreMembers(t *testing.T) { inVirtualTime(t, testRestoreMembers) }
+
+func testRestoreMembers(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	leaver, err := keys.NewIdentity()
 	if err != nil {
@@ -229,24 +223,26 @@ func hasLastMount(m *Master, id *keys.Identity) (yes bool) {
 
 // TestVisitNotedLater goes on with a session that began when some master was too old to note whose
 // it is.
-func TestVisitNotedLater(t *testing.T) {
-	t.Parallel()
+func TestVisitNotedLater(t *testing.T) { inVirtualTime(t, testVisitNotedLater) }
+
+func testVisitNotedLater(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
 	f.helloAs(owner)
-	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, owner) })
+	harness.Await(t, "the record of the mount", func() bool { return hasLastMount(m, owner) })
 	member, _ := owner.Sign(keys.Claim{})
 	if _, err := m.leading.Load().settle(&state.LastMount{MemberKey: [32]byte(member)}); err != nil {
 		t.Fatal(err)
 	}
 	f.helloAs(owner)
-	eventually(t, "the visit is not noted when the session goes on", func() bool { return hasLastMount(m, owner) })
+	harness.Await(t, "the record of a session that goes on", func() bool { return hasLastMount(m, owner) })
 }
 
 // TestAway takes out a member who has used two machines, one of them together with somebody who
 // stays. None of them is connected.
-func TestAway(t *testing.T) {
-	t.Parallel()
+func TestAway(t *testing.T) { inVirtualTime(t, testAway) }
+
+func testAway(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	stays, k := inviteMember(t, m, k, owner)
 	leaves, k := inviteMember(t, m, k, owner)
@@ -288,7 +284,7 @@ func TestAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	boss.must(putKeyring(next))
-	eventually(t, "who was taken out is not forgotten", func() bool {
+	harness.Await(t, "the removed member to be forgotten", func() bool {
 		return !hasLastMount(m, leaves) &&
 			!hasLastMount(m, again)
 	})
@@ -312,8 +308,9 @@ func TestAway(t *testing.T) {
 
 // TestRenewalWaits changes the key while a member is away: status says that the end waits for him,
 // and not for the machine that made the volume.
-func TestRenewalWaits(t *testing.T) {
-	t.Parallel()
+func TestRenewalWaits(t *testing.T) { inVirtualTime(t, testRenewalWaits) }
+
+func testRenewalWaits(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	boss, away := newMount(t, m), newMount(t, m)
 	boss.helloAs(owner)
@@ -338,11 +335,10 @@ func TestRenewalWaits(t *testing.T) {
 
 // TestNotMemberYet asks a master that has joined while another new one still keeps up. It hears
 // nothing from the leader yet, but knows where that is.
-func TestNotMemberYet(t *testing.T) {
-	t.Parallel()
-	c := testConfig(t)
-	c.CatchUp = time.Hour
-	m, _ := startNew(t, c)
+func TestNotMemberYet(t *testing.T) { inVirtualTime(t, testNotMemberYet) }
+
+func testNotMemberYet(t *testing.T) {
+	m, _ := startNew(t, testConfig(t))
 	var last *Master
 	for _, id := range []lcfs.ServerID{"master-2", "master-3"} {
 		c := testConfig(t)
@@ -355,7 +351,7 @@ func TestNotMemberYet(t *testing.T) {
 			t.Fatal(err)
 		}
 		last, _ = start(t, c)
-		waitFor(t, "master-2 to be a member", func() bool { return len(m.self.Node.Members()) == 2 })
+		harness.Await(t, "master-2 to be a member", func() bool { return len(m.self.Node.Members()) == 2 })
 	}
 	r, err := last.newAdminService(true).Status(t.Context(), &wire.StatusRequest{})
 	if err != nil || strings.Contains(string(r.Json), "no master leads") {
@@ -365,8 +361,9 @@ func TestNotMemberYet(t *testing.T) {
 
 // TestSnapshotsOfOutsiders has somebody who was taken out of the volume take a snapshot, which
 // would keep disks full until another one deletes it. His certificate alone must not be enough.
-func TestSnapshotsOfOutsiders(t *testing.T) {
-	t.Parallel()
+func TestSnapshotsOfOutsiders(t *testing.T) { inVirtualTime(t, testSnapshotsOfOutsiders) }
+
+func testSnapshotsOfOutsiders(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	guest, k := inviteMember(t, m, k, owner)
 	boss, leaves := newMount(t, m), newMount(t, m)
@@ -383,7 +380,7 @@ func TestSnapshotsOfOutsiders(t *testing.T) {
 	boss.must(putKeyring(next))
 	leaves.fencedSoon()
 
-	conn, err := client.Network{}.DialMaster(m.Addr(), leaves.identity)
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), leaves.identity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -397,8 +394,9 @@ func TestSnapshotsOfOutsiders(t *testing.T) {
 }
 
 // TestReader has a member who may only read try to change the volume, whatever his mount says.
-func TestReader(t *testing.T) {
-	t.Parallel()
+func TestReader(t *testing.T) { inVirtualTime(t, testReader) }
+
+func testReader(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	reader, err := keys.NewIdentity()
 	if err != nil {
@@ -410,7 +408,7 @@ func TestReader(t *testing.T) {
 	boss, f, other := newMount(t, m), newMount(t, m), newMount(t, m)
 	boss.helloAs(owner)
 	boss.must(putKeyring(k))
-	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, owner) })
+	harness.Await(t, "the record of the mount", func() bool { return hasLastMount(m, owner) })
 	boss.must(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}) // with its lease
 	if d := f.helloAs(reader); d.Kind != 0 {
 		t.Fatal(d)
@@ -426,7 +424,7 @@ func TestReader(t *testing.T) {
 			t.Errorf("%s: %v", name, d)
 		}
 	}
-	eventually(t, "the visit is not noted", func() bool { return hasLastMount(m, reader) })
+	harness.Await(t, "the record of the mount", func() bool { return hasLastMount(m, reader) })
 	if d := other.connect(&wire.Hello{}); d.Kind != uint32(lcfs.VersionMismatch) {
 		t.Errorf("a mount that does not say whose it is gets %v", d)
 	}
@@ -444,8 +442,9 @@ func TestReader(t *testing.T) {
 
 // TestForgeable names mounts of releases whose extents do not say with which key their bytes are
 // sealed, while these are connected.
-func TestForgeable(t *testing.T) {
-	t.Parallel()
+func TestForgeable(t *testing.T) { inVirtualTime(t, testForgeable) }
+
+func testForgeable(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	old, present := newMount(t, m), newMount(t, m)
 	old.connect(&wire.Hello{})

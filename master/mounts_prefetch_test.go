@@ -9,8 +9,9 @@ import (
 
 // TestPrefetchLeavesVolumeLease sends each kind of prefetch while another mount has the lease on
 // the volume. Some of them name no directory.
-func TestPrefetchLeavesVolumeLease(t *testing.T) {
-	t.Parallel()
+func TestPrefetchLeavesVolumeLease(t *testing.T) { inVirtualTime(t, testPrefetchLeavesVolumeLease) }
+
+func testPrefetchLeavesVolumeLease(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	holder, far := newMount(t, m), newMount(t, m)
 	holder.connect(&wire.Hello{Leases: true})

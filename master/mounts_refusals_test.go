@@ -7,18 +7,20 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestRefusals sends the change of an inode that does not exist, and then a commit that follows one
 // which the leader has kept out of the log.
-func TestRefusals(t *testing.T) {
-	t.Parallel()
+func TestRefusals(t *testing.T) { inVirtualTime(t, testRefusals) }
+
+func testRefusals(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.format()
 	ino := f.newRange()
-	waitFor(t, "the cluster version that leaves freed inodes out", func() bool {
+	harness.Await(t, "the cluster version that leaves freed inodes out", func() bool {
 		d := f.do(commit(&meta.Commit{Inodes: []meta.Inode{{Ino: ino, V: 2, Auth: []byte("auth")}}}))
 		return d.Kind == 0 && slices.Equal(d.GetResult().Freed, []uint64{uint64(ino)})
 	})

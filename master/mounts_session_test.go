@@ -13,6 +13,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // create is a commit that puts a file into the root directory, whose record is root.
@@ -27,8 +28,9 @@ func create(root meta.Inode, ino lcfs.Ino, name string) *meta.Commit {
 	}
 }
 
-func TestCommandsTakeEffectOnce(t *testing.T) {
-	t.Parallel()
+func TestCommandsTakeEffectOnce(t *testing.T) { inVirtualTime(t, testCommandsTakeEffectOnce) }
+
+func testCommandsTakeEffectOnce(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -73,8 +75,9 @@ func TestCommandsTakeEffectOnce(t *testing.T) {
 
 // TestAnswersAreLost has a mount hear nothing of its commands until another master leads: repeated
 // there, each gets the answer to what it did the first time.
-func TestAnswersAreLost(t *testing.T) {
-	t.Parallel()
+func TestAnswersAreLost(t *testing.T) { inVirtualTime(t, testAnswersAreLost) }
+
+func testAnswersAreLost(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -82,7 +85,7 @@ func TestAnswersAreLost(t *testing.T) {
 	owner := f.format()
 	f.helloWith(owner, &wire.Hello{Projects: true})
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
-	waitFor(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
+	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
 	ino := f.newRange()
 	root, _ := f.inode(lcfs.RootIno)
 	write(t, f, ino, "synced", one, two)
@@ -119,8 +122,9 @@ func TestAnswersAreLost(t *testing.T) {
 	}
 }
 
-func TestRestartKeepsState(t *testing.T) {
-	t.Parallel()
+func TestRestartKeepsState(t *testing.T) { inVirtualTime(t, testRestartKeepsState) }
+
+func testRestartKeepsState(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	f := newMount(t, m)
@@ -137,7 +141,10 @@ func TestRestartKeepsState(t *testing.T) {
 }
 
 func TestPipelinedCommandsKeepTheirOrder(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testPipelinedCommandsKeepTheirOrder)
+}
+
+func testPipelinedCommandsKeepTheirOrder(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -159,8 +166,9 @@ func TestPipelinedCommandsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestLeaseMovesBetweenMounts(t *testing.T) {
-	t.Parallel()
+func TestLeaseMovesBetweenMounts(t *testing.T) { inVirtualTime(t, testLeaseMovesBetweenMounts) }
+
+func testLeaseMovesBetweenMounts(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	a, b := newMount(t, m), newMount(t, m)
 	a.connect(&wire.Hello{})
@@ -197,8 +205,9 @@ func TestLeaseMovesBetweenMounts(t *testing.T) {
 	}
 }
 
-func TestLastNameOfAnOpenFile(t *testing.T) {
-	t.Parallel()
+func TestLastNameOfAnOpenFile(t *testing.T) { inVirtualTime(t, testLastNameOfAnOpenFile) }
+
+func testLastNameOfAnOpenFile(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -216,18 +225,19 @@ func TestLastNameOfAnOpenFile(t *testing.T) {
 	c.Held = []uint64{uint64(ino)}
 	f.must(c)
 	m.leading.Load().term.Wake()
-	// gives it the chance to be freed wrongly; nothing depends on it otherwise
-	time.Sleep(2 * loopEvery)
+	time.Sleep(time.Minute) // in which the leader could free it wrongly
 	if _, ok := f.inode(ino); !ok {
 		t.Fatal("freed while it was held open")
 	}
 	f.say(&wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: []uint64{uint64(ino)}}}})
-	waitFor(t, "the inode to be freed", func() bool { _, ok := f.inode(ino); return !ok })
+	harness.Await(t, "the inode to be freed", func() bool { _, ok := f.inode(ino); return !ok })
 }
 
 // TestManyWindows: a mount that asks for the same windows again and again does not get them that
 // often.
-func TestManyWindows(t *testing.T) {
+func TestManyWindows(t *testing.T) { inVirtualTime(t, testManyWindows) }
+
+func testManyWindows(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -250,7 +260,9 @@ func TestManyWindows(t *testing.T) {
 
 // TestLongLists: a mount may have very many files open when it comes back. The masters refuse an
 // even longer list, which would only keep other mounts waiting.
-func TestLongLists(t *testing.T) {
+func TestLongLists(t *testing.T) { inVirtualTime(t, testLongLists) }
+
+func testLongLists(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -279,8 +291,9 @@ func TestLongLists(t *testing.T) {
 
 // TestLongAsleep has mounts come back whose sessions the masters no longer know. The leases and
 // locks that they claim count no longer.
-func TestLongAsleep(t *testing.T) {
-	t.Parallel()
+func TestLongAsleep(t *testing.T) { inVirtualTime(t, testLongAsleep) }
+
+func testLongAsleep(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	ino := []uint64{uint64(lcfs.RootIno)}
 	for _, h := range []*wire.Hello{{Acked: 1}, {Lease: 1}, {Leases: true, Read: ino}, {Leases: true, Write: ino},
@@ -302,8 +315,9 @@ func TestLongAsleep(t *testing.T) {
 
 // TestDeadProcess: who belongs to the same member may report that a session's process
 // has died, and nobody else.
-func TestDeadProcess(t *testing.T) {
-	t.Parallel()
+func TestDeadProcess(t *testing.T) { inVirtualTime(t, testDeadProcess) }
+
+func testDeadProcess(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	died, stranger := newMount(t, m), newMount(t, m)
 	next := newMount(t, m)
@@ -324,8 +338,9 @@ func TestDeadProcess(t *testing.T) {
 
 // TestLargeRequestsWait has a mount ask for what it may not have yet, with long names, until that
 // is too much.
-func TestLargeRequestsWait(t *testing.T) {
-	t.Parallel()
+func TestLargeRequestsWait(t *testing.T) { inVirtualTime(t, testLargeRequestsWait) }
+
+func testLargeRequestsWait(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	a, b := newMount(t, m), newMount(t, m)
 	a.connect(&wire.Hello{})
@@ -369,8 +384,9 @@ func (g *goneStream) Context() context.Context {
 
 // TestLateHello: a busy master may handle a hello after the mount has sent a newer one. The newer
 // hello counts.
-func TestLateHello(t *testing.T) {
-	t.Parallel()
+func TestLateHello(t *testing.T) { inVirtualTime(t, testLateHello) }
+
+func testLateHello(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -382,8 +398,9 @@ func TestLateHello(t *testing.T) {
 
 // TestLeasedWorkGoesOn has a mount stay away when the master starts again. Another one need not
 // wait for it with what it has a lease on.
-func TestLeasedWorkGoesOn(t *testing.T) {
-	t.Parallel()
+func TestLeasedWorkGoesOn(t *testing.T) { inVirtualTime(t, testLeasedWorkGoesOn) }
+
+func testLeasedWorkGoesOn(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	here, away := newMount(t, m), newMount(t, m)

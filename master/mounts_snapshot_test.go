@@ -11,7 +11,9 @@ import (
 
 // TestPast reads a directory as a snapshot has it, once thousands of names have been made there
 // since, and the old ones are gone.
-func TestPast(t *testing.T) {
+func TestPast(t *testing.T) { inVirtualTime(t, testPast) }
+
+func testPast(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})

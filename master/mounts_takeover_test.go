@@ -9,12 +9,14 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestTakeover follows the report of a takeover into the status and the events. The mount's clock
 // is a year behind, and its text is too long.
-func TestTakeover(t *testing.T) {
-	t.Parallel()
+func TestTakeover(t *testing.T) { inVirtualTime(t, testTakeover) }
+
+func testTakeover(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -30,7 +32,7 @@ func TestTakeover(t *testing.T) {
 		f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Now: at.Add(c.age).UnixNano(),
 			Takeover: report}}})
 		var s *status.Cluster
-		waitFor(t, "the takeover in the status", func() bool {
+		harness.Await(t, "the takeover in the status", func() bool {
 			s = m.leading.Load().reporter.Status()
 			return s.Mounts[0].Takeover != nil && s.Mounts[0].Takeover.Count == report.Count
 		})
@@ -43,7 +45,7 @@ func TestTakeover(t *testing.T) {
 			t.Errorf("%d crashes, %v ago, give the reasons %v", c.crashes, c.age, s.Reasons)
 		}
 	}
-	waitFor(t, "the event", func() bool {
+	harness.Await(t, "the event", func() bool {
 		var events []state.Event
 		m.self.State.View(func(v *state.View) { events = v.Events(0, 100) })
 		return slices.ContainsFunc(events, func(e state.Event) bool {

@@ -6,12 +6,14 @@ import (
 
 	"lcfs/pkg/tally"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestTally has a mount tell what programs have done: that counts for the cluster also when it has
 // gone.
-func TestTally(t *testing.T) {
-	t.Parallel()
+func TestTally(t *testing.T) { inVirtualTime(t, testTally) }
+
+func testTally(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	l := m.leading.Load()
 	busy, idle := newMount(t, m), newMount(t, m)
@@ -30,7 +32,7 @@ func TestTally(t *testing.T) {
 		s := l.mounts.Tally()
 		return s.Written == 2000 && s.Count() == 2 && s.Time[tally.Write] == 6*time.Millisecond
 	}
-	waitFor(t, "the sum of what mounts did", all)
+	harness.Await(t, "the sum of what mounts did", all)
 	for _, s := range l.mounts.ListSessions() {
 		want := uint64(0)
 		if s.ID == busy.sid.String() {

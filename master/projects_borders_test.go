@@ -30,8 +30,9 @@ func (f projectMount) moveTop(top, into lcfs.Ino) *wire.Command {
 
 // TestMoveNeedsRight moves a project into another one: without the right, with a reservation in the
 // way, and at last with success.
-func TestMoveNeedsRight(t *testing.T) {
-	t.Parallel()
+func TestMoveNeedsRight(t *testing.T) { inVirtualTime(t, testMoveNeedsRight) }
+
+func testMoveNeedsRight(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, _ := inviteMember(t, m, k, owner)
 	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)

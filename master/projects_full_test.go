@@ -10,8 +10,9 @@ import (
 
 // TestRefusalNamesFullProject: of two projects inside one another, a refused commit names the
 // innermost that is full.
-func TestRefusalNamesFullProject(t *testing.T) {
-	t.Parallel()
+func TestRefusalNamesFullProject(t *testing.T) { inVirtualTime(t, testRefusalNamesFullProject) }
+
+func testRefusalNamesFullProject(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	first := newMount(t, m)
 	first.connect(&wire.Hello{})

@@ -22,8 +22,9 @@ func (f projectMount) setRight(k *keys.Keyring, member *keys.Identity, right uin
 }
 
 // TestOwnProjects has a member with keys.RightOwnProjects try its own projects and all others.
-func TestOwnProjects(t *testing.T) {
-	t.Parallel()
+func TestOwnProjects(t *testing.T) { inVirtualTime(t, testOwnProjects) }
+
+func testOwnProjects(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)
 	end := &wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}

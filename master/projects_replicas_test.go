@@ -11,6 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // projectCluster is a checkedCluster with two copies, whose mount manages projects.
@@ -59,7 +60,7 @@ func (w projectCluster) move(id lcfs.ProjectID, chunk uint64) {
 // "".
 func (w projectCluster) reachHealth(health, words string) (s *status.Cluster) {
 	w.t.Helper()
-	waitFor(w.t, health+" "+words, func() bool {
+	harness.Await(w.t, health+" "+words, func() bool {
 		s = w.leader().reporter.Status()
 		return s.Health == health && (words == "" ||
 			slices.ContainsFunc(s.Reasons, func(r status.Reason) bool { return strings.Contains(r.What, words) }))
@@ -69,8 +70,9 @@ func (w projectCluster) reachHealth(health, words string) (s *status.Cluster) {
 
 // TestProjectReplicas follows chunks through shares, changes of the rules, and the loss of a
 // server.
-func TestProjectReplicas(t *testing.T) {
-	t.Parallel()
+func TestProjectReplicas(t *testing.T) { inVirtualTime(t, testProjectReplicas) }
+
+func testProjectReplicas(t *testing.T) {
 	w := newProjectCluster(t, 4)
 	ids := w.mount.makeProjectDirs(2)
 	safe, scratch := ids[0], ids[1]
@@ -94,8 +96,7 @@ func TestProjectReplicas(t *testing.T) {
 	w.awaitForm(moved, "0 0 0")
 	lost := w.holder(shared, 0)
 	w.stopServer(int(lost[len(lost)-1] - '0'))
-	waitFor(t, "the repair", func() bool {
-		w.ahead.Add(1e9) // the server may come back within 10 s
+	harness.Await(t, "the repair", func() bool {
 		return w.form(shared) == "0 0 0" && w.form(moved) == "0 0 0" && w.form(plain) == "0 0"
 	})
 	err := w.leader().admin.Drain(t.Context(), w.row(shared).Replicas[3].Server,
@@ -117,8 +118,9 @@ func TestProjectReplicas(t *testing.T) {
 	}
 }
 
-func TestChunkOpensWithReplicas(t *testing.T) {
-	t.Parallel()
+func TestChunkOpensWithReplicas(t *testing.T) { inVirtualTime(t, testChunkOpensWithReplicas) }
+
+func testChunkOpensWithReplicas(t *testing.T) {
 	w := newProjectCluster(t, 3)
 	open := func(asked uint32, want int) {
 		t.Helper()
@@ -145,15 +147,16 @@ func TestChunkOpensWithReplicas(t *testing.T) {
 }
 
 // TestProjectShards: each chunk gets the code for its own number of replicas.
-func TestProjectShards(t *testing.T) {
-	t.Parallel()
+func TestProjectShards(t *testing.T) { inVirtualTime(t, testProjectShards) }
+
+func testProjectShards(t *testing.T) {
 	w := newProjectCluster(t, 5)
 	id := w.mount.makeProjectDirs(1)[0]
 	plain, shared := w.write(codedSize, true), w.write(codedSize, true)
 	w.setCoding("on", "0s")
 	coded := func(chunk uint64, parity uint8, form string) {
 		t.Helper()
-		waitFor(t, form, func() bool { return w.row(chunk).Code.Parity == parity && w.form(chunk) == form })
+		harness.Await(t, form, func() bool { return w.row(chunk).Code.Parity == parity && w.form(chunk) == form })
 	}
 	coded(shared, 1, "1 2 3 4")
 	w.ask(id, 3)

@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // makeProjectDirs creates n empty projects in the root directory, and returns their sorted ids.
@@ -39,8 +40,9 @@ func (f *fakeMount) makeProjectDirs(n int) (ids []lcfs.ProjectID) {
 
 // TestProjectReports has more projects than one page of the list holds. The last one is full: every
 // report shows it, and the health does not.
-func TestProjectReports(t *testing.T) {
-	t.Parallel()
+func TestProjectReports(t *testing.T) { inVirtualTime(t, testProjectReports) }
+
+func testProjectReports(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := newMount(t, m)
 	f.helloWith(owner, &wire.Hello{Projects: true})
@@ -76,13 +78,13 @@ func TestProjectReports(t *testing.T) {
 	want := map[string]float64{"lcfs_cluster_project_used_bytes films": 0, "lcfs_cluster_project_limit_bytes films": 7,
 		"lcfs_cluster_project_used_files films": 1, "lcfs_cluster_project_limit_files films": 1,
 		"lcfs_cluster_project_metadata_used_bytes films": 256, "lcfs_cluster_project_metadata_limit_bytes films": 4<<20 + 7 + 1024}
-	waitFor(t, "the metrics", func() bool { return maps.Equal(metricsOfProject(t, m, last), want) })
+	harness.Await(t, "the metrics", func() bool { return maps.Equal(metricsOfProject(t, m, last), want) })
 	want = map[string]float64{"lcfs_cluster_project_used_bytes ": 0, "lcfs_cluster_project_used_files ": 1}
 	if got := metricsOfProject(t, m, ids[0]); !maps.Equal(got, want) {
 		t.Errorf("a project without quotas has the metrics %v, want %v", got, want)
 	}
 
-	waitFor(t, "the event", func() (told bool) {
+	harness.Await(t, "the event", func() (told bool) {
 		m.self.State.View(func(v *state.View) {
 			told = slices.ContainsFunc(v.Events(0, 1000),
 				func(e state.Event) bool { return e.Kind == "quota-full" && e.Object == last.String() })

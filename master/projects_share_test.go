@@ -25,8 +25,9 @@ func (f projectMount) useUpProjects(m *Master, n lcfs.ProjectID, creator [32]byt
 }
 
 // TestShareOfProjects: a key with --projects=own gets four fifths of the projects that are left.
-func TestShareOfProjects(t *testing.T) {
-	t.Parallel()
+func TestShareOfProjects(t *testing.T) { inVirtualTime(t, testShareOfProjects) }
+
+func testShareOfProjects(t *testing.T) {
 	const left, share = 50, 40
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)

@@ -16,6 +16,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // projectMount is a fakeMount of a member that knows projects.
@@ -126,8 +127,9 @@ func (f projectMount) wantRecalled(want ...uint64) {
 	}
 }
 
-func TestProjectCommands(t *testing.T) {
-	t.Parallel()
+func TestProjectCommands(t *testing.T) { inVirtualTime(t, testProjectCommands) }
+
+func testProjectCommands(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := newProjectMount(t, m, owner)
 	id, top := f.project(lcfs.RootIno, 10)
@@ -172,8 +174,9 @@ func TestProjectCommands(t *testing.T) {
 
 // TestProjectRight gives a connected member the right to manage projects, and takes it away. A
 // command whose answer was lost then still gets its first result.
-func TestProjectRight(t *testing.T) {
-	t.Parallel()
+func TestProjectRight(t *testing.T) { inVirtualTime(t, testProjectRight) }
+
+func testProjectRight(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)
 	boss, guest, nameless := newProjectMount(t, m, owner), newProjectMount(t, m, member), newMount(t, m)
@@ -217,8 +220,9 @@ func TestProjectRight(t *testing.T) {
 
 // TestMakeRoomRecalls checks that the leader recalls exactly the reservations that compete for a
 // quota.
-func TestMakeRoomRecalls(t *testing.T) {
-	t.Parallel()
+func TestMakeRoomRecalls(t *testing.T) { inVirtualTime(t, testMakeRoomRecalls) }
+
+func testMakeRoomRecalls(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	asker, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
 	_, open := asker.project(lcfs.RootIno, 0)
@@ -254,8 +258,9 @@ func TestMakeRoomRecalls(t *testing.T) {
 
 // TestMakeRoomFrees checks that a removed file under the same quota no longer counts once MakeRoom
 // is answered.
-func TestMakeRoomFrees(t *testing.T) {
-	t.Parallel()
+func TestMakeRoomFrees(t *testing.T) { inVirtualTime(t, testMakeRoomFrees) }
+
+func testMakeRoomFrees(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := newProjectMount(t, m, owner)
 	_, outer := f.project(lcfs.RootIno, 4)
@@ -267,7 +272,7 @@ func TestMakeRoomFrees(t *testing.T) {
 		c.Inodes[0].V++
 		c.Inodes[1].V++
 		f.must(commit(&meta.Commit{Inodes: c.Inodes, Removed: c.Dentries}))
-		waitFor(t, "the leader to finish", func() bool { return !f.makeRoom(id) })
+		harness.Await(t, "the leader to finish", func() bool { return !f.makeRoom(id) })
 		df := f.request(&wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: id}}}).GetStatFs()
 		if df.GetFreeInodes() != 1 {
 			t.Fatalf("df: %v", df)
@@ -277,8 +282,9 @@ func TestMakeRoomFrees(t *testing.T) {
 
 // TestLowerQuota checks that SetProject recalls the reservations that exceed the new quota, and
 // that the mount which waits for the answer can return its own.
-func TestLowerQuota(t *testing.T) {
-	t.Parallel()
+func TestLowerQuota(t *testing.T) { inVirtualTime(t, testLowerQuota) }
+
+func testLowerQuota(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
 	outer, top := f.project(lcfs.RootIno, 0)
@@ -308,8 +314,9 @@ func TestLowerQuota(t *testing.T) {
 
 // TestReservationsExpire has a new leader find five reservations, each of a session of its own. It
 // may take only a reservation that is old, and that no mount can trust.
-func TestReservationsExpire(t *testing.T) {
-	t.Parallel()
+func TestReservationsExpire(t *testing.T) { inVirtualTime(t, testReservationsExpire) }
+
+func testReservationsExpire(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	f := projectMount{fakeMount: newMount(t, m)}
@@ -365,8 +372,9 @@ func TestReservationsExpire(t *testing.T) {
 }
 
 // TestOlderMountsGetNoWriteLease covers the leader that has created the project, and the next one.
-func TestOlderMountsGetNoWriteLease(t *testing.T) {
-	t.Parallel()
+func TestOlderMountsGetNoWriteLease(t *testing.T) { inVirtualTime(t, testOlderMountsGetNoWriteLease) }
+
+func testOlderMountsGetNoWriteLease(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	f := projectMount{fakeMount: newMount(t, m)}

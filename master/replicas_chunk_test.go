@@ -2,14 +2,15 @@ package master
 
 import (
 	"bytes"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // write makes a file in the root with one extent in a new chunk, synced or as redo, and closes the
@@ -45,8 +46,9 @@ func write(t *testing.T, f *fakeMount, ino lcfs.Ino, name string, synced ...*fak
 	return row, c
 }
 
-func TestLifeOfAChunk(t *testing.T) {
-	t.Parallel()
+func TestLifeOfAChunk(t *testing.T) { inVirtualTime(t, testLifeOfAChunk) }
+
+func testLifeOfAChunk(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -55,7 +57,7 @@ func TestLifeOfAChunk(t *testing.T) {
 		t.Errorf("a chunk without chunkservers: %v", d)
 	}
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
-	waitFor(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
+	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
 	ino := f.newRange()
 
 	row, made := write(t, f, ino, "synced", one, two)
@@ -73,7 +75,7 @@ func TestLifeOfAChunk(t *testing.T) {
 			t.Errorf("want an order to finalize with redo, got %v", o)
 		}
 	}
-	waitFor(t, "the replicas to be good", func() bool {
+	harness.Await(t, "the replicas to be good", func() bool {
 		chunks := f.get(&wire.Get{Chunks: []uint64{row.Id, small.Id}}).Chunks
 		return len(chunks) == 2 && allGood(chunks[0]) && allGood(chunks[1]) && chunks[1].Synced == chunks[1].Length
 	})
@@ -88,7 +90,7 @@ func TestLifeOfAChunk(t *testing.T) {
 			t.Errorf("want an order to erase, got %v", o)
 		}
 	}
-	waitFor(t, "the chunk to be gone",
+	harness.Await(t, "the chunk to be gone",
 		func() bool { return len(f.get(&wire.Get{Chunks: []uint64{row.Id}}).Chunks) == 0 })
 }
 
@@ -102,8 +104,9 @@ func allGood(row *wire.ChunkRow) bool {
 }
 
 // TestForgedReceipt has a mount bring receipts that do not show that both servers have synced.
-func TestForgedReceipt(t *testing.T) {
-	t.Parallel()
+func TestForgedReceipt(t *testing.T) { inVirtualTime(t, testForgedReceipt) }
+
+func testForgedReceipt(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -123,32 +126,24 @@ func TestForgedReceipt(t *testing.T) {
 	}
 }
 
-func TestDeadServerIsReplaced(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t)
-	var stands atomic.Pointer[time.Time] // where the master's clock does, if it does
-	config.now = func() time.Time {
-		if at := stands.Load(); at != nil {
-			return *at
-		}
-		return time.Now()
-	}
-	m, _ := startNew(t, config)
+func TestDeadServerIsReplaced(t *testing.T) { inVirtualTime(t, testDeadServerIsReplaced) }
+
+func testDeadServerIsReplaced(t *testing.T) {
+	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.format()
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
 	row, _ := write(t, f, f.newRange(), "file", one, two)
-	waitFor(t, "the replicas to be good",
+	harness.Await(t, "the replicas to be good",
 		func() bool { return allGood(f.get(&wire.Get{Chunks: []uint64{row.Id}}).Chunks[0]) })
 	open := f.openChunk().GetResult().Rows.Chunks[0]
 	two.stop()
-	waitFor(t, "the server to be dead", func() bool { return len(f.servers.Load().Servers) == 1 })
+	stopped := time.Now()
+	harness.Await(t, "the server to be dead", func() bool { return len(f.servers.Load().Servers) == 1 })
 	if c := f.get(&wire.Get{Chunks: []uint64{open.Id}}).Chunks; len(c) > 0 && c[0].State == uint32(state.ChunkOpen) {
 		t.Error("a chunk of a dead server is still open")
 	}
-	now := time.Now()
-	stands.Store(&now) // a chunk down to one replica must not wait: here it would do so for ever
 	three := newServer(t, m, "cs-3", 1)
 	for {
 		if o := three.order().GetCopy(); o != nil {
@@ -158,8 +153,10 @@ func TestDeadServerIsReplaced(t *testing.T) {
 			break
 		}
 	}
-	stands.Store(nil)
-	waitFor(t, "the new replica to be good", func() bool {
+	if waited := time.Since(stopped); waited >= replicas.RepairDelay {
+		t.Errorf("a chunk with one replica has waited %v for its copy", waited)
+	}
+	harness.Await(t, "the new replica to be good", func() bool {
 		good := 0
 		for _, r := range f.get(&wire.Get{Chunks: []uint64{row.Id}}).Chunks[0].Replicas {
 			if r.State == uint32(state.ReplicaGood) && r.Server != "cs-2" {
@@ -169,7 +166,7 @@ func TestDeadServerIsReplaced(t *testing.T) {
 		return good == 2
 	})
 	two.attach(m, 2) // with nothing on its disk
-	waitFor(t, "the lost replica to be noticed", func() bool {
+	harness.Await(t, "the lost replica to be noticed", func() bool {
 		for _, r := range f.get(&wire.Get{Chunks: []uint64{row.Id}}).Chunks[0].Replicas {
 			if r.Server == "cs-2" {
 				return r.State == uint32(state.ReplicaStale)
@@ -181,8 +178,9 @@ func TestDeadServerIsReplaced(t *testing.T) {
 
 // TestRedoOnly has every server fail to end a chunk whose bytes nobody but the masters
 // has: they get them once more.
-func TestRedoOnly(t *testing.T) {
-	t.Parallel()
+func TestRedoOnly(t *testing.T) { inVirtualTime(t, testRedoOnly) }
+
+func testRedoOnly(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	for _, s := range w.servers {
 		s.cfg.Fault.Fail("store.finalize", 1, nil)

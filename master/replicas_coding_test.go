@@ -14,12 +14,14 @@ import (
 	"lcfs/master/internal/placement"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestCodingIsReported codes a chunk, and looks at the status and the metrics. A mount that cannot
 // decode is named once there are shards.
-func TestCodingIsReported(t *testing.T) {
-	t.Parallel()
+func TestCodingIsReported(t *testing.T) { inVirtualTime(t, testCodingIsReported) }
+
+func testCodingIsReported(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	w.convert(w.write(codedSize, true), "1 2 3")
 	var s status.Cluster
@@ -29,7 +31,7 @@ func TestCodingIsReported(t *testing.T) {
 			return err == nil && json.Unmarshal(b, &s) == nil && strings.Contains(string(b), part)
 		}
 	}
-	waitFor(t, "the census", reports(`"counted":true,"chunks":1,`))
+	harness.Await(t, "the census", reports(`"counted":true,"chunks":1,`))
 	if k := s.Coding; s.Health != status.Healthy || k.Code != "2+1" || k.Freed == 0 || k.Stored+k.Freed != 2*k.Bytes {
 		t.Errorf("the cluster is %s, with %+v", s.Health, k)
 	}
@@ -48,7 +50,7 @@ func TestCodingIsReported(t *testing.T) {
 		}
 	}
 	newMount(t, w.m).connect(&wire.Hello{})
-	waitFor(t, "the status to name the old mount", reports("lcfs 0.2 or older runs here:/mnt/test"))
+	harness.Await(t, "the status to name the old mount", reports("lcfs 0.2 or older runs here:/mnt/test"))
 }
 
 // newClusterOnDisks returns a cluster of four chunkservers, each with a disk that a test can
@@ -86,46 +88,49 @@ func leaveFree(t *testing.T, disks []string, free uint64) {
 
 // TestNoRoomForShards leaves each disk room for a shard, but not for the bytes that a chunkserver
 // keeps free. The status says so until there is room.
-func TestNoRoomForShards(t *testing.T) {
-	t.Parallel()
+func TestNoRoomForShards(t *testing.T) { inVirtualTime(t, testNoRoomForShards) }
+
+func testNoRoomForShards(t *testing.T) {
 	w, disks := newClusterOnDisks(t)
 	id := w.write(codedSize, true)
 	w.awaitForm(id, "0 0")
 	leaveFree(t, disks, lcfs.DiskSpare/2)
-	waitFor(t, "the leader to know of the disks", func() bool {
+	harness.Await(t, "the leader to know of the disks", func() bool {
 		return !slices.ContainsFunc(w.leader().replicas.Candidates(),
 			func(s placement.Server) bool { return s.Free > lcfs.DiskSpare })
 	})
 	w.setCoding("on", "0s")
 	hindrance := func() string { return w.leader().replicas.Coding().Hindrance }
-	waitFor(t, "the status to speak of room", func() bool { return hindrance() == "too few chunkservers have room" })
+	harness.Await(t, "the status to speak of room", func() bool { return hindrance() == "too few chunkservers have room" })
 	if got := w.form(id); got != "0 0" {
 		t.Errorf("a conversion has begun that cannot end: %s", got)
 	}
 	leaveFree(t, disks, 1<<30)
 	w.leader().replicas.CodingChanged()
-	waitFor(t, "the shards", func() bool { return strings.HasSuffix(w.form(id), "1 2 3") && hindrance() == "" })
+	harness.Await(t, "the shards", func() bool { return strings.HasSuffix(w.form(id), "1 2 3") && hindrance() == "" })
 }
 
 // TestShardIsRefused: a chunkserver may report enough room, and have too little on each of its
 // disks. The status says that, too.
-func TestShardIsRefused(t *testing.T) {
-	t.Parallel()
+func TestShardIsRefused(t *testing.T) { inVirtualTime(t, testShardIsRefused) }
+
+func testShardIsRefused(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	w.awaitForm(w.write(codedSize, true), "0 0")
 	for _, s := range w.servers {
 		s.cfg.Fault.Fail("store.copy", 0, unix.ENOSPC)
 	}
 	w.setCoding("on", "0s")
-	waitFor(t, "the status to speak of room", func() bool {
+	harness.Await(t, "the status to speak of room", func() bool {
 		return w.leader().replicas.Coding().Hindrance == "too few chunkservers have room"
 	})
 }
 
 // TestNoRoomForReplicas refuses the settings that would turn shards into replicas on full disks,
 // and changes none of those that come with them.
-func TestNoRoomForReplicas(t *testing.T) {
-	t.Parallel()
+func TestNoRoomForReplicas(t *testing.T) { inVirtualTime(t, testNoRoomForReplicas) }
+
+func testNoRoomForReplicas(t *testing.T) {
 	w, disks := newClusterOnDisks(t)
 	w.convert(w.write(codedSize, true), "1 2 3")
 	resize := func(size string, full bool) {
@@ -137,7 +142,7 @@ func TestNoRoomForReplicas(t *testing.T) {
 				t.Fatal("the disk is not full")
 			}
 		}
-		waitFor(t, "the leader to know of the disks", func() bool {
+		harness.Await(t, "the leader to know of the disks", func() bool {
 			return !slices.ContainsFunc(w.leader().replicas.Candidates(),
 				func(s placement.Server) bool { return s.Free <= 0 != full })
 		})
@@ -151,7 +156,7 @@ func TestNoRoomForReplicas(t *testing.T) {
 		}
 	}
 	w.setCoding("on", "365d")
-	waitFor(t, "the status to advise no such setting", func() bool { return w.leader().replicas.CommandToLower(1) == "" })
+	harness.Await(t, "the status to advise no such setting", func() bool { return w.leader().replicas.CommandToLower(1) == "" })
 	resize("100g", false)
 	w.setCoding("off", "0")
 }

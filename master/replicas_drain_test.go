@@ -6,12 +6,14 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestDrain takes a chunkserver out: what it held is on the others before it goes, what was being
 // written goes on, and it cannot come back. It is refused where too few others would stay.
-func TestDrain(t *testing.T) {
-	t.Parallel()
+func TestDrain(t *testing.T) { inVirtualTime(t, testDrain) }
+
+func testDrain(t *testing.T) {
 	w := newCheckedCluster(t, 3, 2)
 	for i := range 6 {
 		w.write(200_000, i%2 == 0)
@@ -44,7 +46,7 @@ func TestDrain(t *testing.T) {
 	if d := w.mount.openChunk(); d.Kind != 0 || len(d.GetResult().Rows.Chunks[0].Replicas) != 2 {
 		t.Errorf("a new chunk: %v", d)
 	}
-	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
+	harness.Await(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
 	for id, want := range map[lcfs.ServerID]lcfs.Kind{"cs-0": lcfs.NotFound, "cs-1": lcfs.Invalid,
 		w.m.self.ID: lcfs.Invalid} {
 		if err := l.admin.Drain(t.Context(), id, progress); lcfs.KindOf(err) != want {
@@ -55,17 +57,18 @@ func TestDrain(t *testing.T) {
 
 // TestDrainWithoutRoom: a drain gives up if the other servers stay full, and works once they have
 // room.
-func TestDrainWithoutRoom(t *testing.T) {
+func TestDrainWithoutRoom(t *testing.T) { inVirtualTime(t, testDrainWithoutRoom) }
+
+func testDrainWithoutRoom(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for half a minute")
 	}
-	t.Parallel()
 	w, disks := newClusterOnDisks(t)
 	id := w.write(codedSize, true)
 	w.awaitHealthy(2)
 	server := lcfs.ServerID(w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0].Replicas[0].Server)
 	leaveFree(t, disks, lcfs.DiskSpare/2)
-	waitFor(t, "the leader to know of the disks", func() bool { return w.leader().replicas.Space().Free == 0 })
+	harness.Await(t, "the leader to know of the disks", func() bool { return w.leader().replicas.Space().Free == 0 })
 	quiet := func(*wire.DrainProgress) error { return nil }
 	if err := w.leader().admin.Drain(t.Context(), server, quiet); lcfs.KindOf(err) != lcfs.NoSpace {
 		t.Errorf("a drain without room gives %v", err)
@@ -78,8 +81,9 @@ func TestDrainWithoutRoom(t *testing.T) {
 
 // TestDrainLastGood drains a server as its refusal advises, with one copy less, when the other
 // server's copy has rotted since it was last read. The log takes that one for good.
-func TestDrainLastGood(t *testing.T) {
-	t.Parallel()
+func TestDrainLastGood(t *testing.T) { inVirtualTime(t, testDrainLastGood) }
+
+func testDrainLastGood(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
 	w.awaitHealthy(2)
@@ -104,8 +108,9 @@ func TestDrainLastGood(t *testing.T) {
 
 // TestDrainToFewer drains one of two servers, although chunks want two replicas. The replica that
 // stays has rotted, and is repaired first.
-func TestDrainToFewer(t *testing.T) {
-	t.Parallel()
+func TestDrainToFewer(t *testing.T) { inVirtualTime(t, testDrainToFewer) }
+
+func testDrainToFewer(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
 	w.awaitHealthy(2)

@@ -7,12 +7,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestRoomIsGivenOnce opens chunks at the same time, and fills some before chunkservers have said
 // what room there is now. The room for compaction stays.
-func TestRoomIsGivenOnce(t *testing.T) {
-	t.Parallel()
+func TestRoomIsGivenOnce(t *testing.T) { inVirtualTime(t, testRoomIsGivenOnce) }
+
+func testRoomIsGivenOnce(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -24,7 +26,7 @@ func TestRoomIsGivenOnce(t *testing.T) {
 		s.usage.Store(&wire.Usage{Capacity: 10 << 30, Free: kept + 3*lcfs.MaxChunkSize + 1<<20, Disks: 1})
 		s.attach(m, 1)
 	}
-	waitFor(t, "the leader to know of the disks", func() bool {
+	harness.Await(t, "the leader to know of the disks", func() bool {
 		known := 0
 		for _, s := range m.leading.Load().replicas.Candidates() {
 			if s.Doubt == placement.Trusted && s.Kept == kept {

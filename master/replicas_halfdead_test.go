@@ -3,43 +3,41 @@ package master
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"lcfs/master/internal/replicas"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestHalfGone has three of six chunkservers die at once: what still has two copies waits for them,
 // until one is drained.
-func TestHalfGone(t *testing.T) {
-	t.Parallel()
+func TestHalfGone(t *testing.T) { inVirtualTime(t, testHalfGone) }
+
+func testHalfGone(t *testing.T) {
 	w := newCheckedCluster(t, 6, 3)
 	for range 3 {
 		w.write(10_000, true)
 	}
 	var victims []int
 	var two int
-	waitFor(t, "chunks on five servers or six", func() bool {
+	harness.Await(t, "chunks on five servers or six", func() bool {
 		w.write(10_000, true)
 		w.awaitHealthy(3)
 		victims, two = w.chooseHalf()
 		return victims != nil
 	})
-	now := time.Now()
-	w.stands.Store(&now) // no copy is due before the last has died, however long that takes
 	for _, i := range victims {
 		w.stopServer(i)
 	}
 	l := w.m.leading.Load()
-	waitFor(t, "chunks to wait for half of the servers",
+	harness.Await(t, "chunks to wait for half of the servers",
 		func() bool { return l.replicas.Backlog().Waits[replicas.Half] >= int64(two) })
-	w.stands.Store(nil)
 	drained := lcfs.ServerID(fmt.Sprint("cs-", victims[0]))
 	if err := l.admin.Drain(t.Context(), drained, func(*wire.DrainProgress) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "three copies on the three that are left",
+	harness.Await(t, "three copies on the three that are left",
 		func() bool { return l.reporter.Status().Chunks.UnderReplicated == 0 })
 	for _, i := range victims[1:] {
 		w.start(i)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,12 +17,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestRestartedServers: a server that returns soon causes no copy. A server that returns after its
 // chunks were repaired brings surplus replicas, which the leader erases.
-func TestRestartedServers(t *testing.T) {
-	t.Parallel()
+func TestRestartedServers(t *testing.T) { inVirtualTime(t, testRestartedServers) }
+
+func testRestartedServers(t *testing.T) {
 	w := newCheckedCluster(t, 3, 2)
 	for i := range 6 {
 		w.write(200_000, i%2 == 0)
@@ -36,7 +39,7 @@ func TestRestartedServers(t *testing.T) {
 		t.Errorf("%d bytes copied in vain", n)
 	}
 	w.stopServer(1)
-	waitFor(t, "copies of what was lost", func() bool {
+	harness.Await(t, "copies of what was lost", func() bool {
 		for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 			good := 0
 			for _, r := range row.Replicas {
@@ -56,8 +59,9 @@ func TestRestartedServers(t *testing.T) {
 
 // TestDamageIsRepaired damages files in every way, each time all replicas of the
 // chunk, and has readers notice.
-func TestDamageIsRepaired(t *testing.T) {
-	t.Parallel()
+func TestDamageIsRepaired(t *testing.T) { inVirtualTime(t, testDamageIsRepaired) }
+
+func testDamageIsRepaired(t *testing.T) {
 	w := newCheckedCluster(t, 3, 3)
 	leaf := func(i, n int) int { return (i + n) * lcfs.LeafSize }
 	damage := []func(i int, files []string){
@@ -110,8 +114,9 @@ func TestDamageIsRepaired(t *testing.T) {
 }
 
 // TestScrub: damage is found although nobody reads.
-func TestScrub(t *testing.T) {
-	t.Parallel()
+func TestScrub(t *testing.T) { inVirtualTime(t, testScrub) }
+
+func testScrub(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
 	w.awaitHealthy(2)
@@ -122,7 +127,7 @@ func TestScrub(t *testing.T) {
 	})
 	w.servers[0].cfg.ScrubPeriod = 100 * time.Millisecond
 	w.start(0)
-	waitFor(t, "the scrub to find the damage, and its repair", func() bool { return w.m.self.Copied.Load() > 0 })
+	harness.Await(t, "the scrub to find the damage, and its repair", func() bool { return w.m.self.Copied.Load() > 0 })
 	w.awaitHealthy(2)
 
 	scrub := func() (last *wire.ScrubProgress) {
@@ -147,8 +152,9 @@ func TestScrub(t *testing.T) {
 
 // TestLyingDisk: a server that comes back without a replica that it had synced has all others read,
 // though they were read before.
-func TestLyingDisk(t *testing.T) {
-	t.Parallel()
+func TestLyingDisk(t *testing.T) { inVirtualTime(t, testLyingDisk) }
+
+func testLyingDisk(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	lost, changed := w.write(100_000, true), w.write(100_000, true)
 	w.awaitHealthy(2) // which reads them
@@ -164,14 +170,15 @@ func TestLyingDisk(t *testing.T) {
 		}
 	}
 	w.start(0)
-	waitFor(t, "both to be mended", func() bool { return w.m.self.Copied.Load() > 200_000 })
+	harness.Await(t, "both to be mended", func() bool { return w.m.self.Copied.Load() > 200_000 })
 	w.awaitHealthy(2)
 }
 
 // TestDamageBeyondRepair: a leaf that no replica has right is counted, and nothing is thrown away:
 // when it is back on one disk, all is well again.
-func TestDamageBeyondRepair(t *testing.T) {
-	t.Parallel()
+func TestDamageBeyondRepair(t *testing.T) { inVirtualTime(t, testDamageBeyondRepair) }
+
+func testDamageBeyondRepair(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	id := w.write(100_000, true)
 	w.awaitHealthy(2)
@@ -182,7 +189,7 @@ func TestDamageBeyondRepair(t *testing.T) {
 	files := w.files(0, id)
 	w.change(files[0], flip)
 	w.change(w.files(1, id)[0], flip)
-	waitFor(t, "the damage to be known", func() bool {
+	harness.Await(t, "the damage to be known", func() bool {
 		return len(w.listWrongReplicas()) == 2 &&
 			w.m.leading.Load().replicas.Damaged() == 1
 	})
@@ -192,8 +199,9 @@ func TestDamageBeyondRepair(t *testing.T) {
 
 // TestOldDirectory puts an old copy in the place of a server's disks, with a chunk
 // that nobody knows any more.
-func TestOldDirectory(t *testing.T) {
-	t.Parallel()
+func TestOldDirectory(t *testing.T) { inVirtualTime(t, testOldDirectory) }
+
+func testOldDirectory(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	w.write(100_000, true)
 	gone := w.write(100_000, true)
@@ -229,7 +237,7 @@ func TestOldDirectory(t *testing.T) {
 	}
 	w.start(0)
 	w.awaitHealthy(2)
-	waitFor(t, "the unknown chunk to be put aside", func() bool {
+	harness.Await(t, "the unknown chunk to be put aside", func() bool {
 		found := 0
 		for _, disk := range w.servers[0].cfg.Disks {
 			_ = filepath.WalkDir(filepath.Join(disk, "quarantine"), func(path string, _ fs.DirEntry, _ error) error {
@@ -244,8 +252,9 @@ func TestOldDirectory(t *testing.T) {
 }
 
 // TestFailedDisk: after a failed sync everything on that disk is copied to others.
-func TestFailedDisk(t *testing.T) {
-	t.Parallel()
+func TestFailedDisk(t *testing.T) { inVirtualTime(t, testFailedDisk) }
+
+func testFailedDisk(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	for range 4 {
 		w.write(100_000, true)
@@ -262,7 +271,7 @@ func TestFailedDisk(t *testing.T) {
 		t.Error("synced by a disk that cannot")
 	}
 	chain.Close()
-	waitFor(t, "the replicas to be on the other disk", func() bool {
+	harness.Await(t, "the replicas to be on the other disk", func() bool {
 		left, _ := filepath.Glob(filepath.Join(w.servers[0].cfg.Disks[0], "chunks", "*", "*.leaves"))
 		moved, _ := filepath.Glob(filepath.Join(w.servers[0].cfg.Disks[1], "chunks", "*", "*.leaves"))
 		return len(left) <= 1 && len(moved) == len(w.chunks) // the open chunk stays
@@ -271,11 +280,12 @@ func TestFailedDisk(t *testing.T) {
 }
 
 // TestManyExtents reads a window with more extents than one answer has.
-func TestManyExtents(t *testing.T) {
+func TestManyExtents(t *testing.T) { inVirtualTime(t, testManyExtents) }
+
+func testManyExtents(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	t.Parallel()
 	w := newCheckedCluster(t, 1, 1)
 	made := w.made[w.write(1000, true)]
 	file, extent := made.Inodes[1], made.Extents[0].Extent
@@ -310,15 +320,16 @@ func TestManyExtents(t *testing.T) {
 
 // TestMissedFinalize: a replica that was replaced because its server missed the end of the chunk
 // goes soon after that is back.
-func TestMissedFinalize(t *testing.T) {
-	t.Parallel()
+func TestMissedFinalize(t *testing.T) { inVirtualTime(t, testMissedFinalize) }
+
+func testMissedFinalize(t *testing.T) {
 	w := newCheckedCluster(t, 3, 2)
 	chunk := w.write(100_000, false)
 	row := w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks[0]
 	away := int(row.Replicas[0].Server[3] - '0')
 	w.stopServer(away)
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: chunk}}})
-	waitFor(t, "a copy on the third server", func() bool {
+	harness.Await(t, "a copy on the third server", func() bool {
 		good := 0
 		for _, r := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks[0].Replicas {
 			if r.State == uint32(state.ReplicaGood) {
@@ -333,22 +344,26 @@ func TestMissedFinalize(t *testing.T) {
 
 // TestHoursLater: no credential outlives its renewal, be it that hours pass or that the machine
 // slept.
-func TestHoursLater(t *testing.T) {
-	t.Parallel()
-	w := newCheckedCluster(t, 3, 2)
+func TestHoursLater(t *testing.T) { inVirtualTime(t, testHoursLater) }
+
+func testHoursLater(t *testing.T) {
+	var ahead atomic.Int64 // the master's clock jumps, and the chunkservers' clocks do not
+	w := newCheckedCluster(t, 3, 2, func(c *Config) {
+		c.now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	})
 	w.write(100_000, true)
 	growing := w.write(100_000, false)
 	for range 3 {
 		before := w.mount.servers.Load()
-		w.ahead.Add(int64(101 * time.Minute))
-		waitFor(t, "new tickets", func() bool { return w.mount.servers.Load() != before })
-		waitFor(t, "chunkservers to know the time", func() bool { return len(w.listWrongReplicas()) == 0 })
+		ahead.Add(int64(101 * time.Minute))
+		harness.Await(t, "new tickets", func() bool { return w.mount.servers.Load() != before })
+		harness.Await(t, "chunkservers to know the time", func() bool { return len(w.listWrongReplicas()) == 0 })
 		w.write(100_000, true)
 	}
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: growing}}})
 	w.stopServer(0) // so that something has to be copied, and found superfluous
-	waitFor(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 2 })
-	waitFor(t, "copies", func() bool {
+	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 2 })
+	harness.Await(t, "copies", func() bool {
 		for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 			good := slices.DeleteFunc(row.Replicas,
 				func(r *wire.Replica) bool { return r.State != uint32(state.ReplicaGood) || r.Server == "cs-0" })

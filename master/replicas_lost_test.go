@@ -9,6 +9,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // writeLostChunk writes a file into a chunk, which then loses all its replicas.
@@ -30,7 +31,7 @@ func (w codingCluster) writeLostChunk(size int) uint64 {
 	for i := range w.servers {
 		w.start(i)
 	}
-	waitFor(w.t, "the loss", func() bool {
+	harness.Await(w.t, "the loss", func() bool {
 		lost, _, _ := w.leader().replicas.Refiller.ListLost(0) // empty until all servers have reported
 		return slices.ContainsFunc(lost, func(c state.Chunk) bool { return c.ID == lcfs.ChunkID(id) })
 	})
@@ -49,16 +50,18 @@ func (w codingCluster) wantMoveWithout(intact, lost uint64) {
 	}
 }
 
-func TestLostChunkIsNotCompacted(t *testing.T) {
-	t.Parallel()
+func TestLostChunkIsNotCompacted(t *testing.T) { inVirtualTime(t, testLostChunkIsNotCompacted) }
+
+func testLostChunkIsNotCompacted(t *testing.T) {
 	w := newCodingCluster(t, 2)
 	w.garbage = state.WorthIt
 	lost := w.writeLostChunk(1000)
 	w.wantMoveWithout(w.write(1000, true), lost)
 }
 
-func TestLostChunkIsNotMerged(t *testing.T) {
-	t.Parallel()
+func TestLostChunkIsNotMerged(t *testing.T) { inVirtualTime(t, testLostChunkIsNotMerged) }
+
+func testLostChunkIsNotMerged(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	intact := w.write(codedSize/2, true)
 	w.write(codedSize/2, true)
@@ -68,13 +71,14 @@ func TestLostChunkIsNotMerged(t *testing.T) {
 }
 
 // TestLostChunkAwaitsRefill: the snapshots are spared before a fetch, and after one that gave up.
-func TestLostChunkAwaitsRefill(t *testing.T) {
-	t.Parallel()
+func TestLostChunkAwaitsRefill(t *testing.T) { inVirtualTime(t, testLostChunkAwaitsRefill) }
+
+func testLostChunkAwaitsRefill(t *testing.T) {
 	w := newCodingCluster(t, 2)
 	lost := w.writeLostChunk(1000)
 	if !w.leader().replicas.Refilling() {
 		t.Error("snapshots may go while a chunk is lost")
 	}
 	w.unlink(lost)
-	waitFor(t, "the usual rule", func() bool { return !w.leader().replicas.Refilling() })
+	harness.Await(t, "the usual rule", func() bool { return !w.leader().replicas.Refilling() })
 }

@@ -6,17 +6,18 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"lcfs/master/internal/placement"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestAvoidedServers: what a mount says of servers never lowers the number of copies,
 // unless it goes on failing.
-func TestAvoidedServers(t *testing.T) {
-	t.Parallel()
+func TestAvoidedServers(t *testing.T) { inVirtualTime(t, testAvoidedServers) }
+
+func testAvoidedServers(t *testing.T) {
 	c := testConfig(t)
 	c.Replicas = 3
 	m, _ := startNew(t, c)
@@ -79,8 +80,9 @@ func TestAvoidedServers(t *testing.T) {
 }
 
 // A server whose failures are far apart, with stored bytes between them, keeps getting chunks.
-func TestFailuresBetweenWrites(t *testing.T) {
-	t.Parallel()
+func TestFailuresBetweenWrites(t *testing.T) { inVirtualTime(t, testFailuresBetweenWrites) }
+
+func testFailuresBetweenWrites(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -105,11 +107,10 @@ func TestFailuresBetweenWrites(t *testing.T) {
 
 // TestNewLeaderAwaitsChunkservers has the first of two attach to a new leader: it does
 // not get a chunk for itself.
-func TestNewLeaderAwaitsChunkservers(t *testing.T) {
-	t.Parallel()
+func TestNewLeaderAwaitsChunkservers(t *testing.T) { inVirtualTime(t, testNewLeaderAwaitsChunkservers) }
+
+func testNewLeaderAwaitsChunkservers(t *testing.T) {
 	c := testConfig(t)
-	now := time.Now()
-	c.now = func() time.Time { return now } // so the term stays young
 	m, stop := startNew(t, c)
 	servers := []*fakeServer{newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)}
 	stop()
@@ -128,8 +129,9 @@ func TestNewLeaderAwaitsChunkservers(t *testing.T) {
 
 // TestRestingDisks: a chunkserver whose disks take nothing now, or have failed, gets neither chunks
 // nor copies until they do.
-func TestRestingDisks(t *testing.T) {
-	t.Parallel()
+func TestRestingDisks(t *testing.T) { inVirtualTime(t, testRestingDisks) }
+
+func testRestingDisks(t *testing.T) {
 	for name, usage := range map[string]*wire.Usage{
 		"resting": {Capacity: 10 << 30, Free: 9 << 30, Resting: 9 << 30, FailedDisks: 1, Disks: 1,
 			Sick: []*wire.SickDisk{{}}},
@@ -142,7 +144,7 @@ func TestRestingDisks(t *testing.T) {
 		one, two, sick := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1), prepareServer(t, m, "cs-3")
 		sick.usage.Store(usage)
 		sick.attach(m, 1)
-		waitFor(t, "the leader to know of the disk", func() bool {
+		harness.Await(t, "the leader to know of the disk", func() bool {
 			return slices.ContainsFunc(m.leading.Load().replicas.Candidates(),
 				func(s placement.Server) bool { return s.Doubt == placement.Shunned })
 		})
@@ -152,7 +154,7 @@ func TestRestingDisks(t *testing.T) {
 			write(t, f, ino+i, fmt.Sprint("file", i), one, two)
 		}
 		one.stop()
-		waitFor(t, "the cluster to miss a server", func() bool {
+		harness.Await(t, "the cluster to miss a server", func() bool {
 			b, err := m.askStatus(t.Context())
 			return err == nil && strings.Contains(string(b), `"what":"cs-1 is dead"`)
 		})
@@ -167,8 +169,9 @@ func TestRestingDisks(t *testing.T) {
 }
 
 // TestNoRoomForCopies has the only server that could take copies be full: the status says that.
-func TestNoRoomForCopies(t *testing.T) {
-	t.Parallel()
+func TestNoRoomForCopies(t *testing.T) { inVirtualTime(t, testNoRoomForCopies) }
+
+func testNoRoomForCopies(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
@@ -176,7 +179,7 @@ func TestNoRoomForCopies(t *testing.T) {
 	one, two, full := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1), prepareServer(t, m, "cs-3")
 	full.usage.Store(&wire.Usage{Capacity: 10 << 30, Disks: 1})
 	full.attach(m, 1)
-	waitFor(t, "the leader to know of the disk", func() bool {
+	harness.Await(t, "the leader to know of the disk", func() bool {
 		return slices.ContainsFunc(m.leading.Load().replicas.Candidates(),
 			func(s placement.Server) bool { return s.Free < 0 })
 	})
@@ -186,7 +189,7 @@ func TestNoRoomForCopies(t *testing.T) {
 		b, err := m.askStatus(t.Context())
 		return err == nil && strings.Contains(string(b), part)
 	}
-	waitFor(t, "the status to speak of room", func() bool { return says("no disk has room") })
+	harness.Await(t, "the status to speak of room", func() bool { return says("no disk has room") })
 	full.usage.Store(&wire.Usage{Capacity: 10 << 30, Free: 9 << 30, Disks: 1})
-	waitFor(t, "the copy", func() bool { return says(`"healthy":1`) && !says("no disk has room") })
+	harness.Await(t, "the copy", func() bool { return says(`"healthy":1`) && !says("no disk has room") })
 }

@@ -12,6 +12,7 @@ import (
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // restoreCase takes one chunk through a history, and backs the masters up on the way.
@@ -73,8 +74,7 @@ var restoreCases = map[string]restoreCase{
 func TestRestoreWithShards(t *testing.T) {
 	t.Parallel()
 	for name, c := range restoreCases {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, name, func(t *testing.T) {
 			w := newCodingCluster(t, 4)
 			var file bytes.Buffer
 			id := c.history(w, func() {
@@ -92,14 +92,14 @@ func TestRestoreWithShards(t *testing.T) {
 			}
 			for _, s := range order {
 				w.start(slices.Index(w.servers, w.server(string(s))))
-				waitFor(t, "the inventory", func() bool { return w.leader().servers.Streams()[s] != nil })
+				harness.Await(t, "the inventory", func() bool { return w.leader().servers.Streams()[s] != nil })
 				now := w.row(id)
 				if got, want := now.Replica(s), last.Replica(s); c.adopts && want != nil &&
 					(got == nil || got.Epoch != want.Epoch || got.Shard != want.Shard) {
 					t.Errorf("the row has %+v, without %+v", now.Replicas, *want)
 				}
 			}
-			waitFor(t, "no stale replica", func() bool {
+			harness.Await(t, "no stale replica", func() bool {
 				w.leader().replicas.CheckSoon(lcfs.ChunkID(id)) // a trim that has failed waits for minutes
 				return !strings.Contains(w.form(id), "?")
 			})
@@ -110,8 +110,9 @@ func TestRestoreWithShards(t *testing.T) {
 
 // TestRemovalAfterRestore removes a file while a server is away whose whole replica has become a
 // shard after the backup. The order to erase the replica must reach the shard.
-func TestRemovalAfterRestore(t *testing.T) {
-	t.Parallel()
+func TestRemovalAfterRestore(t *testing.T) { inVirtualTime(t, testRemovalAfterRestore) }
+
+func testRemovalAfterRestore(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
 	w.awaitForm(id, "0 0")
@@ -125,9 +126,9 @@ func TestRemovalAfterRestore(t *testing.T) {
 	away := w.server(string(coded.Replicas[both].Server))
 	w.restore(&file)
 	w.unlink(id)
-	waitFor(t, "the chunk's end", func() bool { return w.row(id).State == state.ChunkDoomed })
+	harness.Await(t, "the chunk's end", func() bool { return w.row(id).State == state.ChunkDoomed })
 	w.start(slices.Index(w.servers, away))
-	waitFor(t, "the server's report", func() bool { return len(w.row(id).Replicas) < len(whole.Replicas) })
+	harness.Await(t, "the server's report", func() bool { return len(w.row(id).Replicas) < len(whole.Replicas) })
 	if left := slices.Concat(w.glob(away, "chunks/*/*"), w.glob(away, "quarantine/*")); len(left) > 0 {
 		t.Errorf("the server keeps %q", left)
 	}

@@ -4,8 +4,9 @@ import "testing"
 
 // TestRebuiltShardComesBack: a second copy of a shard leaves the margin as it is, so the state's
 // counters do not show it. The leader erases it all the same.
-func TestRebuiltShardComesBack(t *testing.T) {
-	t.Parallel()
+func TestRebuiltShardComesBack(t *testing.T) { inVirtualTime(t, testRebuiltShardComesBack) }
+
+func testRebuiltShardComesBack(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
 	w.setCoding("on", "0s")
@@ -18,8 +19,9 @@ func TestRebuiltShardComesBack(t *testing.T) {
 	w.awaitAndCheckForm(id, "1 2 3")
 }
 
-func TestOffAfterFirstShard(t *testing.T) {
-	t.Parallel()
+func TestOffAfterFirstShard(t *testing.T) { inVirtualTime(t, testOffAfterFirstShard) }
+
+func testOffAfterFirstShard(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id := w.write(codedSize, true)
 	w.awaitForm(id, "0 0")

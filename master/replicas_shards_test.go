@@ -18,6 +18,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 const codedSize = 11*lcfs.LeafSize + 1000 // of a file whose chunk is large enough for shards
@@ -70,7 +71,7 @@ func (w codingCluster) awaitForm(id uint64, forms ...string) {
 			w.t.Logf("the chunk has %+v", w.row(id).Replicas)
 		}
 	}()
-	waitFor(w.t, fmt.Sprintf("one of the forms %q", forms), func() bool { return slices.Contains(forms, w.form(id)) })
+	harness.Await(w.t, fmt.Sprintf("one of the forms %q", forms), func() bool { return slices.Contains(forms, w.form(id)) })
 }
 
 // holder returns the first server that has this shard of a chunk, in any state.
@@ -102,7 +103,7 @@ func (w codingCluster) holdCopies(on func(lcfs.ServerID) bool) (reached func() l
 	})
 	w.t.Cleanup(release)
 	return func() (server lcfs.ServerID) {
-		waitFor(w.t, "a copy", func() bool {
+		harness.Await(w.t, "a copy", func() bool {
 			for id, at := range waiting {
 				select {
 				case <-at:
@@ -149,22 +150,30 @@ func (w *checkedCluster) extend(chain *client.Chain, row *wire.ChunkRow, first [
 	w.mount.must(commit(&meta.Commit{Chunks: []meta.ChunkCommit{k}}))
 }
 
-// read compares the bytes of a chunk with its root. An older mount sees no code and no shards.
+// read compares the bytes of a chunk with its root. An older mount sees no code and no shards, and
+// asks all servers for each leaf if none of them has all the bytes.
 func (w codingCluster) read(id uint64, older bool) error {
 	w.data.SetServers(w.mount.servers.Load())
 	row := w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0]
+	all, step := make([]byte, row.Length), row.Length
 	if older {
-		row.Code = nil
+		row.Code, step = nil, lcfs.LeafSize
 		for _, r := range row.Replicas {
 			r.Shard = 0
 		}
 	}
-	return w.data.Read(w.t.Context(), row, 0, make([]byte, row.Length), func(b []byte) error {
-		if chunkRootOf(nil, b) != lcfs.Hash(row.Root) {
+	check := func(b []byte) error {
+		if len(b) == len(all) && chunkRootOf(nil, b) != lcfs.Hash(row.Root) {
 			return lcfs.Errorf("read", lcfs.Corrupt, "another root")
 		}
 		return nil
-	})
+	}
+	for off := uint32(0); off < row.Length; off += step {
+		if err := w.data.Read(w.t.Context(), row, off, all[off:min(off+step, row.Length)], check); err != nil {
+			return err
+		}
+	}
+	return check(all)
 }
 
 // awaitAndCheckForm waits until a chunk has one of these forms, and checks each replica and the
@@ -172,7 +181,7 @@ func (w codingCluster) read(id uint64, older bool) error {
 func (w codingCluster) awaitAndCheckForm(id uint64, forms ...string) {
 	w.t.Helper()
 	w.awaitForm(id, forms...)
-	waitFor(w.t, "proofs of all replicas, and the chunk's bytes", func() bool { // servers may just have started
+	harness.Await(w.t, "proofs of all replicas, and the chunk's bytes", func() bool { // servers may just have started
 		c := w.row(id)
 		return w.read(id, false) == nil && !slices.ContainsFunc(c.Replicas, func(r state.Replica) bool {
 			return w.server(string(r.Server)).stop != nil && w.leader().servers.Prove(&c, r, wire.LeavesAnew) != nil
@@ -182,8 +191,9 @@ func (w codingCluster) awaitAndCheckForm(id uint64, forms ...string) {
 
 // TestShardsAndOlderMounts: a mount without shards holds conversions up, and one that comes later
 // reads a chunk at every step, even without the parity shard.
-func TestShardsAndOlderMounts(t *testing.T) {
-	t.Parallel()
+func TestShardsAndOlderMounts(t *testing.T) { inVirtualTime(t, testShardsAndOlderMounts) }
+
+func testShardsAndOlderMounts(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	older := newMount(t, w.m)
@@ -222,8 +232,9 @@ func TestShardsAndOlderMounts(t *testing.T) {
 // TestRemoveWithShards removes servers of a half-converted chunk. The last whole replica may go,
 // since the data shards give the chunk. Then a data shard may not, although the row has other
 // replicas.
-func TestRemoveWithShards(t *testing.T) {
-	t.Parallel()
+func TestRemoveWithShards(t *testing.T) { inVirtualTime(t, testRemoveWithShards) }
+
+func testRemoveWithShards(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	_, releaseAll := w.holdCopies(anyServer)
@@ -244,15 +255,14 @@ func TestRemoveWithShards(t *testing.T) {
 func TestDrainWithShards(t *testing.T) {
 	t.Parallel()
 	for _, shard := range []erasure.Shard{erasure.Whole, 1, 3} {
-		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
-			t.Parallel()
+		runCase(t, fmt.Sprint("shard ", shard), func(t *testing.T) {
 			w := newCodingCluster(t, 4)
 			id, release := w.convertHalf()
 			leaving, done := w.holder(id, shard), make(chan error, 1)
 			go func() {
 				done <- w.leader().admin.Drain(t.Context(), leaving, func(*wire.DrainProgress) error { return nil })
 			}()
-			waitFor(t, "the drain", func() bool { return w.leader().replicas.Draining() == leaving || len(done) > 0 })
+			harness.Await(t, "the drain", func() bool { return w.leader().replicas.Draining() == leaving || len(done) > 0 })
 			release()
 			if err := <-done; err != nil {
 				t.Fatal(err)
@@ -268,11 +278,12 @@ func TestDrainWithShards(t *testing.T) {
 
 // TestBalanceWithShards fills the disk of a data shard in the middle of a conversion. The shard
 // moves once the conversion has ended.
-func TestBalanceWithShards(t *testing.T) {
+func TestBalanceWithShards(t *testing.T) { inVirtualTime(t, testBalanceWithShards) }
+
+func testBalanceWithShards(t *testing.T) {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("disks of a given size need root, to mount them")
 	}
-	t.Parallel()
 	w := newCodingCluster(t, 0)
 	for range 4 {
 		disk := t.TempDir()
@@ -290,14 +301,15 @@ func TestBalanceWithShards(t *testing.T) {
 		t.Fatal(err)
 	}
 	release()
-	waitFor(t, "the shard to move", func() bool { c := w.row(id); return c.Replica(full) == nil })
+	harness.Await(t, "the shard to move", func() bool { c := w.row(id); return c.Replica(full) == nil })
 	w.awaitAndCheckForm(id, "1 2 3")
 }
 
 // TestLostGrowthReport lets a shard grow while no master runs. The next leader learns of the whole
 // replica from the inventory.
-func TestLostGrowthReport(t *testing.T) {
-	t.Parallel()
+func TestLostGrowthReport(t *testing.T) { inVirtualTime(t, testLostGrowthReport) }
+
+func testLostGrowthReport(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
 	release()
@@ -313,12 +325,12 @@ func TestLostGrowthReport(t *testing.T) {
 	grower, cfg := reached(), w.m.cfg
 	w.stop()
 	release()
-	waitFor(t, "the whole replica", func() bool {
+	harness.Await(t, "the whole replica", func() bool {
 		return len(w.glob(w.server(string(grower)), "chunks/*/*.shard")) == 0
 	})
 	_, release = w.holdCopies(anyServer)
 	w.m, w.stop = start(t, cfg)
-	waitFor(t, "the inventory", func() bool { return w.leader().servers.Streams()[grower] != nil })
+	harness.Await(t, "the inventory", func() bool { return w.leader().servers.Streams()[grower] != nil })
 	c, want := w.row(id), state.Replica{Server: grower, Epoch: coded.Replica(grower).Epoch, State: state.ReplicaGood}
 	if got := *c.Replica(grower); got != want || w.m.self.Copied.Load() > 0 {
 		t.Errorf("the row has %+v, want %+v, after %d copied bytes", got, want, w.m.self.Copied.Load())

@@ -3,23 +3,27 @@ package master
 import (
 	"fmt"
 	"testing"
+
+	"lcfs/test/harness"
 )
 
 // TestLonelyChunk is opened while one of two chunkservers is away. Once that is back, the mount has
 // to go on in another chunk, at once.
-func TestLonelyChunk(t *testing.T) {
-	t.Parallel()
+func TestLonelyChunk(t *testing.T) { inVirtualTime(t, testLonelyChunk) }
+
+func testLonelyChunk(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	w.stopServer(0)
-	waitFor(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 1 })
+	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 1 })
 	w.write(100_000, false)
 	w.start(0)
 	w.awaitHealthy(2)
 }
 
 // TestReplicasChange: chunks follow the setting, up and down.
-func TestReplicasChange(t *testing.T) {
-	t.Parallel()
+func TestReplicasChange(t *testing.T) { inVirtualTime(t, testReplicasChange) }
+
+func testReplicasChange(t *testing.T) {
 	w := newCheckedCluster(t, 3, 1)
 	for _, n := range []int{1, 3, 1} {
 		w.write(100_000, true)
@@ -33,8 +37,9 @@ func TestReplicasChange(t *testing.T) {
 
 // TestSurplusIsProven damages one replica of each chunk, on either server, when only one is wanted
 // any more: none goes before the other has shown that it is right.
-func TestSurplusIsProven(t *testing.T) {
-	t.Parallel()
+func TestSurplusIsProven(t *testing.T) { inVirtualTime(t, testSurplusIsProven) }
+
+func testSurplusIsProven(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	for range 4 {
 		w.write(100_000, true)

@@ -8,15 +8,16 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // attachFrom has a chunkserver name its machine to m, and die.
 func attachFrom(t *testing.T, m *Master, id, host string) {
 	t.Helper()
-	conn, err := client.Network{}.DialMaster(m.Addr(), join(t, m, lcfs.RoleChunkserver, id))
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), join(t, m, lcfs.RoleChunkserver, id))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,8 +37,9 @@ func attachFrom(t *testing.T, m *Master, id, host string) {
 
 // TestHostsOfTheDead checks that the status names the machines of dead servers: on the leader that
 // knew them, on the next leader, and without a leader.
-func TestHostsOfTheDead(t *testing.T) {
-	t.Parallel()
+func TestHostsOfTheDead(t *testing.T) { inVirtualTime(t, testHostsOfTheDead) }
+
+func testHostsOfTheDead(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	attachFrom(t, m, "chunkserver-10", "b")
 	attachFrom(t, m, "chunkserver-2", "c\x1b[2J")
@@ -57,7 +59,7 @@ func TestHostsOfTheDead(t *testing.T) {
 	if got := names(m.leading.Load().reporter.Status()); !slices.Equal(got, want) {
 		t.Errorf("the first leader lists %q", got)
 	}
-	waitFor(t, "the names in the state of a follower", func() bool {
+	harness.Await(t, "the names in the state of a follower", func() bool {
 		return slices.Equal(names(report.WithoutLeader(t.Context(), masters["master-2"].self)), want)
 	})
 	stop()
@@ -67,15 +69,16 @@ func TestHostsOfTheDead(t *testing.T) {
 	}
 
 	next.leading.Load().term.NoteHost("chunkserver-10", "d")
-	waitFor(t, "the new machine of a server", func() (yes bool) {
+	harness.Await(t, "the new machine of a server", func() (yes bool) {
 		next.self.State.View(func(v *state.View) { yes = v.Host("chunkserver-10") == "d" })
 		return yes
 	})
 }
 
 // TestSpaceAfterCopies has one large and two small chunkservers, and two replicas of each chunk.
-func TestSpaceAfterCopies(t *testing.T) {
-	t.Parallel()
+func TestSpaceAfterCopies(t *testing.T) { inVirtualTime(t, testSpaceAfterCopies) }
+
+func testSpaceAfterCopies(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	if s := m.leading.Load().reporter.Status().Space; s != nil {
 		t.Errorf("without chunkservers the space is %+v", s)
@@ -86,7 +89,7 @@ func TestSpaceAfterCopies(t *testing.T) {
 		s.usage.Store(&wire.Usage{Capacity: 200 << 30, Free: free + reserved})
 		s.attach(m, 1)
 	}
-	waitFor(t, "7 GiB of space in the status", func() bool {
+	harness.Await(t, "7 GiB of space in the status", func() bool {
 		s := m.leading.Load().reporter.Status().Space
 		return s != nil && *s == status.Space{Free: 7 << 30, Replicas: 2}
 	})

@@ -11,14 +11,17 @@ import (
 )
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.
-func TestMetricNames(t *testing.T) {
+func TestMetricNames(t *testing.T) { inVirtualTime(t, testMetricNames) }
+
+func testMetricNames(t *testing.T) {
 	monitoring.Check(t, "..", report.NewMetrics(nil, "", nil).Registry, "lcfs_master_", "lcfs_cluster_", "lcfs_build_")
 }
 
 // TestClusterMetrics scrapes a master that leads: what it says has to be in order for Prometheus,
 // and to be the same as `lcfs status`.
-func TestClusterMetrics(t *testing.T) {
-	t.Parallel()
+func TestClusterMetrics(t *testing.T) { inVirtualTime(t, testClusterMetrics) }
+
+func testClusterMetrics(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})

@@ -1,7 +1,6 @@
 package master
 
 import (
-	"crypto/tls"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -16,12 +15,14 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // onThePage returns what a master's page is told of the cluster.
 func onThePage(t *testing.T, m *Master) (now report.Page) {
 	t.Helper()
-	r, err := http.Get("http://" + m.HTTPAddr() + "/now.json")
+	r, err := newBrowser(t).Get("http://" + m.HTTPAddr() + "/now.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,8 +41,9 @@ func onThePage(t *testing.T, m *Master) (now report.Page) {
 }
 
 // TestPage: each master shows what the leader knows, and without a leader what there is to do.
-func TestPage(t *testing.T) {
-	t.Parallel()
+func TestPage(t *testing.T) { inVirtualTime(t, testPage) }
+
+func testPage(t *testing.T) {
 	c := testConfig(t)
 	c.HTTPS = "127.0.0.1:0"
 	m, stop := startNew(t, c)
@@ -56,7 +58,7 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	follower, _ := start(t, second)
-	waitFor(t, "two voters", func() bool {
+	harness.Await(t, "two voters", func() bool {
 		members := m.self.Node.Members()
 		return len(members) == 2 && members[0].Voter && members[1].Voter
 	})
@@ -67,7 +69,7 @@ func TestPage(t *testing.T) {
 		}
 	}
 
-	conn, err := client.DialLocal(filepath.Join(c.Dir, client.ControlSocket))
+	conn, err := memnet.Of(t).DialControlSocket(filepath.Join(c.Dir, client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,26 +79,26 @@ func TestPage(t *testing.T) {
 		len(r.Certificate) != 32 {
 		t.Errorf("the page is at %v, %v", r, err)
 	}
-	browser := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // a person compares it
-	defer browser.CloseIdleConnections()
 	open, err := http.NewRequest("GET", r.Link, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := browser.RoundTrip(open); err != nil || len(got.Cookies()) != 1 || got.Body.Close() != nil {
+	got, err := newBrowser(t).Transport.RoundTrip(open)
+	if err != nil || len(got.Cookies()) != 1 || got.Body.Close() != nil {
 		t.Errorf("the link gives %v, %v", got, err)
 	}
 
 	stop()
-	waitFor(t, "the page to say that nobody leads", func() bool {
+	harness.Await(t, "the page to say that nobody leads", func() bool {
 		now := onThePage(t, follower)
 		return now.Status.Health == status.Unavailable && now.Status.Reasons[0].What == "no master leads"
 	})
 }
 
 // TestPageOfLocalVolume: the page is on loopback, needs the owner's link, and ends with the master.
-func TestPageOfLocalVolume(t *testing.T) {
-	t.Parallel()
+func TestPageOfLocalVolume(t *testing.T) { inVirtualTime(t, testPageOfLocalVolume) }
+
+func testPageOfLocalVolume(t *testing.T) {
 	c := testConfig(t)
 	c.HTTP, c.Private = "", true
 	m, stop := startNew(t, c)
@@ -108,9 +110,8 @@ func TestPageOfLocalVolume(t *testing.T) {
 	if again, err := m.web.DashboardLinks(); err != nil || !strings.HasPrefix(again.Link, page) {
 		t.Errorf("the page has moved from %s to %v, %v", page, again, err)
 	}
-	jar, _ := cookiejar.New(nil)
-	browser := http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // a person compares it
+	browser := newBrowser(t)
+	browser.Jar, _ = cookiejar.New(nil)
 	get := func(url string) int {
 		got, err := browser.Get(url)
 		if err != nil {

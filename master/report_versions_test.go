@@ -9,11 +9,13 @@ import (
 	"lcfs/internal/version"
 	"lcfs/master/internal/report"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestVersionsOfPeers has a chunkserver of 0.3, and a mount whose process changes.
-func TestVersionsOfPeers(t *testing.T) {
-	t.Parallel()
+func TestVersionsOfPeers(t *testing.T) { inVirtualTime(t, testVersionsOfPeers) }
+
+func testVersionsOfPeers(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	attachFrom(t, m, "chunkserver-1", "b")
 	f := newMount(t, m)
@@ -32,8 +34,9 @@ func TestVersionsOfPeers(t *testing.T) {
 }
 
 // TestVersionsOfMasters asks the leader, a master on its own, and the next leader.
-func TestVersionsOfMasters(t *testing.T) {
-	t.Parallel()
+func TestVersionsOfMasters(t *testing.T) { inVirtualTime(t, testVersionsOfMasters) }
+
+func testVersionsOfMasters(t *testing.T) {
 	m, stop, masters := startThree(t, nil, func(c *Config) {
 		if c.Version = "0.4"; c.ID == "master-3" {
 			c.Version = "0.5"
@@ -43,8 +46,8 @@ func TestVersionsOfMasters(t *testing.T) {
 	matches := func(all []status.Master) bool {
 		return slices.EqualFunc(all, want, func(m status.Master, b status.Build) bool { return m.Build == b })
 	}
-	waitFor(t, "the versions on the leader", func() bool { return matches(m.leading.Load().reporter.Status().Masters) })
-	waitFor(t, "two restarts in the metrics", func() bool {
+	harness.Await(t, "the versions on the leader", func() bool { return matches(m.leading.Load().reporter.Status().Masters) })
+	harness.Await(t, "two restarts in the metrics", func() bool {
 		families, _ := m.metrics.Registry.Gather()
 		for _, f := range families {
 			if f.GetName() == "lcfs_cluster_restarts_needed" {
@@ -53,11 +56,11 @@ func TestVersionsOfMasters(t *testing.T) {
 		}
 		return false
 	})
-	waitFor(t, "the versions without a leader", func() bool {
+	harness.Await(t, "the versions without a leader", func() bool {
 		return matches(report.WithoutLeader(t.Context(), masters["master-2"].self).Masters)
 	})
 	stop()
 	next := nextLeader(t, masters).leading.Load()
 	want = want[1:]
-	waitFor(t, "the versions on the next leader", func() bool { return matches(next.reporter.Status().Masters[1:]) })
+	harness.Await(t, "the versions on the next leader", func() bool { return matches(next.reporter.Status().Masters[1:]) })
 }

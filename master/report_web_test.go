@@ -6,8 +6,9 @@ import (
 )
 
 // The rule of package plainhttp covers all paths of a master's port.
-func TestHTTPUnderForeignName(t *testing.T) {
-	t.Parallel()
+func TestHTTPUnderForeignName(t *testing.T) { inVirtualTime(t, testHTTPUnderForeignName) }
+
+func testHTTPUnderForeignName(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	for _, path := range []string{"/metrics", "/healthz", "/now.json"} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.HTTPAddr()+path, nil)
@@ -15,7 +16,7 @@ func TestHTTPUnderForeignName(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Host = "site.example"
-		answer, err := http.DefaultClient.Do(r)
+		answer, err := newBrowser(t).Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}

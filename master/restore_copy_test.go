@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // copiedRows is the state of a lost cluster, by key.
@@ -51,7 +52,7 @@ func makeLostCluster(t *testing.T, chunks int) (copiedRows, *keys.Identity) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	owner := f.format()
-	waitFor(t, "the newest version and its indexes", func() (done bool) {
+	harness.Await(t, "the newest version and its indexes", func() (done bool) {
 		m.self.State.View(func(v *state.View) { done = v.ClusterVersion() == state.NewestVersion && !v.NeedsSweep() })
 		return done
 	})
@@ -88,8 +89,9 @@ func makeLostCluster(t *testing.T, chunks int) (copiedRows, *keys.Identity) {
 }
 
 // TestRestoreCopy restores more chunks than one sweep handles.
-func TestRestoreCopy(t *testing.T) {
-	t.Parallel()
+func TestRestoreCopy(t *testing.T) { inVirtualTime(t, testRestoreCopy) }
+
+func testRestoreCopy(t *testing.T) {
 	const chunks = 600
 	rows, owner := makeLostCluster(t, chunks)
 	c := testConfig(t)
@@ -125,8 +127,9 @@ func TestRestoreCopy(t *testing.T) {
 
 // TestRestoreForgedRows drops, cuts and renames the first row of each table. A restore may accept
 // that, but must not panic or hang, and must leave nothing if it fails.
-func TestRestoreForgedRows(t *testing.T) {
-	t.Parallel()
+func TestRestoreForgedRows(t *testing.T) { inVirtualTime(t, testRestoreForgedRows) }
+
+func testRestoreForgedRows(t *testing.T) {
 	rows, owner := makeLostCluster(t, 2)
 	refuses := func(key string, forge func(copiedRows)) bool {
 		forged, c := maps.Clone(rows), testConfig(t)
@@ -157,8 +160,9 @@ func TestRestoreForgedRows(t *testing.T) {
 	}
 }
 
-func TestRestoreCircleOfProjects(t *testing.T) {
-	t.Parallel()
+func TestRestoreCircleOfProjects(t *testing.T) { inVirtualTime(t, testRestoreCircleOfProjects) }
+
+func testRestoreCircleOfProjects(t *testing.T) {
 	rows, owner := makeLostCluster(t, 2)
 	type project struct{ key, id, outer byte }
 	var deepest []project // a further volume is a project, too
@@ -185,7 +189,9 @@ func TestRestoreCircleOfProjects(t *testing.T) {
 }
 
 // TestRestoreKeepsUnmarkedState has a master that has lost its id file.
-func TestRestoreKeepsUnmarkedState(t *testing.T) {
+func TestRestoreKeepsUnmarkedState(t *testing.T) { inVirtualTime(t, testRestoreKeepsUnmarkedState) }
+
+func testRestoreKeepsUnmarkedState(t *testing.T) {
 	c := testConfig(t)
 	mustRestore(t, os.MkdirAll(filepath.Join(c.Dir, "log"), 0o700))
 	if err := RestoreCopy(t.Context(), c, nil, OffsiteCopy{}); lcfs.KindOf(err) != lcfs.Exist {

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,20 +11,19 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // copyableMaster is a master that can be put back to an earlier state.
 type copyableMaster struct {
-	t     *testing.T
-	cfg   Config
-	m     *Master
-	stop  func()
-	ahead atomic.Int64 // by how much its clock is
+	t    *testing.T
+	cfg  Config
+	m    *Master
+	stop func()
 }
 
 func newCopied(t *testing.T) *copyableMaster {
 	a := &copyableMaster{t: t, cfg: testConfig(t)}
-	a.cfg.now = func() time.Time { return time.Now().Add(time.Duration(a.ahead.Load())) }
 	a.m, a.stop = startNew(t, a.cfg)
 	return a
 }
@@ -71,8 +69,9 @@ func (f *fakeMount) wantHello(h *wire.Hello, want lcfs.Kind) {
 
 // TestWentBack puts the only master back to an earlier state. The first mount that knows better has
 // it begin a new incarnation, in which no number is given again, and all sessions end.
-func TestWentBack(t *testing.T) {
-	t.Parallel()
+func TestWentBack(t *testing.T) { inVirtualTime(t, testWentBack) }
+
+func testWentBack(t *testing.T) {
 	a := newCopied(t)
 	f, other := newMount(t, a.m), newMount(t, a.m)
 	f.wantHello(&wire.Hello{}, 0)
@@ -94,7 +93,7 @@ func TestWentBack(t *testing.T) {
 	a.restartFrom(old)
 	server.attach(a.m, 2)
 	streams := a.m.leading.Load().servers.Streams
-	waitFor(t, "the server's replicas to be compared", func() bool { return streams()["cs-1"] != nil })
+	harness.Await(t, "the server's replicas to be compared", func() bool { return streams()["cs-1"] != nil })
 	forged := proto.Clone(known).(*wire.LogPosition)
 	forged.Index += 1000
 	other.wantHello(&wire.Hello{Position: forged}, lcfs.Fenced)
@@ -102,12 +101,12 @@ func TestWentBack(t *testing.T) {
 	if a.incarnation() != 1 {
 		t.Fatalf("incarnation %d begins at once, or without proof", a.incarnation())
 	}
-	a.ahead.Add(int64(returnWait))
+	time.Sleep(returnWait)
 	f.wantHello(&wire.Hello{Acked: f.seq, Position: known}, lcfs.Fenced)
 	if a.incarnation() != 2 {
 		t.Fatalf("incarnation %d", a.incarnation())
 	}
-	waitFor(t, "them to be compared anew", func() bool { return streams()["cs-1"] == nil })
+	harness.Await(t, "them to be compared anew", func() bool { return streams()["cs-1"] == nil })
 	other.wantHello(&wire.Hello{Position: known}, lcfs.Fenced) // that it has no lease says nothing
 	again := newMount(t, a.m)
 	again.wantHello(&wire.Hello{}, 0)
@@ -115,7 +114,7 @@ func TestWentBack(t *testing.T) {
 		t.Errorf("inodes from %d on follow on %d", next, ino)
 	}
 	again.wantHello(&wire.Hello{Acked: again.seq, Position: again.position.Load()}, 0)
-	waitFor(t, "lcfs status and events to say it", func() bool {
+	harness.Await(t, "lcfs status and events to say it", func() bool {
 		l := a.m.leading.Load()
 		for _, r := range l.reporter.Status().Reasons {
 			if strings.Contains(r.What, "gone back") {
@@ -128,8 +127,9 @@ func TestWentBack(t *testing.T) {
 
 // TestWentBackTwice has a master lose changes, take others in their place, and restart before the
 // mount comes back that knew the first ones.
-func TestWentBackTwice(t *testing.T) {
-	t.Parallel()
+func TestWentBackTwice(t *testing.T) { inVirtualTime(t, testWentBackTwice) }
+
+func testWentBackTwice(t *testing.T) {
 	a := newCopied(t)
 	f := newMount(t, a.m)
 	f.wantHello(&wire.Hello{}, 0)
@@ -145,7 +145,7 @@ func TestWentBackTwice(t *testing.T) {
 		other.newRange()
 	}
 	a.restartFrom("")
-	a.ahead.Add(int64(returnWait))
+	time.Sleep(returnWait)
 	f.wantHello(&wire.Hello{Acked: f.seq, Position: known}, lcfs.Fenced)
 	if a.incarnation() != 2 {
 		t.Errorf("incarnation %d", a.incarnation())
@@ -154,8 +154,9 @@ func TestWentBackTwice(t *testing.T) {
 
 // TestServerKnowsBetter has a chunkserver prove that the masters have gone back. Its word
 // without proof is of no account, and does not keep it out.
-func TestServerKnowsBetter(t *testing.T) {
-	t.Parallel()
+func TestServerKnowsBetter(t *testing.T) { inVirtualTime(t, testServerKnowsBetter) }
+
+func testServerKnowsBetter(t *testing.T) {
 	a := newCopied(t)
 	s := newServer(t, a.m, "cs-1", 1)
 	old := a.copy()
@@ -165,7 +166,7 @@ func TestServerKnowsBetter(t *testing.T) {
 	f.format()
 	s.position = f.position.Load()
 	a.restartFrom(old)
-	a.ahead.Add(int64(returnWait))
+	time.Sleep(returnWait)
 	proven := s.position
 	s.position = proto.Clone(proven).(*wire.LogPosition)
 	s.position.Index++

@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // protectedCluster has protect=7d, no schedule, and a volume with a second member.
@@ -73,7 +74,7 @@ func (c *protectedCluster) wantSnapshots(want ...string) {
 func (c *protectedCluster) repeatUntilFull(change func(i int) error) {
 	c.t.Helper()
 	i := 0
-	waitFor(c.t, "ENOSPC", func() bool {
+	harness.Await(c.t, "ENOSPC", func() bool {
 		i++
 		return c.lacksSpace(errors.Join(change(i), c.volume.Sync(c.t.Context())))
 	})
@@ -90,8 +91,9 @@ func (c *protectedCluster) lacksSpace(err error) bool {
 
 // TestProtectOnFullChunkserver lets a client fill a small disk. Only the unprotected snapshot goes,
 // and the remedy of the status makes room.
-func TestProtectOnFullChunkserver(t *testing.T) {
-	t.Parallel()
+func TestProtectOnFullChunkserver(t *testing.T) { inVirtualTime(t, testProtectOnFullChunkserver) }
+
+func testProtectOnFullChunkserver(t *testing.T) {
 	const size = 72 << 20 // worth dropping a snapshot
 	disk, w := mountSmallDisk(t, "500m"), &checkedCluster{t: t}
 	w.m, w.stop = startNew(t, testConfig(t))
@@ -101,6 +103,9 @@ func TestProtectOnFullChunkserver(t *testing.T) {
 		c.write(name, size)
 		c.takeScheduled(name, time.Duration(20-10*i))
 		c.remove(name)
+		harness.Await(t, "the file to be left to its snapshot", func() bool {
+			return snapshots.List(c.m.self.State, state.AllVolumes).Snapshots[i].Bytes == size
+		})
 	}
 	junk := content("junk", 8<<20)
 	c.repeatUntilFull(func(i int) error { return c.root.WriteFile(fmt.Sprint(i), junk, 0o644) })
@@ -126,16 +131,17 @@ func TestProtectOnFullChunkserver(t *testing.T) {
 
 // TestProtectOnFullMaster lets a client use up the master's disk, and all of the log that it may.
 // The snapshots stay, and the operator can still act.
-func TestProtectOnFullMaster(t *testing.T) {
-	t.Parallel()
+func TestProtectOnFullMaster(t *testing.T) { inVirtualTime(t, testProtectOnFullMaster) }
+
+func testProtectOnFullMaster(t *testing.T) {
 	disk, config, faults := mountSmallDisk(t, "8m"), testConfig(t), new(fault.Set)
 	config.Dir, config.Fault, config.SnapshotBytes = filepath.Join(disk, "m"), faults, 2<<20
 	m, stop := startNew(t, config)
-	(&checkedCluster{t: t, m: m, stop: stop}).add(t.TempDir()) // for the list of undone changes
+	(&checkedCluster{t: t, m: m, stop: stop}).add(t.TempDir()) // for the list of lost changes
 	c := newProtectedCluster(t, m)
 	defer func() {
 		c.must(syscall.Mount("", disk, "", syscall.MS_REMOUNT, "size=200m"))
-		waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
+		harness.Await(t, "room", func() bool { return !m.self.State.IsFull() })
 	}()
 	const dirs = 100
 	for i := range dirs {
@@ -157,18 +163,18 @@ func TestProtectOnFullMaster(t *testing.T) {
 		}
 		c.lacksSpace(c.volume.Sync(t.Context()))
 	}
-	waitFor(t, "half of the reserve", func() bool { changeModes(dirs); return m.self.Node.IsReserveHalfUsed() })
+	harness.Await(t, "half of the reserve", func() bool { changeModes(dirs); return m.self.Node.IsReserveHalfUsed() })
 	for n := dirs; n > 0; n-- { // ever smaller commits would fill the rest
 		changeModes(n)
 	}
-	waitFor(t, "a full disk", m.self.State.IsFull)
+	harness.Await(t, "a full disk", m.self.State.IsFull)
 	c.must(m.leading.Load().snapshots.SetSchedule(map[string]string{"hourly": "1"}))
 	tries := faults.Hits("state.checkpoint") // one each second
-	waitFor(t, "the leader to look for room", func() bool { return faults.Hits("state.checkpoint") > tries+7 })
+	harness.Await(t, "the leader to look for room", func() bool { return faults.Hits("state.checkpoint") > tries+7 })
 	if got := snapshotNames(m); len(got) < 2 || got[0] != "good" {
 		t.Fatalf("the snapshots are %q, want the good one and a new one", got)
 	}
 	c.must(c.volume.Rotate(t.Context(), c.member))
 	c.setProtect("off")
-	waitFor(t, "the snapshot to go", func() bool { return !slices.Contains(snapshotNames(m), "good") })
+	harness.Await(t, "the snapshot to go", func() bool { return !slices.Contains(snapshotNames(m), "good") })
 }

@@ -16,6 +16,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 func takeTemporary(tag uint64) *wire.Up {
@@ -56,8 +57,9 @@ func wantSnapshots(t *testing.T, m *Master, want ...string) {
 }
 
 // TestTemporarySnapshots follows them from their start to each of their ends.
-func TestTemporarySnapshots(t *testing.T) {
-	t.Parallel()
+func TestTemporarySnapshots(t *testing.T) { inVirtualTime(t, testTemporarySnapshots) }
+
+func testTemporarySnapshots(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	l := m.leading.Load()
 	f, other := newProjectMount(t, m, owner), newProjectMount(t, m, owner)
@@ -97,7 +99,7 @@ func TestTemporarySnapshots(t *testing.T) {
 
 	stays := f.temporary(3)
 	other.must(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
-	waitFor(t, "the snapshot to end with its session", func() bool { return !slices.Contains(snapshotNames(m), others) })
+	harness.Await(t, "the snapshot to end with its session", func() bool { return !slices.Contains(snapshotNames(m), others) })
 	wantSnapshots(t, m, "history", stays)
 
 	old := stays[:len(stays)-1] + "-old"
@@ -108,13 +110,14 @@ func TestTemporarySnapshots(t *testing.T) {
 	if r, err := l.term.Node.Propose(t.Context(), entry); err != nil || r.(*state.Result).Kind != 0 {
 		t.Fatal(r, err)
 	}
-	waitFor(t, "the snapshot to end after a day", func() bool { return !slices.Contains(snapshotNames(m), old) })
+	harness.Await(t, "the snapshot to end after a day", func() bool { return !slices.Contains(snapshotNames(m), old) })
 	wantSnapshots(t, m, "history", stays)
 }
 
 // TestTemporaryLimits fills the limits of a session and of the volume. People's limit is apart.
-func TestTemporaryLimits(t *testing.T) {
-	t.Parallel()
+func TestTemporaryLimits(t *testing.T) { inVirtualTime(t, testTemporaryLimits) }
+
+func testTemporaryLimits(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	l := m.leading.Load()
 	for i := range 4 {
@@ -125,7 +128,7 @@ func TestTemporaryLimits(t *testing.T) {
 		f.wantAnswer(takeTemporary(8), lcfs.Limit)
 		if i == 0 {
 			f.temporary(0) // replaces one
-			waitFor(t, "the replaced one to be freed", func() (freed bool) {
+			harness.Await(t, "the replaced one to be freed", func() (freed bool) {
 				l.term.View(func(v *state.View) { freed = len(v.Snapshots()) == 8 })
 				return freed
 			})
@@ -146,8 +149,9 @@ func TestTemporaryLimits(t *testing.T) {
 	}
 }
 
-func TestTemporaryRight(t *testing.T) {
-	t.Parallel()
+func TestTemporaryRight(t *testing.T) { inVirtualTime(t, testTemporaryRight) }
+
+func testTemporaryRight(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)
 	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)
@@ -166,8 +170,9 @@ func TestTemporaryRight(t *testing.T) {
 
 // TestTemporaryWaitsForFlush has the asking mount use its stream before it confirms the flush. Its
 // requests take effect in order, and not at all once their stream has ended.
-func TestTemporaryWaitsForFlush(t *testing.T) {
-	t.Parallel()
+func TestTemporaryWaitsForFlush(t *testing.T) { inVirtualTime(t, testTemporaryWaitsForFlush) }
+
+func testTemporaryWaitsForFlush(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := projectMount{newMount(t, m), owner}
 	f.helloWith(owner, &wire.Hello{Flushes: true})
@@ -196,8 +201,9 @@ func TestTemporaryWaitsForFlush(t *testing.T) {
 	wantSnapshots(t, m, name)
 }
 
-func TestTemporaryOutlivesLeader(t *testing.T) {
-	t.Parallel()
+func TestTemporaryOutlivesLeader(t *testing.T) { inVirtualTime(t, testTemporaryOutlivesLeader) }
+
+func testTemporaryOutlivesLeader(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	maker := newMount(t, m)
 	maker.connect(&wire.Hello{})
@@ -209,7 +215,7 @@ func TestTemporaryOutlivesLeader(t *testing.T) {
 	if _, err := m.leading.Load().settle(&state.TakeSnapshot{Name: "-of no session"}); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the leader to look", func() bool { return !slices.Contains(snapshotNames(m), "-of no session") })
+	harness.Await(t, "the leader to look", func() bool { return !slices.Contains(snapshotNames(m), "-of no session") })
 	f.rejoin(m)
 	if got := f.snapshots().GetTemporary(); len(got) != 1 || got[0].Name != name {
 		t.Errorf("the next leader has %v", got)
@@ -218,8 +224,9 @@ func TestTemporaryOutlivesLeader(t *testing.T) {
 }
 
 // TestTemporaryYieldsFirst has the disk of the masters' state get full.
-func TestTemporaryYieldsFirst(t *testing.T) {
-	t.Parallel()
+func TestTemporaryYieldsFirst(t *testing.T) { inVirtualTime(t, testTemporaryYieldsFirst) }
+
+func testTemporaryYieldsFirst(t *testing.T) {
 	c, faults := testConfig(t), new(fault.Set)
 	c.Fault = faults
 	m, _ := startNew(t, c)
@@ -242,7 +249,7 @@ func TestTemporaryYieldsFirst(t *testing.T) {
 	if _, err := l.settle(&state.CloseChunk{Chunk: 1}); err != nil { // something to write
 		t.Fatal(err)
 	}
-	waitFor(t, "a snapshot to go", func() bool { return len(snapshotNames(m)) < 2 })
+	harness.Await(t, "a snapshot to go", func() bool { return len(snapshotNames(m)) < 2 })
 	yielded, left := l.snapshots.Yielded().Count, snapshotNames(m)
 	if slices.Contains(left, name) || yielded > 1-len(left) {
 		t.Errorf("%q are left, and %d count as gone before their time", left, yielded)
@@ -250,5 +257,5 @@ func TestTemporaryYieldsFirst(t *testing.T) {
 	if d := f.request(takeTemporary(1)); d.Kind != uint32(lcfs.Limit) && m.self.State.IsFull() {
 		t.Errorf("another one while the disk is full: %v", d)
 	}
-	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
+	harness.Await(t, "room", func() bool { return !m.self.State.IsFull() })
 }

@@ -18,12 +18,13 @@ import (
 
 	"lcfs/fs"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // snapshotNames returns those of all snapshots that can be read.
@@ -40,12 +41,13 @@ func snapshotNames(m *Master) (names []string) {
 
 // TestSnapshotsOfClients: a client may take and list snapshots. It can neither delete them nor stop
 // them from being taken, as whoever has broken into it must not.
-func TestSnapshotsOfClients(t *testing.T) {
-	t.Parallel()
+func TestSnapshotsOfClients(t *testing.T) { inVirtualTime(t, testSnapshotsOfClients) }
+
+func testSnapshotsOfClients(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
-	conn, err := client.Network{}.DialMaster(m.Addr(), f.identity)
+	conn, err := memnet.Of(t).DialMaster(m.Addr(), f.identity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +92,9 @@ func TestSnapshotsOfClients(t *testing.T) {
 
 // TestSnapshotAsksMounts: before a manual snapshot, the leader asks each mount to flush. The answer
 // names the mounts that do not.
-func TestSnapshotAsksMounts(t *testing.T) {
-	t.Parallel()
+func TestSnapshotAsksMounts(t *testing.T) { inVirtualTime(t, testSnapshotAsksMounts) }
+
+func testSnapshotAsksMounts(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
 	f.connect(&wire.Hello{Flushes: true})
@@ -125,8 +128,9 @@ func TestSnapshotAsksMounts(t *testing.T) {
 
 // TestSnapshotFreedByNextLeader stops the master while it frees what a snapshot had. The next
 // leader goes on until nothing is left.
-func TestSnapshotFreedByNextLeader(t *testing.T) {
-	t.Parallel()
+func TestSnapshotFreedByNextLeader(t *testing.T) { inVirtualTime(t, testSnapshotFreedByNextLeader) }
+
+func testSnapshotFreedByNextLeader(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	f := newMount(t, m)
@@ -160,24 +164,27 @@ func TestSnapshotFreedByNextLeader(t *testing.T) {
 	}
 	stop()
 	m, _ = start(t, c)
-	waitFor(t, "the next leader to free it", func() (none bool) {
+	harness.Await(t, "the next leader to free it", func() (none bool) {
 		m.self.State.View(func(v *state.View) { none = len(v.Snapshots()) == 0 })
 		return none
 	})
 }
 
-// TestScheduledSnapshot: a leader that has been there for an hour takes one as soon as there is a
-// volume, and the next leader none in the same hour.
-func TestScheduledSnapshot(t *testing.T) {
-	t.Parallel()
+// TestScheduledSnapshot: a leader takes the first snapshot of a new volume after ten minutes, and
+// the next leader takes none in the same hour.
+func TestScheduledSnapshot(t *testing.T) { inVirtualTime(t, testScheduledSnapshot) }
+
+func testScheduledSnapshot(t *testing.T) {
 	c := testConfig(t)
-	c.now = func() time.Time { return time.Now().Add(-time.Hour) }
 	m, stop := startNew(t, c)
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.format()
-	waitFor(t, "a snapshot", func() bool { return len(snapshotNames(m)) > 0 })
-	first, hour := snapshotNames(m)[0], time.Now().Hour()
+	if time.Sleep(9 * time.Minute); len(snapshotNames(m)) > 0 {
+		t.Error("a brand-new volume has a snapshot")
+	}
+	harness.Await(t, "a snapshot", func() bool { return len(snapshotNames(m)) > 0 })
+	first := snapshotNames(m)[0]
 	stop()
 	m, _ = start(t, c)
 	l := m.leading.Load()
@@ -185,9 +192,9 @@ func TestScheduledSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	// the schedule keeps the last one of the hour, so it has looked once the other is gone
-	waitFor(t, "the leader to look",
-		func() bool { return !slices.Contains(snapshotNames(m), first) || time.Now().Hour() != hour })
-	if got := snapshotNames(m); time.Now().Hour() == hour && !slices.Equal(got, []string{"old"}) {
+	time.Sleep(2 * time.Minute)
+	harness.Await(t, "the leader to look", func() bool { return !slices.Contains(snapshotNames(m), first) })
+	if got := snapshotNames(m); !slices.Equal(got, []string{"old"}) {
 		t.Errorf("there are %q", got)
 	}
 }
@@ -215,7 +222,9 @@ func mountSmallDisk(t *testing.T, size string) string {
 // TestSnapshotsMakeRoom writes more to a small disk than fits there, and deletes it. The snapshots
 // that were taken by themselves go, the oldest first, before the program hears that there is no
 // room. The one that a person took stays, with its files.
-func TestSnapshotsMakeRoom(t *testing.T) {
+func TestSnapshotsMakeRoom(t *testing.T) { inVirtualTime(t, testSnapshotsMakeRoom) }
+
+func testSnapshotsMakeRoom(t *testing.T) {
 	disk := mountSmallDisk(t, "600m")
 	w := &checkedCluster{t: t}
 	w.m, w.stop = startNew(t, testConfig(t))
@@ -262,8 +271,9 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 
 // TestSnapshotsMakeRoomForNames has the disk of the masters' state get full: a snapshot that was
 // taken by itself goes, and one that a person took stays.
-func TestSnapshotsMakeRoomForNames(t *testing.T) {
-	t.Parallel()
+func TestSnapshotsMakeRoomForNames(t *testing.T) { inVirtualTime(t, testSnapshotsMakeRoomForNames) }
+
+func testSnapshotsMakeRoomForNames(t *testing.T) {
 	c, faults := testConfig(t), new(fault.Set)
 	c.Fault = faults
 	m, _ := startNew(t, c)
@@ -286,8 +296,8 @@ func TestSnapshotsMakeRoomForNames(t *testing.T) {
 	if _, err := l.settle(&state.CloseChunk{Chunk: 1}); err != nil { // something to write
 		t.Fatal(err)
 	}
-	waitFor(t, "a snapshot to go", func() bool { return slices.Equal(snapshotNames(m), []string{"mine"}) })
-	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
+	harness.Await(t, "a snapshot to go", func() bool { return slices.Equal(snapshotNames(m), []string{"mine"}) })
+	harness.Await(t, "room", func() bool { return !m.self.State.IsFull() })
 }
 
 // program writes files through a volume of a mount, without a kernel.
@@ -302,7 +312,9 @@ func newProgram(t *testing.T, m *Master) *program {
 	if err != nil {
 		t.Fatal(err)
 	}
+	began := time.Now()
 	cfg := fs.Config{Masters: []string{m.Addr()}, Identity: join(t, m, lcfs.RoleClient, ""), Keys: id,
+		Network: memnet.Of(t), Clock: func() time.Duration { return time.Since(began) },
 		Log: slog.New(slog.DiscardHandler)}
 	if err := fs.Format(t.Context(), cfg, func(*keys.Identity) error { return nil }); err != nil {
 		t.Fatal(err)

@@ -20,10 +20,12 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 func dialOperator(t *testing.T, m *Master) wire.AdminClient {
-	conn := mustGet(client.DialLocal(m.self.Dir.File(client.ControlSocket)))
+	conn := mustGet(memnet.Of(t).DialControlSocket(m.self.Dir.File(client.ControlSocket)))
 	t.Cleanup(func() { conn.Close() })
 	return wire.NewAdminClient(conn)
 }
@@ -73,15 +75,16 @@ var operatorCalls = strings.Fields(`CreateToken RevokeTokens RevokeToken ListTok
 
 // TestGuestCalls makes every call of Admin and Enrolment as the owner of a further volume, at the
 // leader and at a follower. A call that is added later needs a case.
-func TestGuestCalls(t *testing.T) {
-	t.Parallel()
+func TestGuestCalls(t *testing.T) { inVirtualTime(t, testGuestCalls) }
+
+func testGuestCalls(t *testing.T) {
 	leader, follower, _ := startPair(t)
 	first, payroll, builds := newHouseholds(t, leader)
 	mustGet(leader.leading.Load().settle(&state.SetVolume{Number: builds.volume, Parts: state.PartSnapshots,
 		Rules: state.Rules{NoSnapshots: true}}))
-	waitFor(t, "the follower to know the volume", func() bool { return isServed(t, follower, builds.identity) })
+	harness.Await(t, "the follower to know the volume", func() bool { return isServed(t, follower, builds.identity) })
 	for at, m := range []*Master{leader, follower} {
-		conn := mustGet(client.Network{}.DialMaster(m.Addr(), builds.identity))
+		conn := mustGet(memnet.Of(t).DialMaster(m.Addr(), builds.identity))
 		defer conn.Close()
 		for _, name := range []protoreflect.Name{"Admin", "Enrolment"} {
 			service := wire.File_pkg_wire_control_proto.Services().ByName(name)
@@ -116,8 +119,9 @@ func TestGuestCalls(t *testing.T) {
 	}
 }
 
-func TestTokensStayInTheirVolume(t *testing.T) {
-	t.Parallel()
+func TestTokensStayInTheirVolume(t *testing.T) { inVirtualTime(t, testTokensStayInTheirVolume) }
+
+func testTokensStayInTheirVolume(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	first, payroll, builds := newHouseholds(t, m)
 	ctx, operator := t.Context(), dialOperator(t, m)
@@ -139,7 +143,7 @@ func TestTokensStayInTheirVolume(t *testing.T) {
 	for i, h := range all {
 		for j, token := range tokens {
 			_, bySeat := enrolSeat(t, token, byte(i+1), lcfs.RoleClient)
-			_, _, byCertificate := client.Network{}.Rejoin(ctx, token, h.identity)
+			_, _, byCertificate := memnet.Of(t).Rejoin(ctx, token, h.identity)
 			if (bySeat == nil) != (i == j) || (byCertificate == nil) != (i == j) {
 				t.Errorf("a machine of volume %d with a token of %d: %v, %v", h.volume, all[j].volume, bySeat, byCertificate)
 			}
@@ -157,7 +161,10 @@ func TestTokensStayInTheirVolume(t *testing.T) {
 }
 
 func TestInvitationsStayInTheirVolume(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testInvitationsStayInTheirVolume)
+}
+
+func testInvitationsStayInTheirVolume(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	first, payroll, builds := newHouseholds(t, m)
 	ctx := t.Context()
@@ -185,7 +192,10 @@ func TestInvitationsStayInTheirVolume(t *testing.T) {
 }
 
 func TestOldClientLeavesTokenOfVolume(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testOldClientLeavesTokenOfVolume)
+}
+
+func testOldClientLeavesTokenOfVolume(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	made := mustGet(dialOperator(t, m).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: "payroll"}))
 	token, issuer := mustGet(pki.ParseToken(made.Token)), m.leading.Load().issuer
@@ -199,7 +209,10 @@ func TestOldClientLeavesTokenOfVolume(t *testing.T) {
 }
 
 func TestOldMasterIsRefusedBesideVolumes(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testOldMasterIsRefusedBesideVolumes)
+}
+
+func testOldMasterIsRefusedBesideVolumes(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	l := m.leading.Load()
 	enrol := func() (*wire.EnrolReply, error) {

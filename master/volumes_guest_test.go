@@ -14,12 +14,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"lcfs/master/internal/state"
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // household is the creator of a volume, with one of everything in it. All its rows have mark.
@@ -41,7 +42,7 @@ func newHousehold(t *testing.T, m *Master, name string) *household {
 	if name != "" {
 		made := mustGet(m.newAdminService(true).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: name}))
 		var err error
-		h.identity, _, err = client.Network{}.Enrol(t.Context(), mustGet(pki.ParseToken(made.Token)),
+		h.identity, _, err = memnet.Of(t).Enrol(t.Context(), mustGet(pki.ParseToken(made.Token)),
 			lcfs.RoleClient, "", "", "")
 		if h.volume = lcfs.VolumeNumber(made.Number); err != nil {
 			t.Fatal(err)
@@ -267,8 +268,7 @@ func (in *intrusion) claimSessionAndLeases() {
 func TestGuestStaysInItsVolume(t *testing.T) {
 	t.Parallel()
 	for _, names := range [][2]string{{"guest", "hr"}, {"guest", ""}, {"", "hr"}} {
-		t.Run(fmt.Sprintf("%q in %q", names[0], names[1]), func(t *testing.T) {
-			t.Parallel()
+		runCase(t, fmt.Sprintf("%q in %q", names[0], names[1]), func(t *testing.T) {
 			m, _ := startNew(t, testConfig(t))
 			newServer(t, m, "a", 1)
 			newServer(t, m, "b", 1)
@@ -331,8 +331,9 @@ func (in *intrusion) run(t *testing.T) {
 }
 
 // TestDestroyedVolumeStaysClosed restarts the master in the middle of a destruction.
-func TestDestroyedVolumeStaysClosed(t *testing.T) {
-	t.Parallel()
+func TestDestroyedVolumeStaysClosed(t *testing.T) { inVirtualTime(t, testDestroyedVolumeStaysClosed) }
+
+func testDestroyedVolumeStaysClosed(t *testing.T) {
 	c := testConfig(t)
 	m, stop := startNew(t, c)
 	newServer(t, m, "a", 1)
@@ -346,7 +347,7 @@ func TestDestroyedVolumeStaysClosed(t *testing.T) {
 	m, _ = start(t, c)
 	h.greet(&wire.Hello{})
 	mustGet(m.leading.Load().settle(&state.DestroyVolume{Number: h.volume}))
-	eventually(t, "the volumes stay", func() (gone bool) {
+	harness.Await(t, "the volumes to go", func() (gone bool) {
 		m.self.State.View(func(v *state.View) { gone = len(v.Volumes()) == 0 && v.Counters().Inodes == 0 })
 		return gone
 	})
@@ -362,8 +363,9 @@ func TestDestroyedVolumeStaysClosed(t *testing.T) {
 }
 
 // TestStatusNamesHarmedVolume loses a chunk of one of two volumes.
-func TestStatusNamesHarmedVolume(t *testing.T) {
-	t.Parallel()
+func TestStatusNamesHarmedVolume(t *testing.T) { inVirtualTime(t, testStatusNamesHarmedVolume) }
+
+func testStatusNamesHarmedVolume(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	newServer(t, m, "a", 1)
 	newServer(t, m, "b", 1)
@@ -375,7 +377,7 @@ func TestStatusNamesHarmedVolume(t *testing.T) {
 	newServer(t, m, "c", 1)
 	newServer(t, m, "d", 1)
 	newHousehold(t, m, "sales")
-	eventually(t, "the status does not name just the harmed volume", func() bool {
+	harness.Await(t, "the status to name just the harmed volume", func() bool {
 		text := fmt.Sprint(leader.reporter.Status().Reasons)
 		return strings.Contains(text, "in volume hr, some files cannot") && !strings.Contains(text, "in volume sales")
 	})

@@ -16,8 +16,9 @@ import (
 
 // TestVolumesShareOfProjects: a further volume gets four fifths of the projects that others leave.
 // Its owner's key has made the others, too, which must not count.
-func TestVolumesShareOfProjects(t *testing.T) {
-	t.Parallel()
+func TestVolumesShareOfProjects(t *testing.T) { inVirtualTime(t, testVolumesShareOfProjects) }
+
+func testVolumesShareOfProjects(t *testing.T) {
 	const left, share, has = 50, 40, 2 // the volume's own project, and that of the household
 	m, _ := startNew(t, testConfig(t))
 	newServer(t, m, "cs-1", 1)
@@ -37,8 +38,9 @@ func TestVolumesShareOfProjects(t *testing.T) {
 
 // TestReadsOfXattrsAreBounded has a changed program store more attributes than a mount would, and
 // ask for them many times in one request.
-func TestReadsOfXattrsAreBounded(t *testing.T) {
-	t.Parallel()
+func TestReadsOfXattrsAreBounded(t *testing.T) { inVirtualTime(t, testReadsOfXattrsAreBounded) }
+
+func testReadsOfXattrsAreBounded(t *testing.T) {
 	const size = 60 << 10
 	const fit = state.MaxXattrBytes / size
 	m, _ := startNew(t, testConfig(t))
@@ -78,8 +80,9 @@ func (h *household) putDirIntoItself() lcfs.Ino {
 
 // TestDirectoryInItself checks that the work of the masters and of the operator ends in spite of a
 // cycle of directories.
-func TestDirectoryInItself(t *testing.T) {
-	t.Parallel()
+func TestDirectoryInItself(t *testing.T) { inVirtualTime(t, testDirectoryInItself) }
+
+func testDirectoryInItself(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	newServer(t, m, "cs-1", 1)
 	newHousehold(t, m, "")

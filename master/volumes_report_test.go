@@ -15,6 +15,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 func destroyAsOperator(t *testing.T, m *Master, n lcfs.VolumeNumber) (members int, err error) {
@@ -29,13 +30,14 @@ func destroyAsOperator(t *testing.T, m *Master, n lcfs.VolumeNumber) (members in
 
 // TestDestroyLeavesNoAccess looks for the certificates, tokens, seats and reports of a destroyed
 // volume. Its events stay, for the operator alone.
-func TestDestroyLeavesNoAccess(t *testing.T) {
-	t.Parallel()
+func TestDestroyLeavesNoAccess(t *testing.T) { inVirtualTime(t, testDestroyLeavesNoAccess) }
+
+func testDestroyLeavesNoAccess(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	first, payroll, builds := newHouseholds(t, m)
 	ctx, operator := t.Context(), dialOperator(t, m)
 	awaitEvent := func(text string) {
-		waitFor(t, text, func() bool {
+		harness.Await(t, text, func() bool {
 			return strings.Contains(mustGet(operator.Events(ctx, &wire.EventsRequest{})).String(), text)
 		})
 	}
@@ -77,8 +79,9 @@ func TestDestroyLeavesNoAccess(t *testing.T) {
 
 // TestGuestClaimsAreNotes has a guest fill its volume, and claim all that would degrade the cluster
 // if a mount of the first volume said it.
-func TestGuestClaimsAreNotes(t *testing.T) {
-	t.Parallel()
+func TestGuestClaimsAreNotes(t *testing.T) { inVirtualTime(t, testGuestClaimsAreNotes) }
+
+func testGuestClaimsAreNotes(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	newServer(t, m, "cs-1", 1)
 	h, reporter := newHousehold(t, m, "builds"), m.leading.Load().reporter
@@ -87,7 +90,7 @@ func TestGuestClaimsAreNotes(t *testing.T) {
 	var s *status.Cluster
 	for _, note := range []string{status.NoBackups.What, "'lcfs volume set builds --files", "cannot connect to cs-1",
 		"'lcfs key publish --volume builds'", "has crashed 5 times"} {
-		waitFor(t, note, func() bool {
+		harness.Await(t, note, func() bool {
 			now := time.Now().UnixNano()
 			h.say(&wire.Up{Id: 1 << 60, Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Now: now, OldKeyring: true,
 				Unreached: []string{"cs-1"}, Takeover: &wire.Takeover{At: now, Count: 5, Crash: true, Crashes: 5}}}})
@@ -115,8 +118,9 @@ func TestGuestClaimsAreNotes(t *testing.T) {
 }
 
 // TestFaultOfVolumeHasNoName: the first volume's clients get a reason for the cluster's health.
-func TestFaultOfVolumeHasNoName(t *testing.T) {
-	t.Parallel()
+func TestFaultOfVolumeHasNoName(t *testing.T) { inVirtualTime(t, testFaultOfVolumeHasNoName) }
+
+func testFaultOfVolumeHasNoName(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	s := report.Confine(m.self, &status.Cluster{Health: status.Degraded, Reasons: []status.Reason{
 		{Health: status.Degraded, Volume: "payroll", What: "payroll/a", Remedy: "payroll/a"},
@@ -131,7 +135,10 @@ func TestFaultOfVolumeHasNoName(t *testing.T) {
 // TestFollowerKnowsDestroyedVolume checks that a follower's refusal is final, except for a volume
 // that may be too new for it. A mount may know no other master.
 func TestFollowerKnowsDestroyedVolume(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, testFollowerKnowsDestroyedVolume)
+}
+
+func testFollowerKnowsDestroyedVolume(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	newServer(t, m, "cs-1", 1)
 	h := newHousehold(t, m, "payroll")

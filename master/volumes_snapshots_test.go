@@ -9,17 +9,19 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestSnapshotsOfOneVolume asks through a follower, with the number of another volume.
-func TestSnapshotsOfOneVolume(t *testing.T) {
-	t.Parallel()
+func TestSnapshotsOfOneVolume(t *testing.T) { inVirtualTime(t, testSnapshotsOfOneVolume) }
+
+func testSnapshotsOfOneVolume(t *testing.T) {
 	m, _, masters := startThree(t, nil)
 	newServer(t, m, "a", 1)
 	newServer(t, m, "b", 1)
 	first, hr, victim := newHousehold(t, m, ""), newHousehold(t, m, "hr"), newHousehold(t, m, "sales")
 	follower, forged := masters["master-2"], new(uint32(victim.volume))
-	eventually(t, "the follower lacks the volumes", func() (has bool) {
+	harness.Await(t, "the follower to have the volumes", func() (has bool) {
 		follower.self.State.View(func(v *state.View) { has = v.HasVolume(victim.volume) })
 		return has
 	})

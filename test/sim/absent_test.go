@@ -15,7 +15,9 @@ func TestAbsent(t *testing.T) {
 	for _, masters := range []int{1, 3} {
 		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
 			disk := newDisk(t)
-			harness.RunInVirtualTime(t, func(t *testing.T) { checkAbsentMount(t, newCluster(t, disk, 1, masters, 1, 1)) })
+			harness.RunInVirtualTime(t, func(t *testing.T) {
+				checkAbsentMount(t, newCluster(t, disk, 1, masters, 1, 1))
+			})
 		})
 	}
 }

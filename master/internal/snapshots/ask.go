@@ -38,8 +38,7 @@ func (m *Manager) Take(ctx context.Context, scope state.Scope,
 		return nil, nil, err
 	}
 	without = m.Flush(ctx, scope)
-	m.requests.Lock()
-	defer m.requests.Unlock()
+	defer m.takeTurn()()
 	if err := m.checkMayTake(scope, name); err != nil { // other requests have gone on meanwhile
 		return nil, nil, err
 	}

@@ -38,8 +38,7 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 	if err := m.checkVersion(); err != nil {
 		return "", err
 	}
-	m.requests.Lock()
-	defer m.requests.Unlock()
+	defer m.takeTurn()()
 	if err := ctx.Err(); err != nil {
 		return "", lcfs.E(op, lcfs.Unavailable, err)
 	}
@@ -76,8 +75,7 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 // NotFound.
 func (m *Manager) DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error {
 	const op = "drop a temporary snapshot"
-	m.requests.Lock()
-	defer m.requests.Unlock()
+	defer m.takeTurn()()
 	if err := ctx.Err(); err != nil {
 		return lcfs.E(op, lcfs.Unavailable, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"lcfs/pkg/client"
 	"lcfs/test/harness"
@@ -13,9 +14,11 @@ import (
 var hosts sync.Map
 
 // Run runs a test in virtual time (harness.RunInVirtualTime), on the machine 127.0.0.1 of a steady
-// network of its own. The test and its helpers get that network from Of.
+// network of its own. The test and its helpers get that network from Of. The test begins
+// five minutes past a full hour, so that hourly work and tickers meet it alike in every run.
 func Run(t *testing.T, test func(*testing.T)) {
 	harness.RunInVirtualTime(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(65 * time.Minute)))
 		hosts.Store(t, NewSteady().NewHost("127.0.0.1"))
 		t.Cleanup(func() { hosts.Delete(t) })
 		test(t)
