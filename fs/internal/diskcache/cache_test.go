@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -42,6 +43,8 @@ type rig struct {
 	chunk    []byte
 	delay    atomic.Int64 // of each request to the disk
 	requests atomic.Int64
+	failure  atomic.Pointer[error] // of each request to the disk
+	log      bytes.Buffer
 }
 
 func runRig(t *testing.T, test func(*rig)) {
@@ -57,7 +60,7 @@ func runRig(t *testing.T, test func(*rig)) {
 
 func (r *rig) openCache() {
 	r.Cache = newCache(Config{Size: r.store.size, Memory: 2 << 20, Line: func() client.Line { return r.line },
-		Log: slog.New(slog.DiscardHandler)}, r)
+		Log: slog.New(slog.NewTextHandler(&r.log, nil))}, r)
 }
 
 func (r *rig) close() {}
@@ -65,7 +68,20 @@ func (r *rig) close() {}
 func (r *rig) perform(q request, p []byte) error {
 	r.requests.Add(1)
 	time.Sleep(time.Duration(r.delay.Load()))
+	if err := r.failure.Load(); err != nil {
+		return *err
+	}
 	return r.store.perform(q, p)
+}
+
+// wantRequests counts the requests to the disk that an action causes.
+func (r *rig) wantRequests(what string, want int64, act func()) {
+	r.Helper()
+	before := r.requests.Load()
+	act()
+	if synctest.Wait(); r.requests.Load()-before != want {
+		r.Errorf("%s causes %d requests to the disk, want %d", what, r.requests.Load()-before, want)
+	}
 }
 
 func (r *rig) path(name string) string { return filepath.Join(ownPath(r.store.dir), name) }
@@ -73,8 +89,14 @@ func (r *rig) path(name string) string { return filepath.Join(ownPath(r.store.di
 // read reads a range, and "opens" it in place by filling it with p.
 func (r *rig) read(off, n int) (dst []byte, fetched int) {
 	r.Helper()
-	dst = make([]byte, n)
-	must(r.T, r.Read(bg, Read{Off: uint32(off), Dst: dst,
+	read := r.newRead(off, n, &fetched)
+	must(r.T, r.Read(bg, read))
+	synctest.Wait()
+	return read.Dst, fetched
+}
+
+func (r *rig) newRead(off, n int, fetched *int) Read {
+	return Read{Off: uint32(off), Dst: make([]byte, n),
 		Accept: func(p []byte) error {
 			defer copy(p, bytes.Repeat([]byte("p"), n))
 			if !bytes.Equal(p, r.chunk[off:off+n]) {
@@ -84,11 +106,9 @@ func (r *rig) read(off, n int) (dst []byte, fetched int) {
 		},
 		Fetch: func(off uint32, dst []byte, accept func([]byte) error) error {
 			time.Sleep(r.line.RoundTrip + r.service)
-			fetched += copy(dst, r.chunk[off:])
+			*fetched += copy(dst, r.chunk[off:])
 			return accept(dst)
-		}}))
-	synctest.Wait()
-	return dst, fetched
+		}}
 }
 
 // wantFetched allows a little more, as ciphertext beside a gap may be zero.
@@ -113,10 +133,7 @@ func TestOtherBoundsHit(t *testing.T) {
 		synctest.Wait()
 		r.wantFetched(100, 299_900, 50_000)
 
-		before := r.requests.Load()
-		if r.wantFetched(500_000, 1000, 1000); r.requests.Load() != before+1 {
-			r.Error("a miss has asked the disk for more than the store")
-		}
+		r.wantRequests("a miss", 1, func() { r.wantFetched(500_000, 1000, 1000) }) // the store
 	})
 }
 
@@ -133,9 +150,138 @@ func TestDamageIsAMiss(t *testing.T) {
 			if _, fetched := r.read(0, 100_000); fetched < 100_000 {
 				r.Errorf("%s: only %d bytes were fetched", name, fetched)
 			}
-			r.wantFetched(0, 100_000, 0)
+			if r.wantFetched(0, 100_000, 0); r.Counts().Queued != 0 {
+				r.Errorf("%s: %d bytes stay reserved", name, r.Counts().Queued)
+			}
 		})
 	}
+}
+
+// TestRequestsOfARead counts the surveys, touches, reads and stores.
+func TestRequestsOfARead(t *testing.T) {
+	runRig(t, func(r *rig) {
+		upkeep := func(off, n int) {
+			read := r.newRead(off, n, new(int))
+			read.Upkeep = true
+			must(r.T, r.Read(bg, read))
+		}
+		r.wantRequests("an empty read", 0, func() { upkeep(0, 0) })
+		r.wantRequests("the first miss", 2, func() { r.read(0, 1000) })
+		r.wantRequests("a hit", 1, func() { r.read(0, 1000) })
+		saved := r.pace.saved
+		if r.wantRequests("a miss of upkeep", 0, func() { upkeep(100_000, 1000) }); r.pace.saved != saved {
+			r.Error("the disk earns credit without a request")
+		}
+		time.Sleep(surveyLife + 1)
+		r.wantRequests("a late hit of upkeep", 2, func() { upkeep(0, 1000) })
+
+		must(r.T, r.store.perform(request{opWrite, Name{}, 0}, r.chunk)) // as another mount would
+		time.Sleep(surveyLife + 1)
+		r.wantRequests("a late hit", 3, func() { r.wantFetched(100_000, 1000, 0) })
+
+		for i := range 2 * maxSurveys {
+			r.surveys.isWorthReading(Name{byte(i), byte(i >> 8)}, 0, 1)
+		}
+		if len(r.surveys.chunks) > maxSurveys {
+			r.Errorf("the cache keeps %d surveys", len(r.surveys.chunks))
+		}
+	})
+}
+
+func TestFailingDisk(t *testing.T) {
+	runRig(t, func(r *rig) {
+		wantWarnings := func(want int) {
+			r.Helper()
+			if strings.Count(r.log.String(), "WARN") != want {
+				r.Errorf("want %d warnings in %q", want, &r.log)
+			}
+		}
+		store, hit := func() { r.Store(Name{}, 0, r.chunk[:1000]) }, func() { r.read(0, 1000) }
+		hit()
+		wantWarnings(0)
+		r.failure.Store(&errClosed)
+		if r.wantRequests("a store", 1, store); r.Problem() != nil {
+			r.Errorf("a closed helper is a problem: %v", r.Problem())
+		}
+		r.failure.Store(new(error(unix.EROFS)))
+		if r.Touch(bg, Name{}) == nil || r.Problem() != nil {
+			r.Errorf("a failed touch is no error, or is a problem: %v", r.Problem())
+		}
+		for range 2 {
+			time.Sleep(errorPause)
+			r.wantRequests("a read that fails, and its store,", 2, hit)
+			r.wantRequests("a read in the pause", 0, hit)
+			wantWarnings(2) // for reads and for stores
+		}
+		if r.failure.Store(nil); r.Problem() == nil {
+			r.Error("the failure is no problem")
+		}
+		_, err := r.Warm(bg, r.newRead(100_000, 1000, new(int)))
+		must(r.T, err)
+		r.wantRequests("a store after a success", 1, store)
+	})
+}
+
+// TestHangingStores has no read that waits for the disk.
+func TestHangingStores(t *testing.T) {
+	runRig(t, func(r *rig) {
+		r.cfg.Memory = 1 << 30
+		r.delay.Store(int64(time.Hour))
+		for range maxQueued {
+			r.Store(Name{}, 0, r.chunk[:1])
+		}
+		if n := len(r.queue.changes); n > maxQueued/2 {
+			r.Errorf("%d stores leave no room for other changes", n)
+		}
+		time.Sleep(stuckAfter / 2)
+		early := r.Problem()
+		if time.Sleep(stuckAfter); early != nil || r.Problem() != errSilent {
+			r.Errorf("the problem is %v, and later %v", early, r.Problem())
+		}
+	})
+}
+
+// TestDefaultSizeStoresLess drops stores beside a slow disk or a fast line, unless the user has
+// chosen a size.
+func TestDefaultSizeStoresLess(t *testing.T) {
+	for _, size := range []int64{0, 64 << 20} {
+		runRig(t, func(r *rig) {
+			r.cfg.Size = size
+			store, want := func() { r.Store(Name{}, 0, r.chunk[:1000]) }, min(size, 1)
+			r.wantRequests("a store", 1, store)
+			r.queue.exceedsDefaultRate(defaultRate)
+			r.wantRequests("a store above the rate", want, store)
+			time.Sleep(time.Second)
+			r.pace.resumeAt = time.Now().Add(slowPause)
+			r.wantRequests("a store beside a slow disk", want, store)
+		})
+	}
+}
+
+func TestPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pace
+		read := func(line client.Line, took time.Duration) {
+			network, _ := p.beginRead(line, 1000)
+			p.endRead(1000, 1000, network, took)
+		}
+		if read(client.Line{}, maxDelay-1); p.isPaused() {
+			t.Error("an unknown network counts as faster than the disk")
+		}
+		p.beginRead(far, 1000)
+		for range 2 { // each shares its wait with the other read
+			read(client.Line{}, maxDelay)
+		}
+		if !p.isPaused() {
+			t.Error("a silent disk causes no pause")
+		}
+		if p.endRead(1000, 1000, far.RoundTrip, maxDelay/2); p.saved != 0 {
+			t.Errorf("a read from before the pause changes the account by %v", p.saved)
+		}
+		if p.noteFetch(far, smallRead+1, time.Second); p.service != 0 {
+			t.Errorf("a large read changes the servers' time to %v", p.service)
+		}
+	})
 }
 
 func TestHangingDisk(t *testing.T) {
