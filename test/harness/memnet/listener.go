@@ -19,8 +19,9 @@ type listener struct {
 
 func (l *listener) connect(from *Host) (net.Conn, error) {
 	there, back := newPipe(from.net, from.name, l.host.name), newPipe(from.net, l.host.name, from.name)
-	near := &conn{host: from, in: back, out: there, local: address(from.name + ":1"), remote: address(l.addr)}
-	far := &conn{host: l.host, in: there, out: back, local: address(l.addr), remote: address(from.name + ":1")}
+	origin := address(from.name + ":" + from.net.newPort()) // client.Handoffs tells connections apart by their ends
+	near := &conn{host: from, in: back, out: there, local: origin, remote: address(l.addr)}
+	far := &conn{host: l.host, in: there, out: back, local: address(l.addr), remote: origin}
 	if !near.registerWithHost() {
 		return nil, net.ErrClosed
 	}

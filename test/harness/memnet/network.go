@@ -85,10 +85,10 @@ func (n *Network) latency(from, to string) time.Duration {
 	return d
 }
 
-// newPort returns a port that it has not returned before, above the ports of lcfs.
+// newPort returns the next of 40,000 ports above the ports of lcfs.
 func (n *Network) newPort() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ports++
-	return strconv.Itoa(20000 + n.ports)
+	return strconv.Itoa(20000 + n.ports%40000)
 }
