@@ -11,11 +11,14 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/test/harness/memnet"
 )
 
 // TestCopiedDisk has a leader give the place of a server to another one, again and again: the
 // server's log says what that means.
-func TestCopiedDisk(t *testing.T) {
+func TestCopiedDisk(t *testing.T) { memnet.Run(t, testCopiedDisk) }
+
+func testCopiedDisk(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	check(t, err)
 	m, addr := startMaster(t, ca)
@@ -23,8 +26,7 @@ func TestCopiedDisk(t *testing.T) {
 	check(t, err)
 	said := make(chan struct{})
 	say := sync.OnceFunc(func() { close(said) })
-	cfg := Default()
-	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP = []string{t.TempDir()}, "127.0.0.1:0", "", ""
+	cfg := newConfig(t)
 	cfg.Log = slog.New(slog.NewTextHandler(writerFunc(func(b []byte) (int, error) {
 		if bytes.Contains(b, []byte("one of them is a copy")) {
 			say()

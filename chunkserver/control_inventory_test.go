@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // putReplica gives a store a replica that is finalized, or else one that is being written.
@@ -51,14 +52,15 @@ func putShard(t *testing.T, s *store.Store, id lcfs.ChunkID) uint64 {
 
 // TestHeldRanges: a leader that takes ranges gets these, and the replicas of those that it asks
 // for.
-func TestHeldRanges(t *testing.T) {
+func TestHeldRanges(t *testing.T) { memnet.Run(t, testHeldRanges) }
+
+func testHeldRanges(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	check(t, err)
 	m, addr := startMaster(t, ca)
 	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
 	check(t, err)
-	cfg := Default()
-	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP, cfg.Log = []string{t.TempDir()}, "127.0.0.1:0", "", "", nil
+	cfg := newConfig(t)
 	check(t, Setup(cfg, id, []string{addr}))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, ready := make(chan error, 1), make(chan *Server, 1)

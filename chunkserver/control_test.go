@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,12 +14,12 @@ import (
 
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/client"
-	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // fakeMaster is a leader with one chunkserver. The test controls each message that it sends.
@@ -47,7 +46,7 @@ func (m *fakeMaster) Stream(s grpc.BidiStreamingServer[wire.Report, wire.Order])
 func startMaster(t *testing.T, ca *pki.CA) (m *fakeMaster, addr string) {
 	id, err := ca.NewIdentity(lcfs.RoleMaster, "master-1", time.Now())
 	check(t, err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(t).Listen("127.0.0.1:0")
 	check(t, err)
 	forGRPC, forRaft := pki.Split(l, id.ServerTLS())
 	m = &fakeMaster{streams: make(chan *fakeStream)}
@@ -115,15 +114,17 @@ func (s *fakeStream) runOrder(t *testing.T, o *wire.Order) *wire.Report {
 
 // A chunkserver attaches, gets the keys, obeys, follows a new leader and no old one, and tells
 // after a restart what it has.
-func TestControl(t *testing.T) {
+func TestControl(t *testing.T) { memnet.Run(t, testControl) }
+
+func testControl(t *testing.T) {
 	c := &cluster{t: t, cid: lcfs.NewClusterID(), key: pki.NewTicketKey(), session: lcfs.NewSessionID()}
 	ca, err := pki.NewCA(c.cid)
 	check(t, err)
 	m, addr := startMaster(t, ca)
 	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
 	check(t, err)
-	cfg := Default()
-	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP, cfg.Log = []string{t.TempDir()}, "127.0.0.1:0", "", "127.0.0.1:0", nil
+	cfg := newConfig(t)
+	cfg.HTTP = "127.0.0.1:0"
 	check(t, Setup(cfg, id, []string{"127.0.0.1:1", addr})) // nobody is at the first
 	run := func(term uint64) (stream *fakeStream, held []*wire.Held, stop func()) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -136,7 +137,7 @@ func TestControl(t *testing.T) {
 	}
 
 	stream, _, stop := run(1)
-	c.data = client.NewData(client.Config{CID: c.cid})
+	c.data = client.NewData(client.Config{CID: c.cid, Network: memnet.Of(t)})
 	defer c.data.Close()
 	c.bypassGates()
 	w := c.openForWriting()
@@ -180,14 +181,15 @@ func TestControl(t *testing.T) {
 
 // TestLeaderGoes ends a leader while a server sends an inventory that is larger than the stream's
 // buffers.
-func TestLeaderGoes(t *testing.T) {
+func TestLeaderGoes(t *testing.T) { memnet.Run(t, testLeaderGoes) }
+
+func testLeaderGoes(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	check(t, err)
 	m, addr := startMaster(t, ca)
 	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
 	check(t, err)
-	cfg := Default()
-	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP, cfg.Log = []string{t.TempDir()}, "127.0.0.1:0", "", "", nil
+	cfg := newConfig(t)
 	check(t, Setup(cfg, id, []string{addr}))
 	for n := range lcfs.ChunkID(25 * inventoryPage) { // their headers will do
 		dir := filepath.Join(cfg.Disks[0], "chunks", fmt.Sprintf("%02x", uint8(n)))
@@ -211,15 +213,15 @@ func TestLeaderGoes(t *testing.T) {
 
 // TestHangingDisk: a server attaches to the next leader while a disk hangs over an order of the
 // last one.
-func TestHangingDisk(t *testing.T) {
+func TestHangingDisk(t *testing.T) { memnet.Run(t, testHangingDisk) }
+
+func testHangingDisk(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	check(t, err)
 	m, addr := startMaster(t, ca)
 	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
 	check(t, err)
-	cfg := Default()
-	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP, cfg.Log, cfg.Fault = []string{t.TempDir()}, "127.0.0.1:0", "", "", nil,
-		new(fault.Set)
+	cfg := newConfig(t)
 	check(t, Setup(cfg, id, []string{addr}))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, ready := make(chan error, 1), make(chan *Server, 1)

@@ -18,6 +18,7 @@ import (
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // codedChunk plays the leader for chunk 1. At first, server 0 has a whole replica.
@@ -139,36 +140,42 @@ func TestMakeShards(t *testing.T) {
 	for code, length := range map[erasure.Code]int{{Data: 2, Parity: 1}: 2<<20 + 70_000,
 		{Data: 3, Parity: 2}: 7 * lcfs.LeafSize, {Data: 4, Parity: 1}: 9*lcfs.LeafSize + 1} {
 		t.Run(code.String(), func(t *testing.T) {
-			spare := int(code.Shards()) + 1
-			c := newCodedChunk(t, spare+1, code, length)
-			c.spreadShards()
-			for s := range code.Shards() + 1 {
-				var from []int
-				for i := spare - 1; len(from) < int(code.Data); i-- {
-					if i != int(s) {
-						from = append(from, i)
-					}
-				}
-				c.makeReplica(spare, s, from...)
-				check(t, c.servers[spare].store.Erase(1, lcfs.Salt(saltOf(c.row.Header)), lcfs.Epoch(c.epoch)))
-				wantKind(t, "too few shards", c.servers[spare].copyChunk(t.Context(), c.newOrder(s, from[1:]...)),
-					lcfs.Corrupt)
-			}
-			last := code.Shards()
-			if sent := c.makeReplica(spare, last, 0, 1, 2, int(last)); sent != int64(len(c.bytesOf(last))) {
-				t.Errorf("moving parity has sent %d bytes", sent)
-			}
-			if sent := c.makeReplica(0, last, 1, 2); sent != 0 {
-				t.Errorf("a whole replica has become parity with %d bytes from others", sent)
-			}
+			memnet.Run(t, func(t *testing.T) { testMakeShards(t, code, length) })
 		})
+	}
+}
+
+func testMakeShards(t *testing.T, code erasure.Code, length int) {
+	spare := int(code.Shards()) + 1
+	c := newCodedChunk(t, spare+1, code, length)
+	c.spreadShards()
+	for s := range code.Shards() + 1 {
+		var from []int
+		for i := spare - 1; len(from) < int(code.Data); i-- {
+			if i != int(s) {
+				from = append(from, i)
+			}
+		}
+		c.makeReplica(spare, s, from...)
+		check(t, c.servers[spare].store.Erase(1, lcfs.Salt(saltOf(c.row.Header)), lcfs.Epoch(c.epoch)))
+		wantKind(t, "too few shards", c.servers[spare].copyChunk(t.Context(), c.newOrder(s, from[1:]...)),
+			lcfs.Corrupt)
+	}
+	last := code.Shards()
+	if sent := c.makeReplica(spare, last, 0, 1, 2, int(last)); sent != int64(len(c.bytesOf(last))) {
+		t.Errorf("moving parity has sent %d bytes", sent)
+	}
+	if sent := c.makeReplica(0, last, 1, 2); sent != 0 {
+		t.Errorf("a whole replica has become parity with %d bytes from others", sent)
 	}
 }
 
 var twoAndOne = erasure.Code{Data: 2, Parity: 1}
 
 // TestMendShards: all three shards are damaged, in different leaves.
-func TestMendShards(t *testing.T) {
+func TestMendShards(t *testing.T) { memnet.Run(t, testMendShards) }
+
+func testMendShards(t *testing.T) {
 	c := newCodedChunk(t, 5, twoAndOne, 8*lcfs.LeafSize)
 	c.spreadShards()
 	for i := 1; i <= 3; i++ {
@@ -189,7 +196,9 @@ func TestMendShards(t *testing.T) {
 	}
 }
 
-func TestGrow(t *testing.T) {
+func TestGrow(t *testing.T) { memnet.Run(t, testGrow) }
+
+func testGrow(t *testing.T) {
 	c := newCodedChunk(t, 4, twoAndOne, 5*lcfs.LeafSize-1)
 	c.spreadShards()
 	for server, other := range map[int]int{1: 2, 3: 2} {
@@ -219,7 +228,9 @@ func TestGrow(t *testing.T) {
 	}
 }
 
-func TestBadShardOrders(t *testing.T) {
+func TestBadShardOrders(t *testing.T) { memnet.Run(t, testBadShardOrders) }
+
+func testBadShardOrders(t *testing.T) {
 	c := newCodedChunk(t, 1, twoAndOne, 3*lcfs.LeafSize)
 	roots := c.wireCode.Roots
 	for i, k := range []struct {
@@ -240,7 +251,9 @@ func TestBadShardOrders(t *testing.T) {
 	}
 }
 
-func TestReadShards(t *testing.T) {
+func TestReadShards(t *testing.T) { memnet.Run(t, testReadShards) }
+
+func testReadShards(t *testing.T) {
 	c := newCodedChunk(t, 4, twoAndOne, 6*lcfs.LeafSize-5)
 	c.spreadShards()
 	ctx, parity := t.Context(), erasure.Form{Code: twoAndOne, Shard: 3}

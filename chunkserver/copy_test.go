@@ -8,10 +8,13 @@ import (
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // TestCopyOrderedTwice: a copy that takes long is ordered again, and must not be disturbed by that.
-func TestCopyOrderedTwice(t *testing.T) {
+func TestCopyOrderedTwice(t *testing.T) { memnet.Run(t, testCopyOrderedTwice) }
+
+func testCopyOrderedTwice(t *testing.T) {
 	c := newCluster(t, 2)
 	row := c.openChunk()
 	row.Replicas = row.Replicas[:1]

@@ -12,12 +12,15 @@ import (
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // TestChangedAppend flips one bit of an append on its way to the first or second server. That
 // server neither writes nor forwards the append, and the earlier bytes can still be finalized, with
 // or without the same bytes as redo.
-func TestChangedAppend(t *testing.T) {
+func TestChangedAppend(t *testing.T) { memnet.Run(t, testChangedAppend) }
+
+func testChangedAppend(t *testing.T) {
 	for at := range 2 {
 		for _, redo := range []bool{false, true} {
 			c := newCluster(t, 2)
@@ -64,7 +67,9 @@ func TestChangedAppend(t *testing.T) {
 
 // TestServersWithoutRoots writes through servers that say, as those of the first release, that they
 // have no features.
-func TestServersWithoutRoots(t *testing.T) {
+func TestServersWithoutRoots(t *testing.T) { memnet.Run(t, testServersWithoutRoots) }
+
+func testServersWithoutRoots(t *testing.T) {
 	c := newCluster(t, 2)
 	welcomes := 0
 	for _, g := range c.gates {
@@ -87,7 +92,9 @@ func TestServersWithoutRoots(t *testing.T) {
 }
 
 // TestOnlyRefillReplaces: a mount's capability destroys no replica, whatever its epoch is.
-func TestOnlyRefillReplaces(t *testing.T) {
+func TestOnlyRefillReplaces(t *testing.T) { memnet.Run(t, testOnlyRefillReplaces) }
+
+func testOnlyRefillReplaces(t *testing.T) {
 	c := newCluster(t, 1)
 	w, s := c.openForWriting(), c.servers[0]
 	h, err := seal.ParseHeader(w.row.Header)

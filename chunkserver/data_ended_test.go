@@ -1,13 +1,13 @@
 package chunkserver
 
 import (
-	"net"
 	"testing"
 	"time"
 
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // writeAndReadBack has a mount write something, and read it again.
@@ -28,17 +28,19 @@ func (c *cluster) read(w *written) error {
 // TestEndedSession ends a mount's session while a chunk is open: its connections are closed and it
 // gets no others, although its tickets have not expired. Another mount and the chains between
 // servers go on, and so does this mount in its next session.
-func TestEndedSession(t *testing.T) {
+func TestEndedSession(t *testing.T) { memnet.Run(t, testEndedSession) }
+
+func testEndedSession(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.writeAndReadBack()
 	other := &cluster{t: t, cid: c.cid, key: c.key, session: lcfs.NewSessionID(), servers: c.servers, chunks: 100}
-	other.data = client.NewData(client.Config{CID: c.cid})
+	other.data = client.NewData(client.Config{CID: c.cid, Network: memnet.Of(t)})
 	defer other.data.Close()
 	other.data.SetServers(other.serverList(lcfs.RoleClient))
 	theirs := other.writeAndReadBack()
 
 	server := c.serverList(lcfs.RoleClient).Servers[0]
-	raw, err := net.Dial("tcp", server.Addr)
+	raw, err := memnet.Of(t).Dial(t.Context(), server.Addr)
 	check(t, err)
 	defer raw.Close()
 	greeted, err := wire.ConnectData(raw, c.cid, server.Ticket, [32]byte(server.Secret))
@@ -52,10 +54,6 @@ func TestEndedSession(t *testing.T) {
 	case <-w.chain.Failed():
 	case <-time.After(time.Minute):
 		t.Fatal("its chain stays open")
-	}
-	// The servers close each connection in a goroutine of its own.
-	for began := time.Now(); c.read(w) == nil && time.Since(began) < time.Minute; {
-		time.Sleep(time.Millisecond)
 	}
 	if err := c.read(w); lcfs.KindOf(err) != lcfs.Unauthenticated {
 		t.Errorf("reading gives %v", err)

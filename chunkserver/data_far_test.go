@@ -10,11 +10,14 @@ import (
 
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestFarReads sends many reads on few connections. Each gets its own answer, also behind a
 // refusal.
-func TestFarReads(t *testing.T) {
+func TestFarReads(t *testing.T) { memnet.Run(t, testFarReads) }
+
+func testFarReads(t *testing.T) {
 	c := newCluster(t, 1)
 	w := c.openForWriting()
 	check(t, w.append(1<<20))
@@ -22,8 +25,7 @@ func TestFarReads(t *testing.T) {
 	check(t, err)
 	dialSlowly := func(ctx context.Context, addr string) (net.Conn, error) {
 		time.Sleep(5 * time.Millisecond)
-		conn, err := client.Network{}.Dial(ctx, addr)
-		return struct{ net.Conn }{conn}, err // hides the kernel's round trip
+		return memnet.Of(t).Dial(ctx, addr)
 	}
 	far := client.NewData(client.Config{CID: c.cid, ConnectEarly: true, Network: client.Network{Dialer: dialSlowly}})
 	defer far.Close()

@@ -8,11 +8,13 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // newOneProcess returns servers that share their process with the mount.
 func newOneProcess(t *testing.T, servers int) *cluster {
-	network := client.Network{Handoffs: client.NewHandoffs()}
+	network := memnet.Of(t)
+	network.Handoffs = client.NewHandoffs()
 	c := newCluster(t, servers, func(cfg *Config) { cfg.Network = network })
 	c.data.Close()
 	c.data = client.NewData(client.Config{CID: c.cid, Network: network})
@@ -38,7 +40,9 @@ func (w *written) syncAll(t *testing.T) error {
 	return err
 }
 
-func TestHandOver(t *testing.T) {
+func TestHandOver(t *testing.T) { memnet.Run(t, testHandOver) }
+
+func testHandOver(t *testing.T) {
 	c := newOneProcess(t, 2)
 	for range 2 { // the second chain may reuse the connection
 		w := c.openForWriting()
@@ -60,7 +64,9 @@ func TestHandOver(t *testing.T) {
 
 // TestBytesThatTravelAreHashed changes a byte on its way to another process, and to the second
 // server of a chain.
-func TestBytesThatTravelAreHashed(t *testing.T) {
+func TestBytesThatTravelAreHashed(t *testing.T) { memnet.Run(t, testBytesThatTravelAreHashed) }
+
+func testBytesThatTravelAreHashed(t *testing.T) {
 	for _, c := range []*cluster{newCluster(t, 1), newOneProcess(t, 2)} {
 		w := c.openForWriting()
 		if _, err := w.handOver(300_000, 100_000); errors.Join(err, w.syncAll(t)) == nil {
@@ -70,7 +76,9 @@ func TestBytesThatTravelAreHashed(t *testing.T) {
 }
 
 // TestHandOverToFailedServer wants an error, and no wait for room in the inbox.
-func TestHandOverToFailedServer(t *testing.T) {
+func TestHandOverToFailedServer(t *testing.T) { memnet.Run(t, testHandOverToFailedServer) }
+
+func testHandOverToFailedServer(t *testing.T) {
 	c := newOneProcess(t, 1)
 	w := c.openForWriting()
 	c.faults[0].Fail("chunkserver.append", 0, nil)

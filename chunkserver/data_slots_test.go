@@ -1,22 +1,24 @@
 package chunkserver
 
 import (
-	"net"
 	"testing"
 	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // One session cannot take all connections, nor those of a server whose session it imitates.
-func TestPlacesOfOneSession(t *testing.T) {
+func TestPlacesOfOneSession(t *testing.T) { memnet.Run(t, testPlacesOfOneSession) }
+
+func testPlacesOfOneSession(t *testing.T) {
 	const most = 32
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Connections = most })
 	fill := func(role lcfs.Role) (served int) {
 		server := c.serverList(role).Servers[0]
 		for {
-			raw, err := net.Dial("tcp", c.servers[0].Addr())
+			raw, err := memnet.Of(t).Dial(t.Context(), c.servers[0].Addr())
 			check(t, err)
 			t.Cleanup(func() { raw.Close() })
 			conn, err := wire.ConnectData(raw, c.cid, server.Ticket, [32]byte(server.Secret))

@@ -3,7 +3,6 @@ package chunkserver
 import (
 	"bytes"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -16,8 +15,10 @@ import (
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
+// TestWriteAndRead uses real sockets, on which the servers answer large reads with sendfile.
 func TestWriteAndRead(t *testing.T) {
 	c := newCluster(t, 3)
 	w := c.openForWriting()
@@ -56,7 +57,9 @@ func TestWriteAndRead(t *testing.T) {
 	}
 }
 
-func TestWrongRootIsNotSynced(t *testing.T) {
+func TestWrongRootIsNotSynced(t *testing.T) { memnet.Run(t, testWrongRootIsNotSynced) }
+
+func testWrongRootIsNotSynced(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.openForWriting()
 	check(t, w.append(100))
@@ -80,36 +83,42 @@ func TestFailedServerIsNamed(t *testing.T) {
 		for i := range 3 {
 			t.Run(how+"-"+string(rune('1'+i)), func(t *testing.T) {
 				t.Parallel()
-				c := newCluster(t, 3)
-				w := c.openForWriting()
-				check(t, w.append(1<<20))
-				switch how {
-				case "killed":
-					c.gates[i].kill()
-				case "stopped":
-					c.gates[i].setStopped(true)
-				case "disk":
-					c.faults[i].Fail("store.sync", 0, nil)
-				}
-				_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
-				for err == nil && how != "disk" { // it may still have been answered
-					err = w.append(1 << 20)
-				}
-				if err == nil || serverOf(err) != c.servers[i].id {
-					t.Errorf("got %v, want the failure of %s", err, c.servers[i].id)
-				}
-				if how != "killed" {
-					return
-				}
-				if _, err := c.data.Open(t.Context(), c.openChunk()); serverOf(err) != c.servers[i].id {
-					t.Errorf("open: %v", err)
-				}
+				memnet.Run(t, func(t *testing.T) { testFailedServerIsNamed(t, how, i) })
 			})
 		}
 	}
 }
 
-func TestReadUsesAnotherReplica(t *testing.T) {
+func testFailedServerIsNamed(t *testing.T, how string, i int) {
+	c := newCluster(t, 3)
+	w := c.openForWriting()
+	check(t, w.append(1<<20))
+	switch how {
+	case "killed":
+		c.gates[i].kill()
+	case "stopped":
+		c.gates[i].setStopped(true)
+	case "disk":
+		c.faults[i].Fail("store.sync", 0, nil)
+	}
+	_, err := w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
+	for err == nil && how != "disk" { // it may still have been answered
+		err = w.append(1 << 20)
+	}
+	if err == nil || serverOf(err) != c.servers[i].id {
+		t.Errorf("got %v, want the failure of %s", err, c.servers[i].id)
+	}
+	if how != "killed" {
+		return
+	}
+	if _, err := c.data.Open(t.Context(), c.openChunk()); serverOf(err) != c.servers[i].id {
+		t.Errorf("open: %v", err)
+	}
+}
+
+func TestReadUsesAnotherReplica(t *testing.T) { memnet.Run(t, testReadUsesAnotherReplica) }
+
+func testReadUsesAnotherReplica(t *testing.T) {
 	c := newCluster(t, 3)
 	w := c.openForWriting()
 	check(t, w.append(1<<20))
@@ -158,7 +167,9 @@ func TestReadUsesAnotherReplica(t *testing.T) {
 	}
 }
 
-func TestAllReplicasBad(t *testing.T) {
+func TestAllReplicasBad(t *testing.T) { memnet.Run(t, testAllReplicasBad) }
+
+func testAllReplicasBad(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.openForWriting()
 	check(t, w.append(100))
@@ -171,7 +182,9 @@ func TestAllReplicasBad(t *testing.T) {
 }
 
 // TestReadGathersLeaves reads a chunk whose replicas are damaged in two neighbouring leaves.
-func TestReadGathersLeaves(t *testing.T) {
+func TestReadGathersLeaves(t *testing.T) { memnet.Run(t, testReadGathersLeaves) }
+
+func testReadGathersLeaves(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.openForWriting()
 	check(t, w.append(300_000))
@@ -206,10 +219,12 @@ func TestReadGathersLeaves(t *testing.T) {
 }
 
 // Unauthenticated connections take no slots from peers that have a ticket.
-func TestStrangersTakeNoPlace(t *testing.T) {
+func TestStrangersTakeNoPlace(t *testing.T) { memnet.Run(t, testStrangersTakeNoPlace) }
+
+func testStrangersTakeNoPlace(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Connections = 2 })
 	for range maxStrangers + 10 {
-		conn, err := net.Dial("tcp", c.servers[0].Addr())
+		conn, err := memnet.Of(t).Dial(t.Context(), c.servers[0].Addr())
 		check(t, err)
 		defer conn.Close()
 	}
@@ -221,7 +236,9 @@ func TestStrangersTakeNoPlace(t *testing.T) {
 }
 
 // The server refuses every operation that the capability does not allow.
-func TestCapabilities(t *testing.T) {
+func TestCapabilities(t *testing.T) { memnet.Run(t, testCapabilities) }
+
+func testCapabilities(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.openForWriting()
 	check(t, w.append(1000))
@@ -291,7 +308,9 @@ func TestCapabilities(t *testing.T) {
 }
 
 // The second server must not trust the first: a capability is checked there too.
-func TestCapabilityOfTheNextServer(t *testing.T) {
+func TestCapabilityOfTheNextServer(t *testing.T) { memnet.Run(t, testCapabilityOfTheNextServer) }
+
+func testCapabilityOfTheNextServer(t *testing.T) {
 	c := newCluster(t, 2)
 	row := c.openChunk()
 	second := row.Replicas[1].Capability
@@ -301,7 +320,9 @@ func TestCapabilityOfTheNextServer(t *testing.T) {
 	}
 }
 
-func TestCopy(t *testing.T) {
+func TestCopy(t *testing.T) { memnet.Run(t, testCopy) }
+
+func testCopy(t *testing.T) {
 	c := newCluster(t, 3)
 	row := c.openChunk()
 	row.Replicas = row.Replicas[:2]

@@ -17,6 +17,7 @@ import (
 	"lcfs/pkg/pki"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // cluster is some chunkservers, and what a master would hand out.
@@ -33,6 +34,14 @@ type cluster struct {
 	chunks  uint64
 }
 
+// newConfig configures a server on the network of the test.
+func newConfig(t testing.TB) Config {
+	cfg := Default()
+	cfg.Disks, cfg.Listen, cfg.Gossip, cfg.HTTP = []string{t.TempDir()}, "127.0.0.1:0", "", ""
+	cfg.Network, cfg.Log, cfg.Fault = memnet.Of(t), nil, new(fault.Set)
+	return cfg
+}
+
 func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 	c := &cluster{t: t, cid: lcfs.NewClusterID(), key: pki.NewTicketKey(), session: lcfs.NewSessionID()}
 	ca, err := pki.NewCA(c.cid)
@@ -40,8 +49,7 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 	for i := range n {
 		id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-"+string(rune('1'+i)), time.Now())
 		check(t, err)
-		cfg := Default()
-		cfg.Disks, cfg.Listen, cfg.Log, cfg.Fault = []string{t.TempDir()}, "127.0.0.1:0", nil, new(fault.Set)
+		cfg := newConfig(t)
 		for _, f := range change {
 			f(&cfg)
 		}
@@ -56,7 +64,7 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 	for _, s := range c.servers {
 		s.peers.SetServers(c.serverList(lcfs.RoleChunkserver))
 	}
-	c.data = client.NewData(client.Config{CID: c.cid})
+	c.data = client.NewData(client.Config{CID: c.cid, Network: memnet.Of(t)})
 	c.data.SetServers(c.serverList(lcfs.RoleClient))
 	t.Cleanup(func() {
 		c.data.Close()
@@ -179,7 +187,8 @@ type gate struct {
 }
 
 func newGate(t testing.TB, to string) *gate {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	network := memnet.Of(t)
+	l, err := network.Listen("127.0.0.1:0")
 	check(t, err)
 	g := &gate{to: to, l: l}
 	g.cond = sync.NewCond(&g.mu)
@@ -189,7 +198,7 @@ func newGate(t testing.TB, to string) *gate {
 			if err != nil {
 				return
 			}
-			out, err := new(net.Dialer).DialContext(context.Background(), "tcp", g.to)
+			out, err := network.Dial(context.Background(), g.to)
 			if err != nil {
 				in.Close()
 				continue
