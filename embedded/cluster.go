@@ -37,7 +37,8 @@ type Config struct {
 	Dir      string // data directory; created if it is missing
 	Replicas int    // replicas of each chunk, for a new cluster; 0 = lcfs.DefaultReplicas
 	Log      *slog.Logger
-	Fault    *fault.Set // nil except in tests
+	Fault    *fault.Set     // nil except in tests
+	Network  client.Network // zero = TCP
 	// Lives reports whether the process that owns an earlier session still runs; other processes on
 	// this machine may have mounts, too. nil means that none does.
 	Lives func(lcfs.SessionID) bool
@@ -61,12 +62,12 @@ func Release(dir string) error {
 
 // Cluster is a running cluster. Cluster is safe for concurrent use.
 type Cluster struct {
-	lock     *os.File // holds the lock on the data directory
-	master   *master.Master
-	handoffs *client.Handoffs
-	cancel   context.CancelCauseFunc
-	ctx      context.Context // ends with the cluster; its cause says why
-	parts    []chan struct{} // each is closed when its server has ended; in starting order
+	lock    *os.File // holds the lock on the data directory
+	master  *master.Master
+	network client.Network // Config.Network, with Handoffs
+	cancel  context.CancelCauseFunc
+	ctx     context.Context // ends with the cluster; its cause says why
+	parts   []chan struct{} // each is closed when its server has ended; in starting order
 }
 
 // Exists reports whether dir has an embedded cluster's data.
@@ -79,7 +80,8 @@ func Exists(dir string) bool {
 // Kinds: Busy if another process runs the cluster; VersionMismatch; Exist if the directory holds
 // other data.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
-	c := &Cluster{handoffs: client.NewHandoffs()}
+	c := &Cluster{network: cfg.Network}
+	c.network.Handoffs = client.NewHandoffs()
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	err := refuseServerDir(cfg.Dir)
 	if err == nil && !cfg.Locked {
@@ -149,7 +151,7 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	m := master.Default()
 	m.Dir, m.Log, m.Fault = filepath.Join(cfg.Dir, "master"), cfg.Log, cfg.Fault
 	m.Listen, m.Gossip, m.HTTP = previousAddressIfFree(cfg.Dir), "", ""
-	m.Private, m.Lives = true, cfg.Lives
+	m.Private, m.Lives, m.Network = true, cfg.Lives, cfg.Network
 	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.diskDir()) // otherwise a mount has run here, and may have died
 	if cfg.Replicas > 0 {
 		m.Replicas = cfg.Replicas
@@ -242,8 +244,8 @@ func (c *Cluster) Addr() string { return c.master.Addr() }
 
 // Network returns the network through which mounts in this process reach the cluster.
 func (c *Cluster) Network() client.Network {
-	n := c.master.Network()
-	n.Handoffs = c.handoffs
+	n := c.network
+	n.Inside = c.master.Network().Inside
 	return n
 }
 

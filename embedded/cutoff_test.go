@@ -9,11 +9,14 @@ import (
 
 	"lcfs/chunkserver"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestCutOff starts a cluster whose first start was cut off while it made its
 // directories, at each file.
-func TestCutOff(t *testing.T) {
+func TestCutOff(t *testing.T) { memnet.Run(t, testCutOff) }
+
+func testCutOff(t *testing.T) {
 	for _, c := range []struct {
 		dir   string
 		files []string // the last that is written comes first
@@ -22,7 +25,7 @@ func TestCutOff(t *testing.T) {
 		{"chunkserver-1", []string{"VERSION", "id", "identity.pem"}},
 	} {
 		for n := range c.files {
-			cfg := Config{Dir: t.TempDir(), Replicas: 1}
+			cfg := Config{Dir: t.TempDir(), Replicas: 1, Network: memnet.Of(t)}
 			initClusterDirs(t, cfg)
 			for _, name := range c.files[:n+1] {
 				if err := os.Remove(filepath.Join(cfg.Dir, c.dir, name)); err != nil {
@@ -63,6 +66,7 @@ func initClusterDirs(t *testing.T, cfg Config) {
 	}
 	s := chunkserver.Default()
 	s.ID, s.Disks, s.Listen = "chunkserver-1", []string{filepath.Join(cfg.Dir, "chunkserver-1")}, loopback
+	s.Network = cfg.Network
 	if err := chunkserver.Join(t.Context(), s, token); err != nil {
 		t.Fatal(err)
 	}
@@ -73,8 +77,10 @@ func initClusterDirs(t *testing.T, cfg Config) {
 
 // TestLostBeside has the first start die between the two servers, or loses the chunkserver's data.
 // The mount then gets a new chunkserver.
-func TestLostBeside(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Replicas: 1}
+func TestLostBeside(t *testing.T) { memnet.Run(t, testLostBeside) }
+
+func testLostBeside(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Replicas: 1, Network: memnet.Of(t)}
 	initClusterDirs(t, cfg)
 	if err := os.RemoveAll(cfg.diskDir()); err != nil {
 		t.Fatal(err)

@@ -9,13 +9,16 @@ import (
 	"lcfs/chunkserver"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestServicesBeside has a master whose chunkserver is a service with another directory. A mount
 // that starts while both are stopped must not make an empty chunkserver beside it: files would wait
 // for chunks that it has not.
-func TestServicesBeside(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Replicas: 1}
+func TestServicesBeside(t *testing.T) { memnet.Run(t, testServicesBeside) }
+
+func testServicesBeside(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Replicas: 1, Network: memnet.Of(t)}
 	c, err := Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -41,8 +44,10 @@ func TestServicesBeside(t *testing.T) {
 }
 
 // TestInsideServer names a master's own directory, as other commands take it with --data-dir.
-func TestInsideServer(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Replicas: 1}
+func TestInsideServer(t *testing.T) { memnet.Run(t, testInsideServer) }
+
+func testInsideServer(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Replicas: 1, Network: memnet.Of(t)}
 	c, err := Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -64,10 +69,13 @@ func TestInsideServer(t *testing.T) {
 
 // TestServiceRuns has the master of a service run where a mount would have one. It is told at once,
 // as that does not end by itself.
-func TestServiceRuns(t *testing.T) {
-	cfg := Config{Dir: t.TempDir(), Replicas: 1}
+func TestServiceRuns(t *testing.T) { memnet.Run(t, testServiceRuns) }
+
+func testServiceRuns(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Replicas: 1, Network: memnet.Of(t)}
 	m := master.Default()
 	m.Dir, m.Listen, m.Gossip, m.HTTP = filepath.Join(cfg.Dir, "master"), loopback, "", ""
+	m.Network = cfg.Network
 	if err := master.Init(t.Context(), m); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // flushCache waits for the stores of v, and returns the files of its cache.
@@ -23,7 +24,9 @@ func flushCache(t *testing.T, v *Volume) []string {
 }
 
 // TestDiskCache fills the cache by writing, by reading and by Warm.
-func TestDiskCache(t *testing.T) {
+func TestDiskCache(t *testing.T) { memnet.Run(t, testDiskCache) }
+
+func testDiskCache(t *testing.T) {
 	const secret = "a secret of the volume "
 	data := t.TempDir()
 	cfg := newCachedConfig(t, data)

@@ -4,17 +4,20 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
-	"time"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // TestCompaction deletes most of many files that share a chunk. The others move, so that the chunk
 // can go, and stay the same.
-func TestCompaction(t *testing.T) {
+func TestCompaction(t *testing.T) { memnet.Run(t, testCompaction) }
+
+func testCompaction(t *testing.T) {
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
 	waitFor(t, v, true)
@@ -41,18 +44,7 @@ func TestCompaction(t *testing.T) {
 	cfg.Cache = CacheConfig{Dir: t.TempDir(), Size: 1 << 30}
 	v = openVolume(t, cfg)
 	before := chunksOf(t, v, files)
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		stay := false
-		for id := range chunksOf(t, v, files) {
-			stay = stay || before[id]
-		}
-		if !stay {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the files stay where they are")
-		}
-	}
+	harness.Await(t, "all files to leave the sparse chunks", func() bool { return !usesChunks(t, v, files, before) })
 	if cached := flushCache(t, v); len(cached) > 0 {
 		t.Errorf("the compaction has filled the disk cache: %q", cached)
 	}
@@ -90,4 +82,14 @@ func chunksOf(t *testing.T, v *Volume, files map[int]lcfs.Ino) map[lcfs.ChunkID]
 		return nil
 	}))
 	return found
+}
+
+// usesChunks reports whether one of the files has bytes in one of the chunks.
+func usesChunks(t *testing.T, v *Volume, files map[int]lcfs.Ino, chunks map[lcfs.ChunkID]bool) bool {
+	for id := range chunksOf(t, v, files) {
+		if chunks[id] {
+			return true
+		}
+	}
+	return false
 }

@@ -8,6 +8,8 @@ import (
 
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // copyFile has a new file share the bytes of another one.
@@ -27,7 +29,9 @@ func copyFile(t *testing.T, v *Volume, from, to string) lcfs.Ino {
 
 // TestCopiesStay removes most files of a chunk, among them those that others were copied from, and
 // changes the volume's key. The copies move elsewhere, so that the chunk can go, and stay the same.
-func TestCopiesStay(t *testing.T) {
+func TestCopiesStay(t *testing.T) { memnet.Run(t, testCopiesStay) }
+
+func testCopiesStay(t *testing.T) {
 	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
 	content := func(i int) string { return string(bytes.Repeat([]byte{byte(i), byte(i >> 8), 1}, 20_000)) }
@@ -47,18 +51,9 @@ func TestCopiesStay(t *testing.T) {
 
 	v = openVolume(t, v.cfg)
 	before := chunksOf(t, v, copies)
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		moved := true
-		for id := range chunksOf(t, v, copies) {
-			moved = moved && !before[id]
-		}
-		if write, oldest := v.Keyring().Epochs(); moved && write == oldest {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the files stay where they are, or under the old key")
-		}
-	}
+	harness.Await(t, "the copies to move, and the old key to retire", func() bool {
+		return !usesChunks(t, v, copies, before) && hasOneKey(v)
+	})
 	for i := range copies {
 		for _, name := range []string{"first-", "copy-"} {
 			if got, err := loadFile(v, fmt.Sprint(name, i)); err != nil || got != content(i) {
@@ -70,8 +65,11 @@ func TestCopiesStay(t *testing.T) {
 }
 
 // TestVerifyCopy checks bytes that two files share, once for both.
-func TestVerifyCopy(t *testing.T) {
+func TestVerifyCopy(t *testing.T) { memnet.Run(t, testVerifyCopy) }
+
+func testVerifyCopy(t *testing.T) {
 	v := openVolume(t, newConfig(t))
+	defer func() { must(t, v.Close(bg)) }()
 	storeFile(t, v, "a", "some content")
 	copyFile(t, v, "a", "b")
 	must(t, v.Sync(bg))
@@ -92,7 +90,9 @@ func TestVerifyCopy(t *testing.T) {
 
 // TestCopyThenGone copies files that have no name any more, and closes them: the masters must not
 // free them before they hear of the copy.
-func TestCopyThenGone(t *testing.T) {
+func TestCopyThenGone(t *testing.T) { memnet.Run(t, testCopyThenGone) }
+
+func testCopyThenGone(t *testing.T) {
 	v := openVolume(t, newConfig(t))
 	for i := range 5 {
 		storeFile(t, v, "a", "some content")

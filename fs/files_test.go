@@ -13,10 +13,13 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness/memnet"
 )
 
 // TestPlainMode creates files as a program does that knows os.OpenFile, and sets no logger.
-func TestPlainMode(t *testing.T) {
+func TestPlainMode(t *testing.T) { memnet.Run(t, testPlainMode) }
+
+func testPlainMode(t *testing.T) {
 	cfg := newCluster(t)
 	cfg.Log = nil
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
@@ -45,7 +48,9 @@ func errorOfTwo[T any](_ T, err error) error           { return err }
 func errorOfThree[S, T any](_ S, _ T, err error) error { return err }
 
 // TestBadArguments makes calls that the kernel never makes. Each must fail and leave no trace.
-func TestBadArguments(t *testing.T) {
+func TestBadArguments(t *testing.T) { memnet.Run(t, testBadArguments) }
+
+func testBadArguments(t *testing.T) {
 	const root, most = lcfs.RootIno, math.MaxInt64
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)

@@ -13,6 +13,7 @@ import (
 
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestFirstRelease opens what a mount of the first release has left in its --data-dir and
@@ -22,35 +23,39 @@ func TestFirstRelease(t *testing.T) {
 	unpackArchive(t, filepath.Join("testdata", "first-release.tar.zst"), dir)
 	key, err := keys.LoadIdentity(filepath.Join(dir, "volume.key"))
 	must(t, err)
-	const old = "the first release wrote this\n"
 	for life := range 2 {
 		t.Run(fmt.Sprint("life ", life+1), func(t *testing.T) {
-			cfg := clusterIn(t, filepath.Join(dir, "data"))
-			cfg.Keys = key
-			v := openVolume(t, cfg)
-			if life == 0 {
-				if got := readLetter(t, v.Files()); got != old {
-					t.Errorf("the file has %q", got)
-				}
-				takeSnapshot(t, v, "first")
-				a := letterAt(t, v.Files())
-				f, err := v.Files().Open(bg, a.Ino, false)
-				must(t, err)
-				must(t, v.Files().Write(bg, f, 0, []byte("THE")))
-				v.Files().Release(a.Ino)
-				must(t, v.Sync(bg))
-			}
-			if got := readLetter(t, v.Files()); got != "THE"+old[3:] {
-				t.Errorf("the file has %q", got)
-			}
-			s, err := v.Snapshot(bg, "first")
-			must(t, err)
-			if got := readLetter(t, s); got != old {
-				t.Errorf("the file in the snapshot has %q", got)
-			}
-			must(t, v.Close(bg))
+			memnet.Run(t, func(t *testing.T) { testFirstRelease(t, dir, key, life) })
 		})
 	}
+}
+
+func testFirstRelease(t *testing.T, dir string, key *keys.Identity, life int) {
+	const old = "the first release wrote this\n"
+	cfg := clusterIn(t, filepath.Join(dir, "data"))
+	cfg.Keys = key
+	v := openVolume(t, cfg)
+	if life == 0 {
+		if got := readLetter(t, v.Files()); got != old {
+			t.Errorf("the file has %q", got)
+		}
+		takeSnapshot(t, v, "first")
+		a := letterAt(t, v.Files())
+		f, err := v.Files().Open(bg, a.Ino, false)
+		must(t, err)
+		must(t, v.Files().Write(bg, f, 0, []byte("THE")))
+		v.Files().Release(a.Ino)
+		must(t, v.Sync(bg))
+	}
+	if got := readLetter(t, v.Files()); got != "THE"+old[3:] {
+		t.Errorf("the file has %q", got)
+	}
+	s, err := v.Snapshot(bg, "first")
+	must(t, err)
+	if got := readLetter(t, s); got != old {
+		t.Errorf("the file in the snapshot has %q", got)
+	}
+	must(t, v.Close(bg))
 }
 
 func letterAt(t *testing.T, f reads) Attr {

@@ -8,11 +8,14 @@ import (
 
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestDeniedVolume has masters say that there is no volume to a machine that has the key of one: it
 // makes no other, and keeps the key.
-func TestDeniedVolume(t *testing.T) {
+func TestDeniedVolume(t *testing.T) { memnet.Run(t, testDeniedVolume) }
+
+func testDeniedVolume(t *testing.T) {
 	cfg := newCluster(t)
 	owner, err := keys.NewIdentity()
 	must(t, err)
@@ -37,7 +40,9 @@ func TestDeniedVolume(t *testing.T) {
 
 // TestFormatAgain interrupts the making of a volume wherever it saves the key, and repeats it
 // with what was saved last.
-func TestFormatAgain(t *testing.T) {
+func TestFormatAgain(t *testing.T) { memnet.Run(t, testFormatAgain) }
+
+func testFormatAgain(t *testing.T) {
 	cfg := newCluster(t)
 	path := filepath.Join(t.TempDir(), "volume.key")
 	for saves := range 3 {
@@ -65,7 +70,9 @@ func TestFormatAgain(t *testing.T) {
 
 // TestOldKeyring shows a keyring to a machine that has seen a later one, through another of its
 // mounts.
-func TestOldKeyring(t *testing.T) {
+func TestOldKeyring(t *testing.T) { memnet.Run(t, testOldKeyring) }
+
+func testOldKeyring(t *testing.T) {
 	cfg := newConfig(t)
 	cfg.LastKeyring = filepath.Join(t.TempDir(), "keyring")
 	first, second := openVolume(t, cfg), openVolume(t, cfg)
@@ -102,7 +109,9 @@ func TestOldKeyring(t *testing.T) {
 
 // TestForgottenKeyChange has masters whose keyring and rows are from before a change of the key,
 // which this machine has seen to its end.
-func TestForgottenKeyChange(t *testing.T) {
+func TestForgottenKeyChange(t *testing.T) { memnet.Run(t, testForgottenKeyChange) }
+
+func testForgottenKeyChange(t *testing.T) {
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
 	guest := addMember(t, v, cfg, "guest")
@@ -140,7 +149,9 @@ func TestForgottenKeyChange(t *testing.T) {
 
 // TestAddSlots lets several machines in, one after another through the same mount, and at once
 // through two.
-func TestAddSlots(t *testing.T) {
+func TestAddSlots(t *testing.T) { memnet.Run(t, testAddSlots) }
+
+func testAddSlots(t *testing.T) {
 	cfg := newConfig(t)
 	mounts := []*Volume{openVolume(t, cfg), openVolume(t, cfg)}
 	var all []*keys.Identity

@@ -11,6 +11,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // NewKeyDir returns the key directory of a new volume.
@@ -25,12 +26,14 @@ func saveKeyDir(t *testing.T, cfg Config) string {
 }
 
 // TestKeyDir checks what OpenKeyDir keeps on the machine, as a mount does.
-func TestKeyDir(t *testing.T) {
+func TestKeyDir(t *testing.T) { memnet.Run(t, testKeyDir) }
+
+func testKeyDir(t *testing.T) {
 	data := t.TempDir()
 	cfg := clusterIn(t, data)
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
 	dir := saveKeyDir(t, cfg)
-	v, err := OpenKeyDir(bg, dir, Config{})
+	v, err := OpenKeyDir(bg, dir, Config{Network: memnet.Of(t)})
 	must(t, err)
 	if !Lives(rundir.Sessions(), v.session.ID()) {
 		t.Error("a local volume's next master would end the session")
@@ -48,8 +51,8 @@ func TestKeyDir(t *testing.T) {
 	wantError(t, err, ErrOldKeyring)
 
 	must(t, os.Remove(filepath.Join(dir, "masters")))
-	wantError(t, errorOfTwo(OpenKeyDir(bg, dir, Config{})), lcfs.Invalid)
-	v, err = OpenKeyDir(bg, dir, Config{Masters: cfg.Masters})
+	wantError(t, errorOfTwo(OpenKeyDir(bg, dir, Config{Network: memnet.Of(t)})), lcfs.Invalid)
+	v, err = OpenKeyDir(bg, dir, Config{Masters: cfg.Masters, Network: memnet.Of(t)})
 	must(t, err)
 	must(t, v.Close(bg))
 	wantError(t, errorOfTwo(OpenKeyDir(bg, t.TempDir(), Config{})), lcfs.NotFound)

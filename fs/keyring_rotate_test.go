@@ -15,6 +15,8 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // addMember lets a new machine in.
@@ -81,7 +83,9 @@ func sealedUnder(t *testing.T, v *Volume, path string) uint32 {
 
 // TestTakeOut takes a member out while he has the volume mounted. The others go on, with a
 // key that he does not have.
-func TestTakeOut(t *testing.T) {
+func TestTakeOut(t *testing.T) { memnet.Run(t, testTakeOut) }
+
+func testTakeOut(t *testing.T) {
 	cfg := newConfig(t)
 	owner := openVolume(t, cfg)
 	friend := openVolume(t, addMember(t, owner, cfg, "friend"))
@@ -130,14 +134,7 @@ func TestTakeOut(t *testing.T) {
 	if _, err := Open(bg, leaver.cfg); !errors.Is(err, ErrNoSlot) {
 		t.Errorf("he opens the volume again: %v", err)
 	}
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if write, oldest := friend.Keyring().Epochs(); oldest == write {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("records that are sealed with the old key are accepted for ever")
-		}
-	}
+	harness.Await(t, "the end of the old key", func() bool { return hasOneKey(friend) })
 	if got, err := loadFile(friend, "old"); err != nil || got != "written before" || epochOf(t, friend, old) != 2 {
 		t.Errorf("what was there before is %q, %v", got, err)
 	}
@@ -148,7 +145,7 @@ func TestTakeOut(t *testing.T) {
 }
 
 // TestRekeyedBesideStuck changes the key while another process of a machine, which has been
-// stopped, holds the lock on its last keyring.
+// stopped, holds the lock on its last keyring. Virtual time would stand still during the flock.
 func TestRekeyedBesideStuck(t *testing.T) {
 	cfg := newConfig(t)
 	owner := openVolume(t, cfg)
@@ -182,7 +179,9 @@ func TestRekeyedBesideStuck(t *testing.T) {
 
 // TestOlderAtMasters changes the keyring where the masters have an older one than the mount, as
 // they come from an old copy of a disk.
-func TestOlderAtMasters(t *testing.T) {
+func TestOlderAtMasters(t *testing.T) { memnet.Run(t, testOlderAtMasters) }
+
+func testOlderAtMasters(t *testing.T) {
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
 	ahead := v.Keyring()

@@ -7,11 +7,14 @@ import (
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/ops/opstest"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestLogOfRandomChanges checks that the log has a machine for each change, and misses no name that
 // Diff reports.
-func TestLogOfRandomChanges(t *testing.T) {
+func TestLogOfRandomChanges(t *testing.T) { memnet.Run(t, testLogOfRandomChanges) }
+
+func testLogOfRandomChanges(t *testing.T) {
 	t.Log("seed", *seed)
 	v := openVolume(t, newConfig(t))
 	w := opstest.New(*seed, 0, []lcfs.Ino{lcfs.RootIno}, v.ops)

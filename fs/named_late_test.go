@@ -9,12 +9,16 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // TestNamedLate gives a name to a file that was made without one, and closes it. The connection
 // breaks before the masters have heard of the name, and they have all the time that they need to
 // free what nobody has open.
-func TestNamedLate(t *testing.T) {
+func TestNamedLate(t *testing.T) { memnet.Run(t, testNamedLate) }
+
+func testNamedLate(t *testing.T) {
 	cfg := newConfig(t)
 	cfg.Fault = new(fault.Set)
 	v := openVolume(t, cfg)
@@ -37,16 +41,10 @@ func TestNamedLate(t *testing.T) {
 	must(t, err)
 	must(t, v.ops.Unlink(bg, lcfs.RootIno, "precious"))
 	must(t, v.ops.SyncAll(bg))
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		// nobody has it open now
+	harness.Await(t, "the end of the file, which nobody has open now", func() bool {
 		rows, err := v.session.Get(bg, &wire.Get{Inodes: []uint64{uint64(a.Ino)}})
 		must(t, err)
-		if len(rows.Inodes) == 0 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the file stays for ever")
-		}
-	}
+		return len(rows.Inodes) == 0
+	})
 	must(t, v.Close(bg))
 }

@@ -11,11 +11,14 @@ import (
 	"lcfs/fs/internal/ops/opstest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness/memnet"
 )
 
 // TestDiff compares what is said of the differences between snapshots, and between one and
 // now, with all that there is.
-func TestDiff(t *testing.T) {
+func TestDiff(t *testing.T) { memnet.Run(t, testDiff) }
+
+func testDiff(t *testing.T) {
 	t.Log("seed", *seed)
 	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
@@ -48,7 +51,9 @@ func TestDiff(t *testing.T) {
 }
 
 // TestDiffLinked changes a file that has a second name in a directory where nothing else changes.
-func TestDiffLinked(t *testing.T) {
+func TestDiffLinked(t *testing.T) { memnet.Run(t, testDiffLinked) }
+
+func testDiffLinked(t *testing.T) {
 	v := openVolume(t, newConfig(t))
 	file := storeFile(t, v, "a", "before")
 	dir, err := v.ops.Create(bg, lcfs.RootIno, "d", meta.TypeDir|0o755, 0, ops.Caller{})
@@ -69,7 +74,9 @@ func TestDiffLinked(t *testing.T) {
 
 // TestDiffSameTime writes to files, and gives them their old mtime back. Only the bytes can tell
 // which of them have changed.
-func TestDiffSameTime(t *testing.T) {
+func TestDiffSameTime(t *testing.T) { memnet.Run(t, testDiffSameTime) }
+
+func testDiffSameTime(t *testing.T) {
 	const far = 1 << 40
 	v := openVolume(t, newConfig(t))
 	write := func(ino lcfs.Ino, off int64, text string) {
@@ -110,7 +117,9 @@ func TestDiffSameTime(t *testing.T) {
 // TestDatedOverwrite overwrites a file under a lease and sets its time. The bytes must not reach
 // the masters after the new ctime: a scheduled snapshot in between would differ from the present
 // in its bytes alone.
-func TestDatedOverwrite(t *testing.T) {
+func TestDatedOverwrite(t *testing.T) { memnet.Run(t, testDatedOverwrite) }
+
+func testDatedOverwrite(t *testing.T) {
 	v := openVolume(t, newConfig(t))
 	waitFor(t, v, true)
 	f, err := v.ops.Open(bg, storeFile(t, v, "file", "old"), false)

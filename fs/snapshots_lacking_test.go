@@ -6,11 +6,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // TestLackingByNumber asks the masters for each kind of row of a project that a snapshot lacks, as
 // a mount of any release does. They refuse, and the session goes on.
-func TestLackingByNumber(t *testing.T) {
+func TestLackingByNumber(t *testing.T) { memnet.Run(t, testLackingByNumber) }
+
+func testLackingByNumber(t *testing.T) {
 	v := openVolume(t, newConfig(t))
 	defer func() { must(t, v.Close(bg)) }()
 	_, err := v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{}, ProjectChange{Snapshots: new(bool)})

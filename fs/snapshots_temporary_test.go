@@ -3,9 +3,10 @@ package fs
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 func takeTemporary(t *testing.T, v *Volume, tag string) (path, name string) {
@@ -53,7 +54,9 @@ test "$(cat .snapshots/.backup/latest/d/f)" = history`)
 	run("reading the copy", `test "$(cat copy/f)" = moment`)
 }
 
-func TestTemporaryRefused(t *testing.T) {
+func TestTemporaryRefused(t *testing.T) { memnet.Run(t, testTemporaryRefused) }
+
+func testTemporaryRefused(t *testing.T) {
 	cfg := newConfig(t)
 	readOnly, off := cfg, cfg
 	readOnly.ReadOnly, off.NoSnapshots = true, true
@@ -75,7 +78,9 @@ func TestTemporaryRefused(t *testing.T) {
 
 // TestTemporaryAcrossRotation changes the volume's key while a member reads a temporary snapshot.
 // The mount that retires the old key does not see that snapshot.
-func TestTemporaryAcrossRotation(t *testing.T) {
+func TestTemporaryAcrossRotation(t *testing.T) { memnet.Run(t, testTemporaryAcrossRotation) }
+
+func testTemporaryAcrossRotation(t *testing.T) {
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
 	storeFile(t, v, "a", "under the old key")
@@ -84,14 +89,10 @@ func TestTemporaryAcrossRotation(t *testing.T) {
 	driver := openVolume(t, theirs)
 	_, name := takeTemporary(t, driver, "tag")
 	must(t, v.Rotate(bg))
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if _, oldest := driver.Keyring().Epochs(); oldest > 1 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the old key is not retired")
-		}
-	}
+	harness.Await(t, "the end of the old key", func() bool {
+		_, oldest := driver.Keyring().Epochs()
+		return oldest > 1
+	})
 	s, err := driver.Snapshot(bg, name)
 	must(t, err)
 	if got := describeTree(t, s, lcfs.RootIno, "", map[string]string{}); len(got) != 1 {

@@ -7,13 +7,14 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops/opstest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // reads is what a volume and its snapshots have in common.
@@ -118,7 +119,9 @@ func checkSameTree(t *testing.T, name string, got, want map[string]string) {
 
 // TestSnapshots takes snapshots between random changes. Each shows the volume as it was, also to
 // another mount, and when the key has changed since.
-func TestSnapshots(t *testing.T) {
+func TestSnapshots(t *testing.T) { memnet.Run(t, testSnapshots) }
+
+func testSnapshots(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
@@ -157,14 +160,10 @@ func TestSnapshots(t *testing.T) {
 	}
 	must(t, w.Check(v.ops))
 	must(t, v.Rotate(bg))
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if write, oldest := v.Keyring().Epochs(); oldest == write && write > 1 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("records that are sealed with the old key are accepted for ever")
-		}
-	}
+	harness.Await(t, "the end of the old key", func() bool {
+		write, oldest := v.Keyring().Epochs()
+		return oldest == write && write > 1
+	})
 	takeSnapshot(t, v, "later") // of which all is under the new key, or it would not open
 	want["later"] = describeTree(t, v.ops, lcfs.RootIno, "", map[string]string{})
 	other := openVolume(t, cfg)
@@ -174,8 +173,11 @@ func TestSnapshots(t *testing.T) {
 }
 
 // TestVerifySnapshot checks the bytes of a file that only a snapshot has, and says where they are.
-func TestVerifySnapshot(t *testing.T) {
+func TestVerifySnapshot(t *testing.T) { memnet.Run(t, testVerifySnapshot) }
+
+func testVerifySnapshot(t *testing.T) {
 	v := openVolume(t, newConfig(t))
+	defer func() { must(t, v.Close(bg)) }()
 	storeFile(t, v, "a", "some content")
 	takeSnapshot(t, v, "then")
 	must(t, v.ops.Unlink(bg, lcfs.RootIno, "a"))

@@ -16,10 +16,12 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness/memnet"
 )
 
 // tapped is a network that counts what goes to a master, by connection, and can break the last.
 type tapped struct {
+	below  client.Network
 	master string
 	mu     sync.Mutex
 	conns  []*tappedConn
@@ -36,7 +38,7 @@ func (c *tappedConn) Write(p []byte) (int, error) {
 }
 
 func (n *tapped) dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := client.Network{}.Dial(ctx, addr)
+	c, err := n.below.Dial(ctx, addr)
 	if err != nil || addr != n.master {
 		return c, err
 	}
@@ -55,9 +57,11 @@ func (n *tapped) all() []*tappedConn {
 
 // TestSyncedWritesOnLane has a mount sync after each write, over a network. Its commits take a
 // second connection. When that breaks, no write fails and none is lost.
-func TestSyncedWritesOnLane(t *testing.T) {
+func TestSyncedWritesOnLane(t *testing.T) { memnet.Run(t, testSyncedWritesOnLane) }
+
+func testSyncedWritesOnLane(t *testing.T) {
 	cfg := newConfig(t)
-	network, far := &tapped{master: cfg.Masters[0]}, cfg
+	network, far := &tapped{below: memnet.Of(t), master: cfg.Masters[0]}, cfg
 	far.Network = client.Network{Dialer: network.dial}
 	v := openVolume(t, far)
 	a, err := v.ops.Create(bg, lcfs.RootIno, "f", meta.TypeFile|0o644, 0, ops.Caller{})
@@ -99,7 +103,9 @@ func TestSyncedWritesOnLane(t *testing.T) {
 
 // TestLocksUnderLeases has programs of two mounts take one lock in bursts, long enough for leases.
 // Never do two have it, and a test sees the holder on either mount.
-func TestLocksUnderLeases(t *testing.T) {
+func TestLocksUnderLeases(t *testing.T) { memnet.Run(t, testLocksUnderLeases) }
+
+func testLocksUnderLeases(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
 	mounts := []*Volume{openVolume(t, cfg), openVolume(t, cfg)}

@@ -11,11 +11,14 @@ import (
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness/memnet"
 )
 
 // TestUndoKeepsLaterChanges has one machine damage files. Another machine then changes some of them
 // again, which the plan must leave alone.
-func TestUndoKeepsLaterChanges(t *testing.T) {
+func TestUndoKeepsLaterChanges(t *testing.T) { memnet.Run(t, testUndoKeepsLaterChanges) }
+
+func testUndoKeepsLaterChanges(t *testing.T) {
 	enrol := startCluster(t, t.TempDir())
 	cfg := enrol()
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
@@ -62,7 +65,9 @@ func TestUndoKeepsLaterChanges(t *testing.T) {
 
 // TestUndoManyLinks renames and deletes many names of one file. The allocated bytes stand in
 // for the time, which must not grow with the square of the names.
-func TestUndoManyLinks(t *testing.T) {
+func TestUndoManyLinks(t *testing.T) { memnet.Run(t, testUndoManyLinks) }
+
+func testUndoManyLinks(t *testing.T) {
 	const links = 3000
 	cfg := startCluster(t, t.TempDir())()
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))

@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"flag"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -12,10 +13,11 @@ import (
 	"lcfs/embedded"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/ops/opstest"
-	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 var (
@@ -61,13 +63,13 @@ func startCluster(t testing.TB, dir string) (enrol func() Config) {
 		t.Cleanup(out.end)
 		log = slog.New(slog.NewTextHandler(out, nil))
 	}
-	cluster, err := embedded.Start(bg, embedded.Config{Dir: dir, Replicas: 1, Log: log})
+	cluster, err := embedded.Start(bg, embedded.Config{Dir: dir, Replicas: 1, Log: log, Network: memnet.Of(t)})
 	must(t, err)
 	t.Cleanup(func() { must(t, cluster.Stop()) })
 	return func() Config {
 		token, err := cluster.ClientToken()
 		must(t, err)
-		identity, _, err := client.Network{}.Enrol(bg, token, lcfs.RoleClient, "", "", "")
+		identity, _, err := memnet.Of(t).Enrol(bg, token, lcfs.RoleClient, "", "", "")
 		must(t, err)
 		key, err := keys.NewIdentity()
 		must(t, err)
@@ -104,17 +106,21 @@ func openVolume(t testing.TB, cfg Config) *Volume {
 // waitFor returns when the volume works alone, or with others.
 func waitFor(t testing.TB, v *Volume, alone bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); v.db.Alone() != alone; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("works alone: %v, want %v", !alone, alone)
-		}
-	}
+	harness.Await(t, fmt.Sprint("working alone to be ", alone), func() bool { return v.db.Alone() == alone })
+}
+
+// hasOneKey reports whether a volume has retired all keys but the newest.
+func hasOneKey(v *Volume) bool {
+	write, oldest := v.Keyring().Epochs()
+	return write == oldest
 }
 
 // TestRandom runs the random workload on real masters and a real chunkserver: on a volume
 // that is open once, while others come and go, and on several at once. At the end a fresh
 // one has to find the same.
-func TestRandom(t *testing.T) {
+func TestRandom(t *testing.T) { memnet.Run(t, testRandom) }
+
+func testRandom(t *testing.T) {
 	t.Log("seed", *seed)
 	cfg := newConfig(t)
 	first := openVolume(t, cfg)
@@ -162,7 +168,9 @@ func TestRandom(t *testing.T) {
 
 // TestWrongCluster opens a volume with the credentials of another cluster: that is said at
 // once, and not tried for ever.
-func TestWrongCluster(t *testing.T) {
+func TestWrongCluster(t *testing.T) { memnet.Run(t, testWrongCluster) }
+
+func testWrongCluster(t *testing.T) {
 	cfg, other := newConfig(t), newConfig(t)
 	cfg.Masters = other.Masters
 	ctx, cancel := context.WithTimeout(bg, time.Minute)
@@ -174,7 +182,9 @@ func TestWrongCluster(t *testing.T) {
 
 // TestOpenRemoved opens a file under the lease, has another mount come and remove it, and goes on
 // using it.
-func TestOpenRemoved(t *testing.T) {
+func TestOpenRemoved(t *testing.T) { memnet.Run(t, testOpenRemoved) }
+
+func testOpenRemoved(t *testing.T) {
 	cfg := newConfig(t)
 	first := openVolume(t, cfg)
 	waitFor(t, first, true)
