@@ -15,6 +15,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 const (
@@ -62,7 +63,9 @@ func newJob(ino lcfs.Ino, off int64, n int, done chan error) *chunkio.Job {
 
 // TestLeft writes large files where there is no room for another chunk: they go into the one that
 // small files share.
-func TestLeft(t *testing.T) {
+func TestLeft(t *testing.T) { harness.RunInVirtualTime(t, testLeft) }
+
+func testLeft(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Trust = true
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -149,7 +152,9 @@ func TestFullServerGetsNoBlame(t *testing.T) {
 }
 
 // TestChunks looks at which chunk takes what.
-func TestChunks(t *testing.T) {
+func TestChunks(t *testing.T) { harness.RunInVirtualTime(t, testChunks) }
+
+func testChunks(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Trust = true
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
@@ -182,7 +187,9 @@ func TestChunks(t *testing.T) {
 }
 
 // TestClose gives up what cannot be written, and what comes too late.
-func TestClose(t *testing.T) {
+func TestClose(t *testing.T) { harness.RunInVirtualTime(t, testClose) }
+
+func testClose(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Fail = func(chunktest.Op, lcfs.ChunkID) error { return lcfs.Unavailable }
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
@@ -198,7 +205,9 @@ func TestClose(t *testing.T) {
 }
 
 // TestFenced loses the data of a session that has ended.
-func TestFenced(t *testing.T) {
+func TestFenced(t *testing.T) { harness.RunInVirtualTime(t, testFenced) }
+
+func testFenced(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
 		if op == chunktest.OpCommit {
@@ -216,7 +225,9 @@ func TestFenced(t *testing.T) {
 }
 
 // TestReplicas: files share chunks only with files that ask for the same number of replicas.
-func TestReplicas(t *testing.T) {
+func TestReplicas(t *testing.T) { harness.RunInVirtualTime(t, testReplicas) }
+
+func testReplicas(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Trust = true
 	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
@@ -256,7 +267,9 @@ func (p picky) Open(ctx context.Context, avoid []string, compact bool, replicas 
 
 // TestCutOff has servers end the chains of a session that is over, before this mount hears of it
 // and after. They are not avoided for that.
-func TestCutOff(t *testing.T) {
+func TestCutOff(t *testing.T) { harness.RunInVirtualTime(t, testCutOff) }
+
+func testCutOff(t *testing.T) {
 	p := picky{chunktest.New(t.Errorf), make(chan []string, 10)}
 	w := chunkio.NewWriter(chunkio.Config{Master: p, Servers: chunktest.Data{Cluster: p.Cluster}, Commits: p,
 		Keys: p.Keys})

@@ -280,8 +280,16 @@ func (c *Conn) Refusal() error {
 	return nil
 }
 
-// Now returns the local clock.
-func (c *Conn) Now() time.Time { return time.Now() }
+// Now returns the local clock, but never the same time twice. Virtual time stands still during an
+// operation, so a test could not tell a new timestamp from an old one.
+func (c *Conn) Now() time.Time {
+	for {
+		last := c.m.clock.Load()
+		if now := max(last+1, time.Now().UnixNano()); c.m.clock.CompareAndSwap(last, now) {
+			return time.Unix(0, now)
+		}
+	}
+}
 
 // ObserveTime does nothing: all connections have the same clock.
 func (c *Conn) ObserveTime(int64) {}

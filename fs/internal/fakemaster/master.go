@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -24,6 +25,8 @@ type Master struct {
 	MaxExtents int
 	// Forgets makes the masters forget which windows have changed recently.
 	Forgets bool
+
+	clock atomic.Int64 // the last result of Conn.Now
 
 	mu      sync.Mutex
 	rows    map[string][]row // by container, in the order of their keys

@@ -14,6 +14,7 @@ import (
 	"lcfs/fs/internal/losses"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // faults makes steps fail. faults is safe for concurrent use.
@@ -43,7 +44,9 @@ func (f *faults) inject(c *chunktest.Cluster) {
 }
 
 // TestFaults lets steps fail at random: nobody notices.
-func TestFaults(t *testing.T) {
+func TestFaults(t *testing.T) { harness.RunInVirtualTime(t, testFaults) }
+
+func testFaults(t *testing.T) {
 	for seed := range uint64(4) {
 		d, c := startData(t, 16<<20)
 		rnd := rand.New(rand.NewPCG(seed, 0))
@@ -58,7 +61,9 @@ func TestFaults(t *testing.T) {
 }
 
 // TestEachStep fails each step once, early or late.
-func TestEachStep(t *testing.T) {
+func TestEachStep(t *testing.T) { harness.RunInVirtualTime(t, testEachStep) }
+
+func testEachStep(t *testing.T) {
 	for _, op := range []chunktest.Op{chunktest.OpOpen, chunktest.OpDial, chunktest.OpAppend, chunktest.OpSync,
 		chunktest.OpCommit, chunktest.OpDone, chunktest.OpClose, chunktest.OpRead} {
 		for hit := range 3 {
@@ -93,7 +98,9 @@ func TestEachStep(t *testing.T) {
 
 // TestFull reports a full cluster until somebody has heard of it, drops what has no room, and goes
 // on when there is room again.
-func TestFull(t *testing.T) {
+func TestFull(t *testing.T) { harness.RunInVirtualTime(t, testFull) }
+
+func testFull(t *testing.T) {
 	d, c := startData(t, 0)
 	var mu sync.Mutex
 	full := true
@@ -129,7 +136,9 @@ func TestFull(t *testing.T) {
 
 // TestRoomAfterForget writes when there has been no room for long, but a file was deleted just now:
 // the data waits for the room that comes with that.
-func TestRoomAfterForget(t *testing.T) {
+func TestRoomAfterForget(t *testing.T) { harness.RunInVirtualTime(t, testRoomAfterForget) }
+
+func testRoomAfterForget(t *testing.T) {
 	d, c := startData(t, 0)
 	var refused atomic.Int32
 	refused.Store(1 << 20)
@@ -153,7 +162,9 @@ func TestRoomAfterForget(t *testing.T) {
 
 // TestBothFsyncsHear has two programs write to one file, for which there is no room. Each fsync
 // reports it, together or one after the other.
-func TestBothFsyncsHear(t *testing.T) {
+func TestBothFsyncsHear(t *testing.T) { harness.RunInVirtualTime(t, testBothFsyncsHear) }
+
+func testBothFsyncsHear(t *testing.T) {
 	for _, together := range []bool{true, false} {
 		d, c := startData(t, 0)
 		c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -199,7 +210,9 @@ func (r refusing) Commit(ctx context.Context, updates []chunkio.FileUpdate, chun
 }
 
 // TestRefused has one file whose commits are refused among others: the others do not suffer.
-func TestRefused(t *testing.T) {
+func TestRefused(t *testing.T) { harness.RunInVirtualTime(t, testRefused) }
+
+func testRefused(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	cfg := newConfig(c, 0)
 	cfg.Meta = refusing{c}
@@ -225,7 +238,9 @@ func TestRefused(t *testing.T) {
 }
 
 // TestRedoIsRead reads what replicas have not got yet.
-func TestRedoIsRead(t *testing.T) {
+func TestRedoIsRead(t *testing.T) { harness.RunInVirtualTime(t, testRedoIsRead) }
+
+func testRedoIsRead(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Lag = true
 	d := New(newConfig(c, 0)) // without Run nothing is synced later
@@ -245,7 +260,9 @@ func TestRedoIsRead(t *testing.T) {
 
 // TestNewSession reads while the servers refuse the session, as it has ended, and this mount has
 // yet to hear of that and get tickets of the next one.
-func TestNewSession(t *testing.T) {
+func TestNewSession(t *testing.T) { harness.RunInVirtualTime(t, testNewSession) }
+
+func testNewSession(t *testing.T) {
 	d, c := startData(t, 0)
 	var refusals atomic.Int32
 	c.Fail = func(op chunktest.Op, id lcfs.ChunkID) error {
@@ -261,7 +278,9 @@ func TestNewSession(t *testing.T) {
 }
 
 // TestInterrupted gives up waiting, not the data.
-func TestInterrupted(t *testing.T) {
+func TestInterrupted(t *testing.T) { harness.RunInVirtualTime(t, testInterrupted) }
+
+func testInterrupted(t *testing.T) {
 	d, c := startData(t, 0)
 	hold := make(chan struct{})
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error { <-hold; return nil }
@@ -280,7 +299,9 @@ func TestInterrupted(t *testing.T) {
 	m.check()
 }
 
-func TestAppendAndForget(t *testing.T) {
+func TestAppendAndForget(t *testing.T) { harness.RunInVirtualTime(t, testAppendAndForget) }
+
+func testAppendAndForget(t *testing.T) {
 	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 100)
@@ -311,7 +332,9 @@ func TestAppendAndForget(t *testing.T) {
 
 // TestKeepOnce writes over bytes that are under way, and loses the new ones. When the old ones are
 // lost too, they do not take the place of those.
-func TestKeepOnce(t *testing.T) {
+func TestKeepOnce(t *testing.T) { harness.RunInVirtualTime(t, testKeepOnce) }
+
+func testKeepOnce(t *testing.T) {
 	d, c := startData(t, 0)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
@@ -357,7 +380,9 @@ func TestKeepOnce(t *testing.T) {
 
 // TestKeepUntold writes without room on the servers. When Config.Keep is called, Config.Losses must
 // already show the loss as unreported.
-func TestKeepUntold(t *testing.T) {
+func TestKeepUntold(t *testing.T) { harness.RunInVirtualTime(t, testKeepUntold) }
+
+func testKeepUntold(t *testing.T) {
 	d, c := startData(t, 0)
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
 		if op == chunktest.OpOpen {
@@ -382,7 +407,9 @@ func TestKeepUntold(t *testing.T) {
 
 // TestRedoAlone reads what was just synced while no server has the chunk any more: the masters
 // still have its last bytes.
-func TestRedoAlone(t *testing.T) {
+func TestRedoAlone(t *testing.T) { harness.RunInVirtualTime(t, testRedoAlone) }
+
+func testRedoAlone(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	c.Lag = true
 	c.Fail = func(op chunktest.Op, id lcfs.ChunkID) error {

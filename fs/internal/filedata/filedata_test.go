@@ -13,6 +13,7 @@ import (
 	"lcfs/pkg/buf"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 var fid = lcfs.FID{7}
@@ -183,7 +184,9 @@ func TestParallel(t *testing.T) {
 
 // TestStream writes a large file as cp does, over the border of a window: few extents, no redo,
 // bounded memory.
-func TestStream(t *testing.T) {
+func TestStream(t *testing.T) { harness.RunInVirtualTime(t, testStream) }
+
+func testStream(t *testing.T) {
 	d, c := startData(t, 32<<20)
 	const from, size = lcfs.WindowSize - 12<<20, 24 << 20
 	p := make([]byte, 1<<20)
@@ -223,7 +226,9 @@ func TestStream(t *testing.T) {
 }
 
 // TestReadOnce has a block kept only until the kernel has got all of it.
-func TestReadOnce(t *testing.T) {
+func TestReadOnce(t *testing.T) { harness.RunInVirtualTime(t, testReadOnce) }
+
+func testReadOnce(t *testing.T) {
 	d, c := startData(t, 0)
 	c.Near = true
 	m := newModel(t, d, c, 1, 1)
@@ -241,7 +246,9 @@ func TestReadOnce(t *testing.T) {
 }
 
 // TestSmallFiles flushes many at once: few chunks, few commits.
-func TestSmallFiles(t *testing.T) {
+func TestSmallFiles(t *testing.T) { harness.RunInVirtualTime(t, testSmallFiles) }
+
+func testSmallFiles(t *testing.T) {
 	d, c := startData(t, 0)
 	var files []*model
 	for i := range lcfs.Ino(2000) {
@@ -261,7 +268,9 @@ func TestSmallFiles(t *testing.T) {
 }
 
 // TestSmallSync commits small data with redo, and the replicas catch up later.
-func TestSmallSync(t *testing.T) {
+func TestSmallSync(t *testing.T) { harness.RunInVirtualTime(t, testSmallSync) }
+
+func testSmallSync(t *testing.T) {
 	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	for i := range 600 {
@@ -277,7 +286,9 @@ func TestSmallSync(t *testing.T) {
 
 // TestSmallWritesJoin holds that what is written one behind the other lies in few pieces, however
 // small each write is: what looks at a file goes through all of them.
-func TestSmallWritesJoin(t *testing.T) {
+func TestSmallWritesJoin(t *testing.T) { harness.RunInVirtualTime(t, testSmallWritesJoin) }
+
+func testSmallWritesJoin(t *testing.T) {
 	d, c := startData(t, 64<<20)
 	m := newModel(t, d, c, 1, 1)
 	const writes = 10_000
@@ -350,7 +361,9 @@ func BenchmarkSmallSync(b *testing.B) {
 
 // TestCutMeanwhile reads with a size that is no longer true: another mount has cut the file, or
 // made it longer.
-func TestCutMeanwhile(t *testing.T) {
+func TestCutMeanwhile(t *testing.T) { harness.RunInVirtualTime(t, testCutMeanwhile) }
+
+func testCutMeanwhile(t *testing.T) {
 	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	m.write(0, 100_000)
@@ -372,7 +385,9 @@ func TestCutMeanwhile(t *testing.T) {
 
 // TestBlocksByKey opens a block for an extent that does not say with which key it is sealed. An
 // extent that does must not get the block from memory.
-func TestBlocksByKey(t *testing.T) {
+func TestBlocksByKey(t *testing.T) { harness.RunInVirtualTime(t, testBlocksByKey) }
+
+func testBlocksByKey(t *testing.T) {
 	c := newCache(buf.New(1<<20), 1<<20, lcfs.BlockSize)
 	load := func(epoch uint32) bool {
 		e := &meta.Extent{Len: 10, Chunk: 1, Block: lcfs.ChunkHeaderSize, Sealed: 10, Epoch: epoch}

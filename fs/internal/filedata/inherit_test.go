@@ -13,6 +13,7 @@ import (
 	"lcfs/internal/handover/handovertest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // mortal is a Data whose commits a test can hold back, and whose process can die.
@@ -65,7 +66,9 @@ func (p *mortal) dieAndRestart(t *testing.T, ino lcfs.Ino) *mortal {
 
 // TestInherit lets the process die while some bytes are committed, some are in flight, and newer
 // ones are dirty, often in the same buffer.
-func TestInherit(t *testing.T) {
+func TestInherit(t *testing.T) { harness.RunInVirtualTime(t, testInherit) }
+
+func testInherit(t *testing.T) {
 	const size, ino = 8 << 10, 2
 	c := chunktest.New(t.Errorf)
 	p := startMortal(t, c, handovertest.New(t))
@@ -113,7 +116,9 @@ func TestInherit(t *testing.T) {
 }
 
 // TestInheritOlderBuffer extends a buffer over bytes that a later buffer has in flight.
-func TestInheritOlderBuffer(t *testing.T) {
+func TestInheritOlderBuffer(t *testing.T) { harness.RunInVirtualTime(t, testInheritOlderBuffer) }
+
+func testInheritOlderBuffer(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	p := startMortal(t, c, handovertest.New(t))
 	m := newModel(t, p.d, c, 2, 1)
@@ -128,7 +133,9 @@ func TestInheritOlderBuffer(t *testing.T) {
 }
 
 // TestInheritAppend lets the process die before and after the note of an append.
-func TestInheritAppend(t *testing.T) {
+func TestInheritAppend(t *testing.T) { harness.RunInVirtualTime(t, testInheritAppend) }
+
+func testInheritAppend(t *testing.T) {
 	for _, noted := range []bool{false, true} {
 		c := chunktest.New(t.Errorf)
 		p := startMortal(t, c, handovertest.New(t))
@@ -154,7 +161,9 @@ func TestInheritAppend(t *testing.T) {
 }
 
 // Inherited bytes get the number of replicas with which they were written.
-func TestInheritReplicas(t *testing.T) {
+func TestInheritReplicas(t *testing.T) { harness.RunInVirtualTime(t, testInheritReplicas) }
+
+func testInheritReplicas(t *testing.T) {
 	const ino = 2
 	c := chunktest.New(t.Errorf)
 	p := startMortal(t, c, handovertest.New(t))
@@ -173,7 +182,9 @@ func TestInheritReplicas(t *testing.T) {
 }
 
 // Lost bytes reach Config.Keep in each process, until they are dropped.
-func TestInheritLost(t *testing.T) {
+func TestInheritLost(t *testing.T) { harness.RunInVirtualTime(t, testInheritLost) }
+
+func testInheritLost(t *testing.T) {
 	const ino = 2
 	p := startMortal(t, chunktest.New(t.Errorf), handovertest.New(t))
 	want := []Part{{0, []byte("first")}, {100, bytes.Repeat([]byte("second"), 1000)}}

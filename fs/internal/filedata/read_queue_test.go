@@ -11,6 +11,7 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 func newFarData(t *testing.T, c *chunktest.Cluster) *Data {
@@ -91,6 +92,10 @@ func TestFailedPrefetchIsNoError(t *testing.T) {
 }
 
 func TestSyncedAppendsShareRequest(t *testing.T) {
+	harness.RunInVirtualTime(t, testSyncedAppendsShareRequest)
+}
+
+func testSyncedAppendsShareRequest(t *testing.T) {
 	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
 	for i := range 100 {
@@ -138,6 +143,10 @@ func TestFarMountSendsFilesEarly(t *testing.T) {
 }
 
 func TestOwnWritesAreNotFetched(t *testing.T) {
+	harness.RunInVirtualTime(t, testOwnWritesAreNotFetched)
+}
+
+func testOwnWritesAreNotFetched(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	var failed atomic.Bool
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {

@@ -6,6 +6,7 @@ import (
 
 	"lcfs/fs/internal/chunkio/chunktest"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // newLocalFile returns a large file whose replicas are on this machine.
@@ -26,7 +27,9 @@ func (m *model) readInSteps(step int) {
 
 func (m *model) cachedBytes() int64 { return m.d.cache.size() }
 
-func TestLargeReadsBypassCache(t *testing.T) {
+func TestLargeReadsBypassCache(t *testing.T) { harness.RunInVirtualTime(t, testLargeReadsBypassCache) }
+
+func testLargeReadsBypassCache(t *testing.T) {
 	for _, step := range []int{streamFrom + page, unit - 1, 3*unit + 5} {
 		m := newLocalFile(t)
 		for off := 0; off+streamFrom < len(m.content); off += step {
@@ -38,6 +41,10 @@ func TestLargeReadsBypassCache(t *testing.T) {
 }
 
 func TestLargeReadsOfChangedFile(t *testing.T) {
+	harness.RunInVirtualTime(t, testLargeReadsOfChangedFile)
+}
+
+func testLargeReadsOfChangedFile(t *testing.T) {
 	m := newLocalFile(t)
 	m.write(unit+77, 5)
 	m.write(9*unit, 2*unit) // behind a hole
@@ -49,6 +56,10 @@ func TestLargeReadsOfChangedFile(t *testing.T) {
 
 // TestPrefetchResumesAfterBadStream has a local replica deliver a wrong byte.
 func TestPrefetchResumesAfterBadStream(t *testing.T) {
+	harness.RunInVirtualTime(t, testPrefetchResumesAfterBadStream)
+}
+
+func testPrefetchResumesAfterBadStream(t *testing.T) {
 	d, c := startData(t, 0)
 	var streams atomic.Int32
 	c.Near, c.Fail = true, func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -69,6 +80,10 @@ func TestPrefetchResumesAfterBadStream(t *testing.T) {
 }
 
 func TestBackwardReadsArePrefetched(t *testing.T) {
+	harness.RunInVirtualTime(t, testBackwardReadsArePrefetched)
+}
+
+func testBackwardReadsArePrefetched(t *testing.T) {
 	m := newLocalFile(t)
 	for i := range 4 {
 		m.read(6*unit-i*streamFrom, streamFrom)

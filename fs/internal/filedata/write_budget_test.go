@@ -6,11 +6,14 @@ import (
 
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // TestSharesOfDirtyBytes lets one project write, without a flush, until it has to wait. Another
 // project can still write.
-func TestSharesOfDirtyBytes(t *testing.T) {
+func TestSharesOfDirtyBytes(t *testing.T) { harness.RunInVirtualTime(t, testSharesOfDirtyBytes) }
+
+func testSharesOfDirtyBytes(t *testing.T) {
 	_, c := startData(t, 0)
 	d := New(newConfig(c, 64<<20)) // without Run
 	defer d.Close()

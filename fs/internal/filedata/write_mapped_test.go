@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/chunkio/chunktest"
 	"lcfs/internal/handover/handovertest"
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // makeFull makes a cluster refuse new chunks until the result is set to false.
@@ -122,7 +123,9 @@ func TestMappedBound(t *testing.T) {
 }
 
 // TestInheritWaiting lets the process die while pages wait. They go on waiting in the next one.
-func TestInheritWaiting(t *testing.T) {
+func TestInheritWaiting(t *testing.T) { harness.RunInVirtualTime(t, testInheritWaiting) }
+
+func testInheritWaiting(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	full := makeFull(c)
 	p := startMortal(t, c, handovertest.New(t))

@@ -10,6 +10,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 //lint:file-ignore SA1019 these are the tests of the deprecated methods
@@ -34,7 +35,9 @@ func TestAbsenceTrust(t *testing.T) {
 	})
 }
 
-func TestOwnLock(t *testing.T) {
+func TestOwnLock(t *testing.T) { harness.RunInVirtualTime(t, testOwnLock) }
+
+func testOwnLock(t *testing.T) {
 	w := newWorld(t)
 	w.locker = &countingLocker{table: locks.New()}
 	m := w.mount(t, false)

@@ -9,11 +9,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestCompactSmallFiles has many small files taken out of the chunk that they share, while a
 // program changes some of them. All have what was written last.
-func TestCompactSmallFiles(t *testing.T) {
+func TestCompactSmallFiles(t *testing.T) { harness.RunInVirtualTime(t, testCompactSmallFiles) }
+
+func testCompactSmallFiles(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -47,14 +50,8 @@ func TestCompactSmallFiles(t *testing.T) {
 		write(inos[i], "new")
 	}
 	must(t, m.SyncAll(bg))
-	limit := time.Now().Add(time.Minute)
 	for _, ino := range inos[1:7] { // of all others the program may have written a part
-		for old[where(ino)] {
-			if time.Now().After(limit) {
-				t.Fatalf("file %d stays where it is", ino)
-			}
-			time.Sleep(time.Millisecond)
-		}
+		harness.Await(t, fmt.Sprintf("file %d to move", ino), func() bool { return !old[where(ino)] })
 	}
 	for i, ino := range inos {
 		want := fmt.Sprintf("%0100d", i)
@@ -75,7 +72,9 @@ func TestCompactSmallFiles(t *testing.T) {
 
 // TestCompactElsewhere has a file moved by one mount and then by another one, which has read it
 // before that.
-func TestCompactElsewhere(t *testing.T) {
+func TestCompactElsewhere(t *testing.T) { harness.RunInVirtualTime(t, testCompactElsewhere) }
+
+func testCompactElsewhere(t *testing.T) {
 	w := newWorld(t).withData(t)
 	mounts := []*mount{w.mount(t, false), w.mount(t, false)}
 	ino := mounts[0].create(t, lcfs.RootIno, "file", meta.TypeFile|0o644)
@@ -93,12 +92,10 @@ func TestCompactElsewhere(t *testing.T) {
 	for i, m := range mounts {
 		m.Compact(&wire.Compact{Chunks: []uint64{uint64(old)}, Windows: []*wire.WindowRef{{Ino: uint64(ino)}}})
 		now := old
-		for limit := time.Now().Add(time.Minute); now == old; now = where(w.mount(t, false)) {
-			if time.Now().After(limit) {
-				t.Fatalf("the file stays where it is, though mount %d is to move it", i)
-			}
-			time.Sleep(time.Millisecond)
-		}
+		harness.Await(t, fmt.Sprintf("mount %d to move the file", i), func() bool {
+			now = where(w.mount(t, false))
+			return now != old
+		})
 		old = now
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // TestDefragment writes a file in thousands of small pieces, each synced, behind its end and
@@ -55,16 +55,11 @@ func checkDefragment(t *testing.T, alone bool) {
 	}
 	m.Release(ino)
 	must(t, m.SyncAll(bg))
-	for limit := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	harness.Await(t, "fewer than 300 extents", func() bool {
 		extents, _, err := m.store.Extents(bg, ino, lcfs.Range{Len: int64(len(want))})
 		must(t, err)
-		if len(extents) < 300 {
-			break
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("%d extents stay", len(extents))
-		}
-	}
+		return len(extents) < 300
+	})
 	if n := w.cluster.Count().Reads; n > 200 {
 		t.Errorf("%d reads of the chunks: one for each piece, it seems", n)
 	}

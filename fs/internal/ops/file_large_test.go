@@ -13,6 +13,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // createLargeFile makes a file with one extent in each of its windows.
@@ -120,7 +121,9 @@ func TestTwoWritersOfOneFile(t *testing.T) {
 
 // TestRefusedCut has the masters refuse a truncation because of a lease: the file is still the
 // same, and the mount goes on from there.
-func TestRefusedCut(t *testing.T) {
+func TestRefusedCut(t *testing.T) { harness.RunInVirtualTime(t, testRefusedCut) }
+
+func testRefusedCut(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.createLargeFile(t, 40)
@@ -199,7 +202,7 @@ func TestKnownLargeFile(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
 			w := newWorld(t)
 			writer, reader := w.mount(t, false), w.mount(t, false)
 			ino := writer.createLargeFile(t, 10)
@@ -225,7 +228,7 @@ func TestKnownLargeFile(t *testing.T) {
 			if got := reader.chunkOfWindow(t, ino, 2); got != 7 {
 				t.Errorf("afterwards window 2 is in chunk %d", got)
 			}
-		})
+		}))
 	}
 }
 
@@ -254,7 +257,9 @@ func BenchmarkGrowthLargeFile(b *testing.B) {
 
 // TestSparseFileLooks asks for the attributes of a file with holes, and for its next data and hole.
 // That costs the same, however large it is.
-func TestSparseFileLooks(t *testing.T) {
+func TestSparseFileLooks(t *testing.T) { harness.RunInVirtualTime(t, testSparseFileLooks) }
+
+func testSparseFileLooks(t *testing.T) {
 	var cost [2]uint64
 	for size, windows := range []int{500, 5000} {
 		m := newWorld(t).mount(t, false)

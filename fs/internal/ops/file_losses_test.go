@@ -7,11 +7,14 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // TestOthersTakeNothing loses what one program has written. Another one works on with the file, and
 // neither fails nor takes the report from anybody.
-func TestOthersTakeNothing(t *testing.T) {
+func TestOthersTakeNothing(t *testing.T) { harness.RunInVirtualTime(t, testOthersTakeNothing) }
+
+func testOthersTakeNothing(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -52,7 +55,9 @@ func TestOthersTakeNothing(t *testing.T) {
 
 // TestLostBeforeRename loses a file's content after its program has closed it. It does not take
 // another one's place before somebody has heard.
-func TestLostBeforeRename(t *testing.T) {
+func TestLostBeforeRename(t *testing.T) { harness.RunInVirtualTime(t, testLostBeforeRename) }
+
+func testLostBeforeRename(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -71,7 +76,9 @@ func TestLostBeforeRename(t *testing.T) {
 
 // TestDirectoriesHear refuses a change: all who have one of the directories open hear of it, and
 // nobody else.
-func TestDirectoriesHear(t *testing.T) {
+func TestDirectoriesHear(t *testing.T) { harness.RunInVirtualTime(t, testDirectoriesHear) }
+
+func testDirectoriesHear(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()

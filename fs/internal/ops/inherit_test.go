@@ -24,6 +24,7 @@ import (
 	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // process is one of the processes behind a mount. They share the connection to the masters.
@@ -142,7 +143,9 @@ func TestInheritChanges(t *testing.T) {
 
 // TestInheritDoubt is TestRemovedWhileAway with a takeover before the mount has looked at the file
 // again.
-func TestInheritDoubt(t *testing.T) {
+func TestInheritDoubt(t *testing.T) { harness.RunInVirtualTime(t, testInheritDoubt) }
+
+func testInheritDoubt(t *testing.T) {
 	w := newWorld(t).withData(t)
 	conn, other := w.Connect(false), w.mount(t, false)
 	defer conn.Close()

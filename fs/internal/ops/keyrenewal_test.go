@@ -21,6 +21,7 @@ import (
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // unlockKeyring opens a keyring of the world.
@@ -92,7 +93,7 @@ func (m *mount) wantNames(t testing.TB, dir lcfs.Ino, want ...string) {
 // looked for some of them before.
 func TestTwoKeys(t *testing.T) {
 	for _, alone := range []bool{false, true} {
-		t.Run(fmt.Sprint("alone=", alone), func(t *testing.T) {
+		t.Run(fmt.Sprint("alone=", alone), inVirtualTime(func(t *testing.T) {
 			w := newWorld(t)
 			a, b := w.mount(t, false), w.mount(t, false)
 			if alone {
@@ -127,13 +128,15 @@ func TestTwoKeys(t *testing.T) {
 			for _, m := range []*mount{a, b, w.mount(t, false)} {
 				m.wantNames(t, d, "stays", "moves", "returns", "is replaced", "linked")
 			}
-		})
+		}))
 	}
 }
 
 // TestLateQuestion has a mount ask for a name with the old key only, and the masters answer when
 // another has made it under the new one.
-func TestLateQuestion(t *testing.T) {
+func TestLateQuestion(t *testing.T) { harness.RunInVirtualTime(t, testLateQuestion) }
+
+func testLateQuestion(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.mount(t, false), w.mount(t, false)
 	d := a.create(t, root, "d", meta.TypeDir|0o755)
@@ -158,7 +161,9 @@ func TestLateQuestion(t *testing.T) {
 
 // TestNewKeyAtOnce writes to an existing directory, link and file after a member was removed from
 // the volume. That member can decrypt none of the new rows, even if the masters show them.
-func TestNewKeyAtOnce(t *testing.T) {
+func TestNewKeyAtOnce(t *testing.T) { harness.RunInVirtualTime(t, testNewKeyAtOnce) }
+
+func testNewKeyAtOnce(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	d := m.create(t, root, "d", meta.TypeDir|0o755)
@@ -202,7 +207,9 @@ func TestNewKeyAtOnce(t *testing.T) {
 
 // TestRenewedWhileEmpty has another mount reseal a large file that begins with a hole. Data written
 // into the hole afterwards can be read, even if nothing else shows that the file has a new key.
-func TestRenewedWhileEmpty(t *testing.T) {
+func TestRenewedWhileEmpty(t *testing.T) { harness.RunInVirtualTime(t, testRenewedWhileEmpty) }
+
+func testRenewedWhileEmpty(t *testing.T) {
 	for _, rest := range []bool{false, true} {
 		w := newWorld(t)
 		m, other := w.mount(t, false), w.mount(t, false)
@@ -364,7 +371,9 @@ func (w *world) renewPart(t *testing.T, ino lcfs.Ino) bool {
 // TestRenewLarge reseals a directory and a file that take many commands. It breaks off after every
 // few commands and has another mount continue. A half-resealed inode is consistent for all mounts,
 // even for a mount that changes it meanwhile, and programs notice nothing.
-func TestRenewLarge(t *testing.T) {
+func TestRenewLarge(t *testing.T) { harness.RunInVirtualTime(t, testRenewLarge) }
+
+func testRenewLarge(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	m.grantVolumeLease()
@@ -423,7 +432,9 @@ func TestRenewLarge(t *testing.T) {
 
 // TestLateName has a mount send a name that is sealed with the old key just before another one has
 // sealed the directory again.
-func TestLateName(t *testing.T) {
+func TestLateName(t *testing.T) { harness.RunInVirtualTime(t, testLateName) }
+
+func testLateName(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.mount(t, false), w.mount(t, false)
 	d := a.create(t, root, "d", meta.TypeDir|0o755)
@@ -460,7 +471,9 @@ func TestLateName(t *testing.T) {
 // TestForgedWithOldKey has somebody who was removed make a record with the key that he still
 // has, and the masters show it: a mount that knows the file does not take it, nor does any
 // once all is sealed again.
-func TestForgedWithOldKey(t *testing.T) {
+func TestForgedWithOldKey(t *testing.T) { harness.RunInVirtualTime(t, testForgedWithOldKey) }
+
+func testForgedWithOldKey(t *testing.T) {
 	w := newWorld(t)
 	old, err := w.ring.Keys(0, 1)
 	must(t, err)
@@ -491,7 +504,9 @@ func TestForgedWithOldKey(t *testing.T) {
 
 // TestKeyChangesAmidExtents changes the volume's key while a mount puts many extents into a window
 // that has another one: the digest is that of all of them.
-func TestKeyChangesAmidExtents(t *testing.T) {
+func TestKeyChangesAmidExtents(t *testing.T) { harness.RunInVirtualTime(t, testKeyChangesAmidExtents) }
+
+func testKeyChangesAmidExtents(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)

@@ -5,11 +5,14 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // A file that was opened under the lease gets no Flush when it is closed. Other mounts must still
 // see data that is written after the lease has ended.
-func TestWriteAfterRecall(t *testing.T) {
+func TestWriteAfterRecall(t *testing.T) { harness.RunInVirtualTime(t, testWriteAfterRecall) }
+
+func testWriteAfterRecall(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	m.grantVolumeLease()

@@ -17,6 +17,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // describeTree describes everything that a mount sees.
@@ -170,7 +171,9 @@ func TestRefused(t *testing.T) {
 
 // TestLoss refuses changes that two applications were told have been made: the next fsync of each
 // says so, once. If there was no room for them, later changes fail at once.
-func TestLoss(t *testing.T) {
+func TestLoss(t *testing.T) { harness.RunInVirtualTime(t, testLoss) }
+
+func testLoss(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -198,7 +201,9 @@ func TestLoss(t *testing.T) {
 
 // TestLargeDirectory lists more names than one answer has, while another mount changes the
 // directory all the time: what stays is in every listing, once.
-func TestLargeDirectory(t *testing.T) {
+func TestLargeDirectory(t *testing.T) { harness.RunInVirtualTime(t, testLargeDirectory) }
+
+func testLargeDirectory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -260,7 +265,9 @@ func TestLargeDirectory(t *testing.T) {
 
 // TestOpenElsewhere removes a file that another mount reads: it is there for as long as that goes
 // on.
-func TestOpenElsewhere(t *testing.T) {
+func TestOpenElsewhere(t *testing.T) { harness.RunInVirtualTime(t, testOpenElsewhere) }
+
+func testOpenElsewhere(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -288,7 +295,9 @@ func TestOpenElsewhere(t *testing.T) {
 // TestCreateOpen makes a file, which another mount removes at once: the masters have known from the
 // beginning that it is open. If they heard of it later, it could be gone by then, and the kernel
 // would make a second file.
-func TestCreateOpen(t *testing.T) {
+func TestCreateOpen(t *testing.T) { harness.RunInVirtualTime(t, testCreateOpen) }
+
+func testCreateOpen(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	a, _, err := m.CreateFile(bg, root, "f", meta.TypeFile|0o644, ops.Caller{}, false)
@@ -304,7 +313,9 @@ func TestCreateOpen(t *testing.T) {
 
 // TestReadAppended reads through a handle for appending what another mount has written since it was
 // opened. The kernel does not ask for the attributes before such a read.
-func TestReadAppended(t *testing.T) {
+func TestReadAppended(t *testing.T) { harness.RunInVirtualTime(t, testReadAppended) }
+
+func testReadAppended(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -322,7 +333,9 @@ func TestReadAppended(t *testing.T) {
 
 // TestLateData has a session end with data that is not written yet, and another mount write to the
 // same file: the old data does not come after the new, and its writer hears of the loss.
-func TestLateData(t *testing.T) {
+func TestLateData(t *testing.T) { harness.RunInVirtualTime(t, testLateData) }
+
+func testLateData(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -352,7 +365,9 @@ func TestLateData(t *testing.T) {
 
 // TestLostFile ends a session before the masters have heard of a new file. Every write to the open
 // handle is lost, and each fsync and close reports that.
-func TestLostFile(t *testing.T) {
+func TestLostFile(t *testing.T) { harness.RunInVirtualTime(t, testLostFile) }
+
+func testLostFile(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -410,7 +425,9 @@ func testLossBelow(t *testing.T) {
 
 // TestOvertaken has others change a directory again and again before a mount does: from the second
 // time on it waits for its turn instead of trying at once.
-func TestOvertaken(t *testing.T) {
+func TestOvertaken(t *testing.T) { harness.RunInVirtualTime(t, testOvertaken) }
+
+func testOvertaken(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.create(t, root, "first", meta.TypeFile)

@@ -7,6 +7,7 @@ import (
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/test/harness"
 )
 
 func forParty(ctx context.Context, project lcfs.ProjectID) context.Context {
@@ -32,7 +33,9 @@ func (l *queueingLocker) Unlock(context.Context, locks.Lock) error { return nil 
 
 // TestSharesOfWaits lets the requests of one project wait until it is refused. Its room comes back
 // with an answer, and when a program closes its file without having got one.
-func TestSharesOfWaits(t *testing.T) {
+func TestSharesOfWaits(t *testing.T) { harness.RunInVirtualTime(t, testSharesOfWaits) }
+
+func testSharesOfWaits(t *testing.T) {
 	w, masters := newWorld(t), &queueingLocker{}
 	w.locker = masters
 	m := w.mount(t, false)

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/test/harness"
 )
 
 // noLeases are masters that give no leases on locks.
@@ -48,7 +49,9 @@ func (l *lateLocker) TestLock(context.Context, locks.Lock) (*locks.Lock, error) 
 
 // TestLockOfClosedFile holds that a lock which went with its file is in nobody's way, however
 // late the masters hear of it.
-func TestLockOfClosedFile(t *testing.T) {
+func TestLockOfClosedFile(t *testing.T) { harness.RunInVirtualTime(t, testLockOfClosedFile) }
+
+func testLockOfClosedFile(t *testing.T) {
 	w, late := newWorld(t), &lateLocker{returning: make(chan struct{}), refused: make(chan struct{}), free: true}
 	w.locker = late
 	m := w.mount(t, false)
@@ -89,6 +92,10 @@ func (l *absentLocker) Unlock(ctx context.Context, _ locks.Lock) error {
 // TestKilledWhileItWantsALock holds that a lock is given back which the masters give to a program
 // that was killed before they answered.
 func TestKilledWhileItWantsALock(t *testing.T) {
+	harness.RunInVirtualTime(t, testKilledWhileItWantsALock)
+}
+
+func testKilledWhileItWantsALock(t *testing.T) {
 	w, away := newWorld(t), &absentLocker{}
 	w.locker = away
 	m := w.mount(t, false)
@@ -134,7 +141,9 @@ func (c *countingLocker) TestLock(_ context.Context, l locks.Lock) (*locks.Lock,
 }
 
 // TestRefusedHere has a mount refuse a lock that one of its programs holds, without the masters.
-func TestRefusedHere(t *testing.T) {
+func TestRefusedHere(t *testing.T) { harness.RunInVirtualTime(t, testRefusedHere) }
+
+func testRefusedHere(t *testing.T) {
 	w, masters := newWorld(t), &countingLocker{table: locks.New()}
 	w.locker = masters
 	m := w.mount(t, false)

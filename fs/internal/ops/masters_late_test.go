@@ -13,12 +13,15 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestReplacedWhileOpening opens a file that a program has looked up, after another file
 // has taken its name: it still has what was written. Once it is gone for good the
 // program hears that it was late.
-func TestReplacedWhileOpening(t *testing.T) {
+func TestReplacedWhileOpening(t *testing.T) { harness.RunInVirtualTime(t, testReplacedWhileOpening) }
+
+func testReplacedWhileOpening(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		w := newWorld(t).withData(t)
 		m := w.mount(t, false)
@@ -45,7 +48,9 @@ func TestReplacedWhileOpening(t *testing.T) {
 // TestLateAnswer has an answer of the masters come so late that the inode has been changed
 // meanwhile, and forgotten to make room for others: what was true when the answer was given
 // is not believed any more.
-func TestLateAnswer(t *testing.T) {
+func TestLateAnswer(t *testing.T) { harness.RunInVirtualTime(t, testLateAnswer) }
+
+func testLateAnswer(t *testing.T) {
 	w := newWorld(t)
 	maker := w.mount(t, false)
 	changed, removed := maker.create(t, root, "changed", meta.TypeFile|0o644),
@@ -88,7 +93,9 @@ func TestLateAnswer(t *testing.T) {
 
 // TestOpenRemoved opens an inode by a number that the kernel has looked up before its only name
 // went: the masters have freed it, though this mount remembers it.
-func TestOpenRemoved(t *testing.T) {
+func TestOpenRemoved(t *testing.T) { harness.RunInVirtualTime(t, testOpenRemoved) }
+
+func testOpenRemoved(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.conn.SetTrust(time.Hour)
@@ -106,7 +113,9 @@ func TestOpenRemoved(t *testing.T) {
 
 // TestOpenNew opens a file by a number that the kernel was told under a lease, after that has been
 // recalled, and before the masters have the file.
-func TestOpenNew(t *testing.T) {
+func TestOpenNew(t *testing.T) { harness.RunInVirtualTime(t, testOpenNew) }
+
+func testOpenNew(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -126,7 +135,9 @@ func TestOpenNew(t *testing.T) {
 
 // TestReadReplaced reads a file whose bytes another mount replaces, so that their chunk goes,
 // between the look at its extents and that at the chunk.
-func TestReadReplaced(t *testing.T) {
+func TestReadReplaced(t *testing.T) { harness.RunInVirtualTime(t, testReadReplaced) }
+
+func testReadReplaced(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, first, second := w.mount(t, false), w.mount(t, false), w.mount(t, false) // each fills a chunk of its own
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -156,7 +167,9 @@ func TestReadReplaced(t *testing.T) {
 
 // TestLateAfterRefusal has an answer come so late that the inode has been changed, and then
 // forgotten because another change of it was refused.
-func TestLateAfterRefusal(t *testing.T) {
+func TestLateAfterRefusal(t *testing.T) { harness.RunInVirtualTime(t, testLateAfterRefusal) }
+
+func testLateAfterRefusal(t *testing.T) {
 	w := newWorld(t)
 	ino := w.mount(t, false).create(t, root, "changed", meta.TypeFile|0o644)
 	m := w.mount(t, false)
@@ -197,7 +210,9 @@ func TestLateAfterRefusal(t *testing.T) {
 
 // TestNamedBeforeClose gives a name to a file that was made without one, and closes it at once: the
 // masters must hear of the name before they hear that nobody has the file open.
-func TestNamedBeforeClose(t *testing.T) {
+func TestNamedBeforeClose(t *testing.T) { harness.RunInVirtualTime(t, testNamedBeforeClose) }
+
+func testNamedBeforeClose(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -213,7 +228,9 @@ func TestNamedBeforeClose(t *testing.T) {
 // TestInterruptedOpen has a program give up while the masters are being told that it
 // has a file open. They hear of the end only after that: the other way round they
 // would keep the file for ever.
-func TestInterruptedOpen(t *testing.T) {
+func TestInterruptedOpen(t *testing.T) { harness.RunInVirtualTime(t, testInterruptedOpen) }
+
+func testInterruptedOpen(t *testing.T) {
 	w := newWorld(t)
 	maker, m := w.mount(t, false), w.mount(t, false)
 	ino := maker.create(t, root, "f", meta.TypeFile|0o644)
@@ -234,17 +251,15 @@ func TestInterruptedOpen(t *testing.T) {
 		t.Errorf("%d inodes while the open is under way, want the root and the file", n)
 	}
 	close(answer)
-	for n, end := 0, time.Now().Add(time.Minute); n != 1; time.Sleep(time.Millisecond) {
-		if n = w.Count(); time.Now().After(end) {
-			t.Fatalf("%d inodes after the open was given up, want the root", n)
-		}
-	}
+	harness.Await(t, "the masters to free the file", func() bool { return w.Count() == 1 })
 }
 
 // TestRemovedWhileAway has another mount remove a file after the session of a mount that has it
 // open has ended. The file counts as gone, because it may lack data that the other mount had
 // written. A file that had no name before, or is removed later, stays as long as it is open.
-func TestRemovedWhileAway(t *testing.T) {
+func TestRemovedWhileAway(t *testing.T) { harness.RunInVirtualTime(t, testRemovedWhileAway) }
+
+func testRemovedWhileAway(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	files := map[string]ops.File{}

@@ -12,6 +12,7 @@ import (
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 const cell = 4096
@@ -164,16 +165,18 @@ func TestLies(t *testing.T) {
 			func(to, from *wire.Rows) { to.Xattrs = from.Xattrs }),
 		"no attributes": func(_ *wire.Get, r *wire.Rows) { r.Xattrs = nil },
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
 			l.heard = map[string]*wire.Rows{}
 			l.Answer = lie
 			wantKind(t, "look", l.readEverything(l.mount(t, false)), lcfs.Corrupt)
-		})
+		}))
 	}
 }
 
 // TestOldRecord has the masters go back to a record that the mount knows to be replaced.
-func TestOldRecord(t *testing.T) {
+func TestOldRecord(t *testing.T) { harness.RunInVirtualTime(t, testOldRecord) }
+
+func testOldRecord(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -194,7 +197,9 @@ func TestOldRecord(t *testing.T) {
 // TestRefusedRows has the masters refuse a write, take the next one, which has the same version of
 // the file, and show the refused one instead: its records to who knows the file, and what it put
 // into a later window to who does not.
-func TestRefusedRows(t *testing.T) {
+func TestRefusedRows(t *testing.T) { harness.RunInVirtualTime(t, testRefusedRows) }
+
+func testRefusedRows(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -234,7 +239,9 @@ func TestRefusedRows(t *testing.T) {
 // TestForeignRecord has the masters give two files one inode number, and show the record and the
 // content of "secret" to a mount that knows "public": from its attributes, from a look-up, or
 // because it has it open.
-func TestForeignRecord(t *testing.T) {
+func TestForeignRecord(t *testing.T) { harness.RunInVirtualTime(t, testForeignRecord) }
+
+func testForeignRecord(t *testing.T) {
 	w := newWorld(t)
 	// the same volume, as others see it
 	there := &world{Master: fakemaster.New(), ring: w.ring, root: w.root}
@@ -272,7 +279,9 @@ func TestForeignRecord(t *testing.T) {
 
 // TestValueKinds has a symbolic link's target not pass for an attribute: both are values of one
 // inode.
-func TestValueKinds(t *testing.T) {
+func TestValueKinds(t *testing.T) { harness.RunInVirtualTime(t, testValueKinds) }
+
+func testValueKinds(t *testing.T) {
 	w := newWorld(t)
 	k, err := w.ring.Keys(0, w.ring.Write(0))
 	must(t, err)
@@ -283,7 +292,9 @@ func TestValueKinds(t *testing.T) {
 
 // TestBusyInode reads many inodes of which one is held up by a slow commit: it waits, and
 // asks no more than it must.
-func TestBusyInode(t *testing.T) {
+func TestBusyInode(t *testing.T) { harness.RunInVirtualTime(t, testBusyInode) }
+
+func testBusyInode(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	a, b := m.create(t, root, "a", meta.TypeFile|0o644), m.create(t, root, "b", meta.TypeFile|0o644)
@@ -312,7 +323,9 @@ func TestBusyInode(t *testing.T) {
 
 // TestSlowAnswer has the answer to a look-up come after the name was removed elsewhere and the
 // mount has heard of a newer directory: the name must not stay.
-func TestSlowAnswer(t *testing.T) {
+func TestSlowAnswer(t *testing.T) { harness.RunInVirtualTime(t, testSlowAnswer) }
+
+func testSlowAnswer(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	d := m.create(t, root, "d", meta.TypeDir|0o755)

@@ -13,11 +13,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestChangeOfRemovedInode changes inodes that have lost their last name and handle. The masters
 // may have freed them, so no such change may get into a batch with the changes of other programs.
-func TestChangeOfRemovedInode(t *testing.T) {
+func TestChangeOfRemovedInode(t *testing.T) { harness.RunInVirtualTime(t, testChangeOfRemovedInode) }
+
+func testChangeOfRemovedInode(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -43,7 +46,9 @@ func TestChangeOfRemovedInode(t *testing.T) {
 
 // TestFreedInodeIsLeftOut has the masters free a file that the mount believes to be open. Only the
 // changes of that file are lost, and its descriptor reports the loss.
-func TestFreedInodeIsLeftOut(t *testing.T) {
+func TestFreedInodeIsLeftOut(t *testing.T) { harness.RunInVirtualTime(t, testFreedInodeIsLeftOut) }
+
+func testFreedInodeIsLeftOut(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -219,6 +224,10 @@ func TestRefusedRemovalKeepsData(t *testing.T) {
 // TestOpenAfterRefusedRemoval opens a file whose removal the masters have refused. They must hear
 // of that handle, or another mount could remove the file under it.
 func TestOpenAfterRefusedRemoval(t *testing.T) {
+	harness.RunInVirtualTime(t, testOpenAfterRefusedRemoval)
+}
+
+func testOpenAfterRefusedRemoval(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, lcfs.RootIno, "f", meta.TypeFile)

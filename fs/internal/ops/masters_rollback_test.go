@@ -7,12 +7,15 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestMastersGoBack has the masters forget a change that the mount knows them to have. It asks them
 // a few times, gives the program an error, and wants another session, in which it takes what there
 // is.
-func TestMastersGoBack(t *testing.T) {
+func TestMastersGoBack(t *testing.T) { harness.RunInVirtualTime(t, testMastersGoBack) }
+
+func testMastersGoBack(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)

@@ -7,11 +7,14 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // TestSilentMastersEndTrust: what a mount knows under a lease it says at once, also to who does not
 // wait, but only as long as the masters answer. Then others may have been given the lease.
-func TestSilentMastersEndTrust(t *testing.T) {
+func TestSilentMastersEndTrust(t *testing.T) { harness.RunInVirtualTime(t, testSilentMastersEndTrust) }
+
+func testSilentMastersEndTrust(t *testing.T) {
 	m := newWorld(t).mount(t, false)
 	m.grantVolumeLease()
 	ino := m.create(t, lcfs.RootIno, "a", meta.TypeFile|0o644)
@@ -28,6 +31,10 @@ func TestSilentMastersEndTrust(t *testing.T) {
 // TestLeasesEndWithTheirSession: a mount whose session has ended asks the masters for what it knew,
 // as others may have changed it.
 func TestLeasesEndWithTheirSession(t *testing.T) {
+	harness.RunInVirtualTime(t, testLeasesEndWithTheirSession)
+}
+
+func testLeasesEndWithTheirSession(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()

@@ -17,7 +17,7 @@ import (
 func TestCacheKeepsToMemory(t *testing.T) {
 	const limit = 8 << 20
 	for name, c := range map[string]struct{ files, bytes int }{"inodes": {limit / 800, 0}, "attributes": {300, 60_000}} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
 			w := newWorld(t)
 			m := w.mount(t, false, func(c *metadata.Config) { c.MemoryLimit = limit })
 			m.grantVolumeLease()
@@ -42,6 +42,6 @@ func TestCacheKeepsToMemory(t *testing.T) {
 			if n := int(asked.Load()); n < c.files/3 {
 				t.Errorf("only %d of %d inodes were evicted", n, c.files)
 			}
-		})
+		}))
 	}
 }

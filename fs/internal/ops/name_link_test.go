@@ -15,6 +15,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // order notes what the masters get, and can keep the chunkservers from taking bytes.
@@ -76,7 +77,9 @@ func (m *mount) linkTmpfile(t testing.TB, text, name string) lcfs.Ino {
 
 // TestLinkWaitsForNoBytes links new files while their bytes cannot become durable. The masters get
 // the names behind the bytes, and what was changed later behind the names.
-func TestLinkWaitsForNoBytes(t *testing.T) {
+func TestLinkWaitsForNoBytes(t *testing.T) { harness.RunInVirtualTime(t, testLinkWaitsForNoBytes) }
+
+func testLinkWaitsForNoBytes(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -122,7 +125,9 @@ func TestLinkWaitsForNoBytes(t *testing.T) {
 
 // TestLinkedBytesRefused links a file whose bytes the masters then refuse for good. The name does
 // not come to be, and who syncs the directory hears of it.
-func TestLinkedBytesRefused(t *testing.T) {
+func TestLinkedBytesRefused(t *testing.T) { harness.RunInVirtualTime(t, testLinkedBytesRefused) }
+
+func testLinkedBytesRefused(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -142,7 +147,9 @@ func TestLinkedBytesRefused(t *testing.T) {
 
 // TestLinkedFileKept ends the session before the bytes of a linked file are durable. lost+found has
 // the file under its name.
-func TestLinkedFileKept(t *testing.T) {
+func TestLinkedFileKept(t *testing.T) { harness.RunInVirtualTime(t, testLinkedFileKept) }
+
+func testLinkedFileKept(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -163,7 +170,7 @@ func TestLinkedFileKept(t *testing.T) {
 func TestLinkedNameLost(t *testing.T) {
 	for _, shared := range []bool{false, true} { // another mount wants to work: the name is sent by itself
 		for _, ends := range []bool{false, true} {
-			t.Run(fmt.Sprintf("shared=%v,ends=%v", shared, ends), func(t *testing.T) {
+			t.Run(fmt.Sprintf("shared=%v,ends=%v", shared, ends), inVirtualTime(func(t *testing.T) {
 				w := newWorld(t).withData(t)
 				m := w.mount(t, false)
 				m.grantVolumeLease()
@@ -192,7 +199,7 @@ func TestLinkedNameLost(t *testing.T) {
 				if files["linked"] != "100644 0 precious" {
 					t.Errorf("kept: %s\n%s", formatLines(files), list)
 				}
-			})
+			}))
 		}
 	}
 }

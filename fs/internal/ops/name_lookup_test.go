@@ -9,11 +9,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestHiddenName has the masters leave a name out of what they say of a directory, whether the
 // mount has looked into it before or not, and say that there are more names than they list.
-func TestHiddenName(t *testing.T) {
+func TestHiddenName(t *testing.T) { harness.RunInVirtualTime(t, testHiddenName) }
+
+func testHiddenName(t *testing.T) {
 	w := newWorld(t)
 	maker := w.mount(t, false)
 	d := maker.create(t, root, "d", meta.TypeDir|0o755)
@@ -38,7 +41,9 @@ func TestHiddenName(t *testing.T) {
 }
 
 // TestNameOfThePast has the masters say of a name what it stood for before a rename replaced it.
-func TestNameOfThePast(t *testing.T) {
+func TestNameOfThePast(t *testing.T) { harness.RunInVirtualTime(t, testNameOfThePast) }
+
+func testNameOfThePast(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	d := m.create(t, root, "d", meta.TypeDir|0o755)
@@ -73,7 +78,9 @@ func TestNameOfThePast(t *testing.T) {
 
 // TestForgedName has the masters give a name to another file, in a directory of which nobody reads
 // all names to look one up.
-func TestForgedName(t *testing.T) {
+func TestForgedName(t *testing.T) { harness.RunInVirtualTime(t, testForgedName) }
+
+func testForgedName(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	d := m.create(t, root, "d", meta.TypeDir|0o755)
@@ -107,7 +114,9 @@ func TestForgedName(t *testing.T) {
 // TestNamesElsewhere looks up names of directories around the size up to which they are read whole,
 // while another mount changes them. Each takes one question, and another one if the directory is
 // small and has changed; a large one is not listed again and again.
-func TestNamesElsewhere(t *testing.T) {
+func TestNamesElsewhere(t *testing.T) { harness.RunInVirtualTime(t, testNamesElsewhere) }
+
+func testNamesElsewhere(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	name := func(i int) string { return fmt.Sprint("file", i) }

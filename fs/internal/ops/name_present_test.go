@@ -8,11 +8,14 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // TestPresent has names of a listing replaced, removed and made anew after it was taken, by the
 // mount that lists and by another: what is told of a name then is what stands under it now.
-func TestPresent(t *testing.T) {
+func TestPresent(t *testing.T) { harness.RunInVirtualTime(t, testPresent) }
+
+func testPresent(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		w := newWorld(t)
 		m := w.mount(t, false)
@@ -54,7 +57,9 @@ func TestPresent(t *testing.T) {
 }
 
 // TestPresentDamaged has the masters lose one inode: the names beside it are listed as before.
-func TestPresentDamaged(t *testing.T) {
+func TestPresentDamaged(t *testing.T) { harness.RunInVirtualTime(t, testPresentDamaged) }
+
+func testPresentDamaged(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	lost := m.create(t, root, "lost", meta.TypeFile|0o644)

@@ -16,6 +16,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 // fewNames makes directories of more than 64 names vast, with pages of 4.
@@ -50,7 +51,9 @@ func (m *mount) walkDir(t testing.TB, dir lcfs.Ino, from uint64, between func([]
 
 // TestVastDirectory lists a directory in pages while names come and go, here and in another mount:
 // those that are there all the time come once, from the beginning on and from any other position.
-func TestVastDirectory(t *testing.T) {
+func TestVastDirectory(t *testing.T) { harness.RunInVirtualTime(t, testVastDirectory) }
+
+func testVastDirectory(t *testing.T) {
 	const count = 500
 	for _, alone := range []bool{true, false} {
 		w := newWorld(t)
@@ -95,7 +98,9 @@ func TestVastDirectory(t *testing.T) {
 
 // TestVastRemoved removes all names of a vast directory as rm does, and looks after each whether it
 // is gone: what masters do not know yet has to be remembered.
-func TestVastRemoved(t *testing.T) {
+func TestVastRemoved(t *testing.T) { harness.RunInVirtualTime(t, testVastRemoved) }
+
+func testVastRemoved(t *testing.T) {
 	w := newWorld(t)
 	dir := w.createFilledDir(t, 500)
 	m := w.mount(t, false, fewNames)
@@ -115,7 +120,9 @@ func TestVastRemoved(t *testing.T) {
 
 // TestVastRemovedInOrder removes names as rm does: it reads many, and removes them in the order of
 // their inodes. The masters are asked for many at a time, however many have been removed before.
-func TestVastRemovedInOrder(t *testing.T) {
+func TestVastRemovedInOrder(t *testing.T) { harness.RunInVirtualTime(t, testVastRemovedInOrder) }
+
+func testVastRemovedInOrder(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -147,7 +154,9 @@ func TestVastRemovedInOrder(t *testing.T) {
 
 // TestVastInOrder has a program read many names of a vast directory and look at some, in the order
 // of their inodes. These come with few questions, and few others with them.
-func TestVastInOrder(t *testing.T) {
+func TestVastInOrder(t *testing.T) { harness.RunInVirtualTime(t, testVastInOrder) }
+
+func testVastInOrder(t *testing.T) {
 	const count, most, wanted = 10_000, 4000, 500
 	w := newWorld(t)
 	dir := w.createFilledDir(t, count)
@@ -173,7 +182,9 @@ func TestVastInOrder(t *testing.T) {
 }
 
 // TestVastLie has the masters leave out a name of a vast directory.
-func TestVastLie(t *testing.T) {
+func TestVastLie(t *testing.T) { harness.RunInVirtualTime(t, testVastLie) }
+
+func testVastLie(t *testing.T) {
 	w := newWorld(t)
 	dir := w.createFilledDir(t, 500)
 	m := w.mount(t, false, fewNames)
@@ -189,7 +200,9 @@ func TestVastLie(t *testing.T) {
 }
 
 // TestVastMade makes many files in one directory: the masters are asked for few of the names.
-func TestVastMade(t *testing.T) {
+func TestVastMade(t *testing.T) { harness.RunInVirtualTime(t, testVastMade) }
+
+func testVastMade(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false, fewNames)
 	m.grantVolumeLease()
@@ -212,7 +225,9 @@ func tryCreate(m *mount, dir lcfs.Ino, name string) error {
 
 // TestVastListingCounted lists directories, one with ten times the names of the
 // other. For each name that takes as many bytes of memory.
-func TestVastListingCounted(t *testing.T) {
+func TestVastListingCounted(t *testing.T) { harness.RunInVirtualTime(t, testVastListingCounted) }
+
+func testVastListingCounted(t *testing.T) {
 	w := newWorld(t)
 	var cost [2]uint64
 	for i, count := range []int{500, 5000} {
@@ -235,7 +250,9 @@ func TestVastListingCounted(t *testing.T) {
 
 // TestVastMemory lists directories, one with ten times the names of the other: the mount keeps as
 // much of either in memory.
-func TestVastMemory(t *testing.T) {
+func TestVastMemory(t *testing.T) { harness.RunInVirtualTime(t, testVastMemory) }
+
+func testVastMemory(t *testing.T) {
 	w := newWorld(t)
 	var kept [2]int64
 	for i, count := range []int{1000, 10000} {

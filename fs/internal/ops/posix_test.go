@@ -9,19 +9,20 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // inBothModes runs f on a mount with the lease and on one without.
 func inBothModes(t *testing.T, f func(t *testing.T, w *world, m *mount)) {
 	for _, name := range []string{"alone", "through"} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
 			w := newWorld(t).withData(t)
 			m := w.mount(t, false)
 			if name == "alone" {
 				m.grantVolumeLease()
 			}
 			f(t, w, m)
-		})
+		}))
 	}
 }
 
@@ -173,7 +174,9 @@ func setSize(m *mount, ino lcfs.Ino, size int64) error {
 
 // TestNumbersLast has mounts come one after another, each of which makes a file. Many programs of
 // 32 bits have no room for inode numbers from 2^32 on: a million such mounts come before that.
-func TestNumbersLast(t *testing.T) {
+func TestNumbersLast(t *testing.T) { harness.RunInVirtualTime(t, testNumbersLast) }
+
+func testNumbersLast(t *testing.T) {
 	w := newWorld(t)
 	var last lcfs.Ino
 	for i := range 10 {
@@ -202,7 +205,9 @@ func TestSameInode(t *testing.T) {
 
 // TestSameNoMore is TestSameInode for a mount that has not heard yet that one of the names has
 // another file.
-func TestSameNoMore(t *testing.T) {
+func TestSameNoMore(t *testing.T) { harness.RunInVirtualTime(t, testSameNoMore) }
+
+func testSameNoMore(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -407,7 +412,9 @@ func TestHoles(t *testing.T) {
 }
 
 // TestAppend has two mounts append to one file.
-func TestAppend(t *testing.T) {
+func TestAppend(t *testing.T) { harness.RunInVirtualTime(t, testAppend) }
+
+func testAppend(t *testing.T) {
 	w := newWorld(t).withData(t)
 	a, b := w.mount(t, false), w.mount(t, false)
 	ino := a.create(t, root, "log", meta.TypeFile|0o644)
@@ -436,7 +443,9 @@ func TestAppend(t *testing.T) {
 }
 
 // TestManyExtents writes over more extents than a command may remove, and cuts a file with as many.
-func TestManyExtents(t *testing.T) {
+func TestManyExtents(t *testing.T) { harness.RunInVirtualTime(t, testManyExtents) }
+
+func testManyExtents(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -475,7 +484,9 @@ func TestManyExtents(t *testing.T) {
 
 // TestAppendsInOneCommit commits two writes to the end of one file at once: the second goes behind
 // the first.
-func TestAppendsInOneCommit(t *testing.T) {
+func TestAppendsInOneCommit(t *testing.T) { harness.RunInVirtualTime(t, testAppendsInOneCommit) }
+
+func testAppendsInOneCommit(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -494,6 +505,10 @@ func TestAppendsInOneCommit(t *testing.T) {
 // TestOverwrittenInOneCommit goes on with a stream and writes over its beginning in one commit:
 // joining the new piece with the row in front of it must not bring back what that row had.
 func TestOverwrittenInOneCommit(t *testing.T) {
+	harness.RunInVirtualTime(t, testOverwrittenInOneCommit)
+}
+
+func testOverwrittenInOneCommit(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
@@ -512,7 +527,9 @@ func TestOverwrittenInOneCommit(t *testing.T) {
 
 // TestManyXattrs gives a file extended attributes until there is no more room. Another mount can
 // read them all.
-func TestManyXattrs(t *testing.T) {
+func TestManyXattrs(t *testing.T) { harness.RunInVirtualTime(t, testManyXattrs) }
+
+func testManyXattrs(t *testing.T) {
 	for size, atLeast := range map[int]int{lcfs.MaxXattr: 10, 1: 1000} {
 		w := newWorld(t)
 		m := w.mount(t, false)

@@ -16,6 +16,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // describeBelow describes everything below a directory, by path: type, mode, owner and content.
@@ -78,7 +79,9 @@ func (m *mount) write(t testing.TB, ino lcfs.Ino, off int64, text string) {
 // TestSalvage ends a session while much is pending, and another mount has changed
 // the same files. All that programs had made is in lost+found, whole and under its
 // paths, and the rest is listed.
-func TestSalvage(t *testing.T) {
+func TestSalvage(t *testing.T) { harness.RunInVirtualTime(t, testSalvage) }
+
+func testSalvage(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	m.grantVolumeLease()
@@ -147,7 +150,9 @@ func TestSalvage(t *testing.T) {
 
 // TestSalvageCopies ends a session while what cp has made is pending. Copies share the bytes of
 // others, so that none were ever written for them.
-func TestSalvageCopies(t *testing.T) {
+func TestSalvageCopies(t *testing.T) { harness.RunInVirtualTime(t, testSalvageCopies) }
+
+func testSalvageCopies(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -190,7 +195,9 @@ func formatLines(m map[string]string) string {
 
 // TestSalvageAgain ends the session again and again while lost+found is written, and once more when
 // all is there: each file comes once, and nothing is kept of what is being kept.
-func TestSalvageAgain(t *testing.T) {
+func TestSalvageAgain(t *testing.T) { harness.RunInVirtualTime(t, testSalvageAgain) }
+
+func testSalvageAgain(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -232,7 +239,9 @@ func TestSalvageAgain(t *testing.T) {
 
 // TestSalvageRefused has the masters refuse a batch with a new file, and with it one that was built
 // on top. The session goes on.
-func TestSalvageRefused(t *testing.T) {
+func TestSalvageRefused(t *testing.T) { harness.RunInVirtualTime(t, testSalvageRefused) }
+
+func testSalvageRefused(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -264,7 +273,9 @@ func TestSalvageRefused(t *testing.T) {
 
 // TestSalvageNothing ends a session of which all is applied but an answer is missing,
 // and finds nothing to keep.
-func TestSalvageNothing(t *testing.T) {
+func TestSalvageNothing(t *testing.T) { harness.RunInVirtualTime(t, testSalvageNothing) }
+
+func testSalvageNothing(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -286,7 +297,9 @@ func TestSalvageNothing(t *testing.T) {
 // TestSalvagePlaces has two mounts lose changes at the same moment, in a volume where lost+found
 // is somebody's file. One had written to a file with two names, which others have removed since,
 // and one to a large one, whose old bytes need not be copied.
-func TestSalvagePlaces(t *testing.T) {
+func TestSalvagePlaces(t *testing.T) { harness.RunInVirtualTime(t, testSalvagePlaces) }
+
+func testSalvagePlaces(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)
 	m.create(t, root, "lost+found", meta.TypeFile|0o644)
@@ -334,7 +347,9 @@ func TestSalvagePlaces(t *testing.T) {
 
 // TestSalvageUnwanted has no room for what is written to a file. Its program hears of it and
 // removes the file; then nothing is kept.
-func TestSalvageUnwanted(t *testing.T) {
+func TestSalvageUnwanted(t *testing.T) { harness.RunInVirtualTime(t, testSalvageUnwanted) }
+
+func testSalvageUnwanted(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -359,7 +374,9 @@ func TestSalvageUnwanted(t *testing.T) {
 
 // TestSalvageNoRoom has no room for what is written to two files. One program hears of it, and may
 // free some: its file is not kept.
-func TestSalvageNoRoom(t *testing.T) {
+func TestSalvageNoRoom(t *testing.T) { harness.RunInVirtualTime(t, testSalvageNoRoom) }
+
+func testSalvageNoRoom(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -399,7 +416,9 @@ func TestSalvageNoRoom(t *testing.T) {
 
 // TestSalvageUnreadable writes to a file whose old bytes cannot be read for a while. The new bytes
 // are saved all the same.
-func TestSalvageUnreadable(t *testing.T) {
+func TestSalvageUnreadable(t *testing.T) { harness.RunInVirtualTime(t, testSalvageUnreadable) }
+
+func testSalvageUnreadable(t *testing.T) {
 	w := newWorld(t).withData(t)
 	var broken atomic.Bool
 	w.cluster.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
@@ -428,7 +447,9 @@ func TestSalvageUnreadable(t *testing.T) {
 // TestSalvageMeanwhile has no room for the content of files that are to be kept. Somebody looks at
 // what is there so far and removes a file and a directory. All others come when there is room, and
 // each directory tells by its time that its names have changed.
-func TestSalvageMeanwhile(t *testing.T) {
+func TestSalvageMeanwhile(t *testing.T) { harness.RunInVirtualTime(t, testSalvageMeanwhile) }
+
+func testSalvageMeanwhile(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -478,7 +499,9 @@ func TestSalvageMeanwhile(t *testing.T) {
 
 // TestSalvageTogether has the masters refuse a new directory when a file in it is on its way to
 // them too: both are kept in one place.
-func TestSalvageTogether(t *testing.T) {
+func TestSalvageTogether(t *testing.T) { harness.RunInVirtualTime(t, testSalvageTogether) }
+
+func testSalvageTogether(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()
@@ -509,7 +532,9 @@ func TestSalvageTogether(t *testing.T) {
 }
 
 // TestSalvageAttributes keeps a file with more extended attributes than one command can set.
-func TestSalvageAttributes(t *testing.T) {
+func TestSalvageAttributes(t *testing.T) { harness.RunInVirtualTime(t, testSalvageAttributes) }
+
+func testSalvageAttributes(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)
 	m.grantVolumeLease()

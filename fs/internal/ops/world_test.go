@@ -21,6 +21,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 var bg = context.Background()
@@ -156,6 +157,12 @@ func (m *mount) recallVolumeLease(t testing.TB) {
 	t.Helper()
 	m.names.Recall([]lcfs.Ino{lcfs.WholeVolume}, func(_, _ []lcfs.Ino) {})
 	must(t, m.names.Flush(bg))
+}
+
+// inVirtualTime makes a subtest run in virtual time. The tests with random or concurrent workloads
+// stay on the real clock, on which the mount's timers fire in the middle of the work.
+func inVirtualTime(test func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) { harness.RunInVirtualTime(t, test) }
 }
 
 func must(t testing.TB, err error) {

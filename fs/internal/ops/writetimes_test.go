@@ -9,11 +9,14 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // TestLastWrite writes into two chunks, of which the first is committed last: the time of change
 // stays that of the last write.
-func TestLastWrite(t *testing.T) {
+func TestLastWrite(t *testing.T) { harness.RunInVirtualTime(t, testLastWrite) }
+
+func testLastWrite(t *testing.T) {
 	w := newWorld(t).withData(t)
 	var first atomic.Uint64
 	var once sync.Once
@@ -49,7 +52,9 @@ func TestLastWrite(t *testing.T) {
 // TestSeenLater has one mount create a file while another mount has unflushed writes to an older
 // file. The writes become visible later and get a later time, so tools that compare times do not
 // miss them. A write that no other mount could see keeps the time that its program was told.
-func TestSeenLater(t *testing.T) {
+func TestSeenLater(t *testing.T) { harness.RunInVirtualTime(t, testSeenLater) }
+
+func testSeenLater(t *testing.T) {
 	w := newWorld(t).withData(t)
 	a, b := w.mount(t, false), w.mount(t, false)
 	ino := a.create(t, root, "f", meta.TypeFile|0o644)
