@@ -16,6 +16,7 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // slowStream is one end of a stream whose messages take longer than those of a lane.
@@ -65,7 +66,7 @@ func newPair(t *testing.T) *pair {
 	up, down := make(chan []byte, 1<<12), make(chan []byte, 1<<12)
 	p := &pair{t: t, ended: make(chan error, 1), served: make(chan error, 8), answers: make(chan uint64, 1<<12)}
 	var err error
-	if p.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	if p.listener, err = memnet.Of(t).Listen("127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
 	p.master = NewMasterEnd(ctx, cancel, slowStream{ctx, up, down}, p.takeUp)
@@ -74,7 +75,7 @@ func newPair(t *testing.T) *pair {
 	}
 	<-down
 	p.mount = NewMountEnd(MountConfig{Stream: slowStream{ctx, down, up}, Cancel: cancel, Token: p.master.Token[:],
-		Dial: func(context.Context) (net.Conn, error) { return net.Dial("tcp", p.listener.Addr().String()) },
+		Dial: p.dial,
 		Take: p.takeDown})
 	var running sync.WaitGroup
 	running.Go(p.master.Each)
@@ -97,6 +98,10 @@ func newPair(t *testing.T) *pair {
 		running.Wait()
 	})
 	return p
+}
+
+func (p *pair) dial(ctx context.Context) (net.Conn, error) {
+	return memnet.Of(p.t).Dial(ctx, p.listener.Addr().String())
 }
 
 func (p *pair) takeUp(up *wire.Up, handed bool) (func(), error) {
@@ -158,7 +163,7 @@ func (p *pair) roundsOnLane(n int32) {
 
 // dialLane connects as a mount would, and returns the connection if the master takes it.
 func (p *pair) dialLane(token Token) net.Conn {
-	c, err := net.Dial("tcp", p.listener.Addr().String())
+	c, err := p.dial(p.t.Context())
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -173,9 +178,15 @@ func (p *pair) dialLane(token Token) net.Conn {
 }
 
 // TestOneOrder holds that no message overtakes one on the other connection, in either direction.
-func TestOneOrder(t *testing.T) { newPair(t).roundsOnLane(100) }
+func TestOneOrder(t *testing.T) { memnet.Run(t, testOneOrder) }
 
-func TestStreamEndsWithItsLane(t *testing.T) {
+func testOneOrder(t *testing.T) {
+	newPair(t).roundsOnLane(100)
+}
+
+func TestStreamEndsWithItsLane(t *testing.T) { memnet.Run(t, testStreamEndsWithItsLane) }
+
+func testStreamEndsWithItsLane(t *testing.T) {
 	p := newPair(t)
 	p.roundsOnLane(1)
 	p.master.lane.Load().Close()
@@ -185,7 +196,9 @@ func TestStreamEndsWithItsLane(t *testing.T) {
 }
 
 // TestRefusedLanes holds that a stream takes one lane, with its token, and goes on after others.
-func TestRefusedLanes(t *testing.T) {
+func TestRefusedLanes(t *testing.T) { memnet.Run(t, testRefusedLanes) }
+
+func testRefusedLanes(t *testing.T) {
 	p := newPair(t)
 	if p.dialLane(Token{1}) != nil {
 		t.Error("a lane with another token was taken")
@@ -211,14 +224,18 @@ func TestBadMessages(t *testing.T) {
 		"no command":  {frame(&wire.Up{Id: 1}), lcfs.Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t)
-			if _, err := p.dialLane(p.master.Token).Write(c.bytes); err != nil {
-				t.Fatal(err)
-			}
-			if err := <-p.served; lcfs.KindOf(err) != c.want {
-				t.Errorf("the lane has ended with %v, want %v", err, c.want)
-			}
-			<-p.ended
+			memnet.Run(t, func(t *testing.T) { testBadMessages(t, c.bytes, c.want) })
 		})
 	}
+}
+
+func testBadMessages(t *testing.T, bytes []byte, want lcfs.Kind) {
+	p := newPair(t)
+	if _, err := p.dialLane(p.master.Token).Write(bytes); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-p.served; lcfs.KindOf(err) != want {
+		t.Errorf("the lane has ended with %v, want %v", err, want)
+	}
+	<-p.ended
 }

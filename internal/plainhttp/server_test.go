@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"lcfs/test/harness/memnet"
 )
 
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,14 +68,16 @@ func TestNamesInHostsFile(t *testing.T) {
 }
 
 // Idle connections keep no scraper out, and do not add up.
-func TestIdleConnectionsMakeRoom(t *testing.T) {
+func TestIdleConnectionsMakeRoom(t *testing.T) { memnet.Run(t, testIdleConnectionsMakeRoom) }
+
+func testIdleConnectionsMakeRoom(t *testing.T) {
 	l := listen(t)
 	s := New(l, answerOK)
 	go func() { _ = s.Serve() }()
 	defer s.Close()
 	closed := make(chan error, places+1)
 	for range places + 1 {
-		conn, err := net.Dial("tcp", l.Addr().String())
+		conn, err := memnet.Of(t).Dial(t.Context(), l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}

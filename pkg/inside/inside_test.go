@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,6 +20,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness"
 )
 
 const maxMessage = 1 << 20
@@ -135,7 +137,9 @@ func TestMessages(t *testing.T) {
 }
 
 // TestRoom has a sender go on while nobody reads, up to a bound, and refuses what is too large.
-func TestRoom(t *testing.T) {
+func TestRoom(t *testing.T) { harness.RunInVirtualTime(t, testRoom) }
+
+func testRoom(t *testing.T) {
 	c := newCluster(t)
 	read := make(chan struct{})
 	st := c.call(t.Context(), c.newServer(func(s stream) error {
@@ -161,7 +165,7 @@ func TestRoom(t *testing.T) {
 	for range 10 {
 		<-sent
 	}
-	time.Sleep(10 * time.Millisecond)
+	synctest.Wait()
 	if n := len(sent); n > 10 {
 		t.Errorf("%d more are sent without a reader", n)
 	}

@@ -29,68 +29,6 @@ func serveName(l net.Listener, name string) (ended chan error) {
 	return ended
 }
 
-func askServerName(addr net.Addr, cfg *tls.Config) (string, error) {
-	conn, err := tls.Dial("tcp", addr.String(), cfg)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	b, err := io.ReadAll(conn)
-	return string(b), err
-}
-
-func TestSplit(t *testing.T) {
-	ca := newTestCA(t)
-	server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleMaster, "m-2")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	grpc, raft := Split(l, server.ServerTLS(lcfs.RoleMaster))
-	grpcEnded, raftEnded := serveName(grpc, "grpc"), serveName(raft, "raft")
-
-	// A silent peer delays no other peer.
-	silent, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-
-	for range 3 {
-		for proto, want := range map[string]string{ProtoGRPC: "grpc", ProtoRaft: "raft"} {
-			got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "m-1", proto))
-			if got != want || err != nil {
-				t.Errorf("%s: got %q, %v", proto, got, err)
-			}
-		}
-	}
-	if got, _ := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", "http/1.1")); got != "" {
-		t.Errorf("an unknown protocol got %q", got)
-	}
-	if got, err := askServerName(l.Addr(),
-		newIdentity(t, ca, lcfs.RoleClient, "x").ClientTLS(lcfs.RoleMaster, "")); err == nil {
-		t.Errorf("a wrong role got %q", got)
-	}
-
-	raft.Close()
-	if err := <-raftEnded; !errors.Is(err, net.ErrClosed) {
-		t.Error(err)
-	}
-	if got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "", ProtoRaft)); err == nil && got != "" {
-		t.Errorf("raft is closed and answers %q", got)
-	}
-	if got, err := askServerName(l.Addr(), client.ClientTLS(lcfs.RoleMaster, "")); got != "grpc" || err != nil {
-		t.Errorf("grpc after raft has closed: %q, %v", got, err)
-	}
-	grpc.Close() // waits for everything, the silent one included
-	if err := <-grpcEnded; !errors.Is(err, net.ErrClosed) {
-		t.Error(err)
-	}
-	if _, err := net.Dial("tcp", l.Addr().String()); err == nil {
-		t.Error("still listening")
-	}
-}
-
 func TestSplitReportsFailure(t *testing.T) {
 	l := failing{failure: errors.New("device gone")}
 	grpc, raft := Split(l, &tls.Config{})

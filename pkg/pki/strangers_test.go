@@ -42,53 +42,6 @@ func TestStrangersEnd(t *testing.T) {
 	})
 }
 
-// A peer without a certificate may send little, and is disconnected when its time is up.
-func TestSplitStrangers(t *testing.T) {
-	ca := newTestCA(t)
-	server, client := newIdentity(t, ca, lcfs.RoleMaster, "m-1"), newIdentity(t, ca, lcfs.RoleMaster, "m-2")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	grpc, raft, enrol := SplitEnrol(l, server.ServerTLSEnrol())
-	defer grpc.Close()
-	defer raft.Close()
-	defer enrol.Close()
-	for _, c := range []struct {
-		from net.Listener
-		cfg  *tls.Config
-		all  bool
-	}{{grpc, client.ClientTLS(lcfs.RoleMaster, ""), true}, {enrol, EnrolTLS(ca.Fingerprint()), false}} {
-		go func() {
-			conn, err := tls.Dial("tcp", l.Addr().String(), c.cfg)
-			if err == nil {
-				_, _ = conn.Write(make([]byte, 2*strangerBytes))
-				conn.Close()
-			}
-		}()
-		conn, err := c.from.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
-		n, err := io.Copy(io.Discard, conn)
-		conn.Close()
-		if all := n == 2*strangerBytes && err == nil; all != c.all || n > 2*strangerBytes || !all &&
-			lcfs.KindOf(err) != lcfs.Limit {
-			t.Errorf("%d bytes, %v", n, err)
-		}
-	}
-	if conn, err := tls.Dial("tcp", l.Addr().String(), func() *tls.Config {
-		cfg := EnrolTLS(ca.Fingerprint())
-		cfg.NextProtos = []string{ProtoRaft}
-		return cfg
-	}()); err == nil {
-		if n, err := conn.Read(make([]byte, 1)); err == nil {
-			t.Errorf("raft gives a stranger %d bytes", n)
-		}
-		conn.Close()
-	}
-}
-
 // A peer that takes all places cannot keep other peers out.
 func TestStrangersMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

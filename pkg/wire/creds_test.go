@@ -1,4 +1,4 @@
-package wire
+package wire_test
 
 import (
 	"context"
@@ -14,10 +14,14 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 // An RPC over pki.Split knows its caller, and a caller without a certificate is unauthenticated.
-func TestPeerOverSplit(t *testing.T) {
+func TestPeerOverSplit(t *testing.T) { memnet.Run(t, testPeerOverSplit) }
+
+func testPeerOverSplit(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	if err != nil {
 		t.Fatal(err)
@@ -26,19 +30,19 @@ func TestPeerOverSplit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client, err := ca.NewIdentity(lcfs.RoleClient, "alice", time.Now())
+	alice, err := ca.NewIdentity(lcfs.RoleClient, "alice", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	forGRPC, forRaft := pki.Split(l, master.ServerTLSEnrol())
 	defer forRaft.Close()
-	server := grpc.NewServer(grpc.Creds(ServerCreds()),
+	server := grpc.NewServer(grpc.Creds(wire.ServerCreds()),
 		grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
-			role, id, err := Peer(s.Context())
+			role, id, err := wire.Peer(s.Context())
 			if err != nil {
 				return status.Error(codes.Unauthenticated, err.Error())
 			}
@@ -51,7 +55,8 @@ func TestPeerOverSplit(t *testing.T) {
 	defer server.Stop()
 
 	call := func(creds credentials.TransportCredentials) *status.Status {
-		conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(creds))
+		conn, err := grpc.NewClient("passthrough:"+l.Addr().String(), grpc.WithTransportCredentials(creds),
+			grpc.WithContextDialer(memnet.Of(t).Dial))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,14 +65,14 @@ func TestPeerOverSplit(t *testing.T) {
 		defer cancel()
 		return status.Convert(conn.Invoke(ctx, "/test/Who", new(emptypb.Empty), new(emptypb.Empty)))
 	}
-	if s := call(credentials.NewTLS(client.ClientTLS(lcfs.RoleMaster, "m-1"))); s.Code() != codes.Aborted ||
+	if s := call(credentials.NewTLS(alice.ClientTLS(lcfs.RoleMaster, "m-1"))); s.Code() != codes.Aborted ||
 		s.Message() != "client alice" {
 		t.Errorf("with a certificate: %v", s)
 	}
 	if s := call(credentials.NewTLS(pki.EnrolTLS(ca.Fingerprint()))); s.Code() != codes.Unauthenticated {
 		t.Errorf("without: %v", s)
 	}
-	if s := call(credentials.NewTLS(client.ClientTLS(lcfs.RoleMaster, "m-2"))); s.Code() != codes.Unavailable {
+	if s := call(credentials.NewTLS(alice.ClientTLS(lcfs.RoleMaster, "m-2"))); s.Code() != codes.Unavailable {
 		t.Errorf("at the wrong master: %v", s)
 	}
 }
@@ -76,7 +81,7 @@ func TestServerCredsWantTLS(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	if _, _, err := ServerCreds().ServerHandshake(a); err == nil {
+	if _, _, err := wire.ServerCreds().ServerHandshake(a); err == nil {
 		t.Error("a plain connection is taken")
 	}
 }

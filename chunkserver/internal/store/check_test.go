@@ -97,7 +97,9 @@ func TestCheck(t *testing.T) {
 
 // TestFailedDisk: a replica on a failed disk does not count but can be read, and a copy on another
 // disk replaces it.
-func TestFailedDisk(t *testing.T) {
+func TestFailedDisk(t *testing.T) { synctest.Test(t, testFailedDisk) }
+
+func testFailedDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
 	c, r := h.createReplica(1)
 	check(t, c.append(r, 300_000))

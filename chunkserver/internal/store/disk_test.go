@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,18 +16,17 @@ import (
 
 // TestHangingDisk: while one disk does not return from an operation, chunks are made on the
 // other, and no order waits.
-func TestHangingDisk(t *testing.T) {
-	t.Parallel()
+func TestHangingDisk(t *testing.T) { t.Parallel(); synctest.Test(t, testHangingDisk) }
+
+func testHangingDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
-	h.cfg.Patience = time.Second // less, and the other disk may hang, too
-	h.restart()
 	c, r := h.createReplica(1)
 	reached, release := h.faults.Block("store.sync", 1)
 	flushed := make(chan error, 1)
 	go func() { flushed <- r.Flush() }()
 	<-reached
 	for h.Hangs(c.Chunk) == nil {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Second)
 	}
 	for id := range lcfs.ChunkID(4) {
 		if _, other := h.createReplica(id + 10); other.disk == r.disk {

@@ -137,8 +137,9 @@ func TestRest(t *testing.T) {
 
 // TestVanishedFolder: a disk of which a folder was taken away, or replaced by a file, has failed as
 // soon as something is to be written there. Brought back, it is used again after a restart.
-func TestVanishedFolder(t *testing.T) {
-	t.Parallel()
+func TestVanishedFolder(t *testing.T) { t.Parallel(); synctest.Test(t, testVanishedFolder) }
+
+func testVanishedFolder(t *testing.T) {
 	for _, folder := range []string{"", "chunks", "tmp"} {
 		for _, replaced := range []bool{false, true} {
 			h := newStore(t)

@@ -167,11 +167,17 @@ func TestInterrupt(t *testing.T) {
 	hit, spared := k.send(opWaits, 0), k.send(opWaits, 0)
 	<-k.wait
 	<-k.wait
+	since := time.Now().Add(time.Hour) // out of reach of the real clock
+	k.conn.mu.Lock()
+	for _, w := range k.conn.waiting {
+		w.since = since
+	}
+	k.conn.mu.Unlock()
 	k.send(opInterrupt, hit)
 	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
-	k.conn.checkWaiting(time.Now()) // too early
+	k.conn.checkWaiting(since.Add(patience)) // too early
 	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
-	k.conn.checkWaiting(time.Now().Add(patience + time.Second))
+	k.conn.checkWaiting(since.Add(patience + time.Second))
 	k.expectAnswer(hit, fuse.EINTR)
 	k.end <- struct{}{}
 	k.expectAnswer(spared, fuse.OK)

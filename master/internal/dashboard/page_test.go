@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lcfs/pkg/pki"
+	"lcfs/test/harness/memnet"
 )
 
 func testConfig() Config {
@@ -157,13 +158,15 @@ func TestLinks(t *testing.T) {
 }
 
 // TestLogin goes through a link as a browser does, over TLS.
-func TestLogin(t *testing.T) {
+func TestLogin(t *testing.T) { memnet.Run(t, testLogin) }
+
+func testLogin(t *testing.T) {
 	c := &Certificate{Path: filepath.Join(t.TempDir(), "page.pem"), Host: "a.example"}
 	want, err := c.Fingerprint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := memnet.Of(t).Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,6 +174,7 @@ func TestLogin(t *testing.T) {
 	go func() { _ = s.ServeTLS(l, "", "") }()
 	defer s.Close()
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // a person compares it
+	transport.DialContext = memnet.Of(t).DialService
 	defer transport.CloseIdleConnections()
 	get := func(path string, with ...*http.Cookie) *http.Response {
 		t.Helper()
