@@ -53,7 +53,7 @@ type Term struct {
 	raising  sync.Mutex                    // held by RaiseVersion
 	older    atomic.Pointer[lcfs.ServerID] // see OlderMaster
 	hosts    hosts
-	stalls   stallWatch
+	stalls   wait.Stopwatch
 
 	running sync.WaitGroup
 	mu      sync.Mutex

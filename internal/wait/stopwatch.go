@@ -1,0 +1,172 @@
+package wait
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A step is the time between two checks of a Stopwatch.
+	shortestStep, longestStep = time.Millisecond, 250 * time.Millisecond
+
+	stepsPerLimit = 10
+	stallSteps    = 4 // a gap of so many steps between two checks is a stall
+)
+
+// Stall is a time in which this process did not run.
+type Stall struct{ Began, Ended time.Time }
+
+// Stopwatch counts the time in which this process runs. It finds stalls as gaps between its checks,
+// and counts each stall as one step. The checks wake the process, so stop a Stopwatch when the wait
+// is over. The zero value is stopped. Stopwatch is safe for concurrent use.
+type Stopwatch struct {
+	mu      sync.Mutex
+	timer   *time.Timer // of the next check; nil while the Stopwatch is stopped
+	step    time.Duration
+	began   time.Time // by Now
+	checked time.Time
+	lost    time.Duration // in all stalls
+	last    Stall
+}
+
+// StartStopwatch returns a running Stopwatch.
+func StartStopwatch() *Stopwatch { return AfterFunc(math.MaxInt64, nil) }
+
+// AfterFunc calls f in its own goroutine once the process has run for limit, unless the Stopwatch
+// is stopped before.
+func AfterFunc(limit time.Duration, f func()) *Stopwatch {
+	w := new(Stopwatch)
+	w.start(limit, f)
+	return w
+}
+
+// After is like AfterFunc, but closes late.
+func After(limit time.Duration) (late <-chan struct{}, w *Stopwatch) {
+	c := make(chan struct{})
+	return c, AfterFunc(limit, func() { close(c) })
+}
+
+// Start starts a stopped Stopwatch. Elapsed begins at zero again, while Now goes on.
+func (w *Stopwatch) Start() { w.start(math.MaxInt64, nil) }
+
+func (w *Stopwatch) start(limit time.Duration, f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.step, w.checked = min(max(limit/stepsPerLimit, shortestStep), longestStep), readClock()
+	w.began = w.checked.Add(-w.lost)
+	w.timer = time.AfterFunc(min(w.step, limit), func() {
+		if w.hasReached(limit) {
+			f()
+		}
+	})
+}
+
+// hasReached stops a Stopwatch that has reached the limit, and otherwise schedules its next check.
+func (w *Stopwatch) hasReached(limit time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		return false
+	}
+	if left := limit - w.checkForStall().Sub(w.began); left > 0 {
+		w.timer.Reset(min(w.step, left))
+		return false
+	}
+	w.timer = nil
+	return true
+}
+
+// checkForStall records that the process runs, and returns Now. Each reader checks by itself,
+// because it may wake from a stall before the timer does. The caller holds w.mu.
+func (w *Stopwatch) checkForStall() time.Time {
+	now := readClock()
+	if gap := now.Sub(w.checked); w.timer != nil && gap >= stallSteps*w.step {
+		w.last = Stall{w.checked, now}
+		w.lost += gap - w.step
+	}
+	w.checked = now
+	return now.Add(-w.lost)
+}
+
+// Stop ends the checks, and reports whether the Stopwatch was running. Later stalls count as time.
+func (w *Stopwatch) Stop() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		return false
+	}
+	w.timer.Stop()
+	w.checkForStall()
+	w.timer = nil
+	return true
+}
+
+// Now reads a clock that stops during stalls. Its times can only be compared with one another.
+func (w *Stopwatch) Now() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.checkForStall()
+}
+
+// Elapsed returns how long the process has run since the start of the Stopwatch.
+func (w *Stopwatch) Elapsed() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.checkForStall().Sub(w.began)
+}
+
+// LastStall returns the last stall that the Stopwatch has found, or the zero Stall.
+func (w *Stopwatch) LastStall() Stall {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.checkForStall()
+	return w.last
+}
+
+// WithTimeout is like context.WithTimeout, but counts only the time in which the process runs. So
+// the context has no Deadline of its own.
+func WithTimeout(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	w := AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
+	return timeoutContext{ctx, parent}, func() {
+		w.Stop()
+		cancel(nil)
+	}
+}
+
+// timeoutContext ends with DeadlineExceeded, where its inner context ends with Canceled.
+type timeoutContext struct {
+	context.Context
+	parent context.Context
+}
+
+func (c timeoutContext) Err() error {
+	if context.Cause(c.Context) == context.DeadlineExceeded {
+		return context.DeadlineExceeded
+	}
+	return c.Context.Err()
+}
+
+// Value hides the inner context, or derived contexts would take their error from there.
+func (c timeoutContext) Value(key any) any { return c.parent.Value(key) }
+
+// feignedStall has the beginning of the stall that a test feigns now, or nil.
+var feignedStall atomic.Pointer[time.Time]
+
+func readClock() time.Time {
+	if began := feignedStall.Load(); began != nil {
+		return *began
+	}
+	return time.Now()
+}
+
+// FeignStall is a fault for tests in virtual time, where no timer is ever late. It sleeps for d,
+// and every Stopwatch of the process sees that time as a stall. So the test must not be parallel.
+func FeignStall(d time.Duration) {
+	feignedStall.Store(new(time.Now()))
+	defer feignedStall.Store(nil)
+	time.Sleep(d)
+}
