@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/fusefs"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -81,11 +82,11 @@ func (m *Mount) Abandon() { _ = m.srv.Detach() }
 // that takes longer than patience, LostStores reports the loss. Call Seize once. The mount's
 // goroutines last until those programs let go, or the process exits.
 func (m *Mount) Seize(patience time.Duration) (used bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := wait.WithTimeout(context.Background(), patience)
 	defer cancel()
 	// The first write-back is the fast one, as the mount is still in its place. The unmount then
 	// waits for the copies of the mount, whose containers may be stopping, too.
-	grace, cancel := context.WithTimeout(ctx, patience/4)
+	grace, cancel := wait.WithTimeout(ctx, patience/4)
 	defer cancel()
 	unmounted := make(chan error, 1)
 	go func() {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lcfs/internal/version"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
@@ -111,18 +112,26 @@ func runOnce(ctx context.Context, cancel func(error), c Config, dir *datadir.Dir
 	}()
 	select {
 	case err = <-done:
+		return err
 	case <-ctx.Done():
-		limit := time.NewTimer(time.Minute)
-		if fatalCause(ctx) != nil { // a hanging disk may block the orderly stop
-			limit.Reset(fatalTimeout)
-		}
-		select {
-		case err = <-done:
-		case <-limit.C:
-			err = lcfs.Errorf("stop master", lcfs.Other, "the master does not stop in time")
-		}
+		return awaitStop(ctx, done)
 	}
-	return err
+}
+
+// awaitStop returns the result of a master whose context has ended, unless it takes too long.
+func awaitStop(ctx context.Context, done <-chan error) error {
+	limit := time.Minute
+	if fatalCause(ctx) != nil { // a hanging disk may block the orderly stop
+		limit = fatalTimeout
+	}
+	late, watch := wait.After(limit)
+	defer watch.Stop()
+	select {
+	case err := <-done:
+		return err
+	case <-late:
+		return lcfs.Errorf("stop master", lcfs.Other, "the master does not stop in time")
+	}
 }
 
 // fatalCause returns the error that stops the master. It returns nil if the master runs or was told

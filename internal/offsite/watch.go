@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -47,15 +48,17 @@ func watchCall(ctx context.Context, path string, silence time.Duration, call fun
 			}
 		})
 	}()
-	timer := time.NewTimer(silence)
-	defer timer.Stop()
-	for ; ; timer.Reset(silence) {
+	late, watch := wait.After(silence)
+	defer func() { watch.Stop() }()
+	for {
 		select {
 		case f := <-asks:
+			watch.Stop()
 			answers <- f()
+			late, watch = wait.After(silence)
 		case err := <-ended:
 			return err
-		case <-timer.C:
+		case <-late:
 			return lcfs.Errorf(opDirectory, lcfs.Unavailable, "%s has not answered for %.0f minutes", path,
 				silence.Minutes()).WithRemedy("check its disk or its file server, and run this again")
 		case <-ctx.Done():

@@ -49,14 +49,14 @@ func After(limit time.Duration) (late <-chan struct{}, w *Stopwatch) {
 	return c, AfterFunc(limit, func() { close(c) })
 }
 
-// Start starts a stopped Stopwatch. Elapsed begins at zero again, while Now goes on.
+// Start starts or restarts a Stopwatch without a limit. Elapsed begins at zero, while Now goes on.
 func (w *Stopwatch) Start() { w.start(math.MaxInt64, nil) }
 
 func (w *Stopwatch) start(limit time.Duration, f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.step, w.checked = min(max(limit/stepsPerLimit, shortestStep), longestStep), readClock()
-	w.began = w.checked.Add(-w.lost)
+	w.began = w.checkForStall()
+	w.step = min(max(limit/stepsPerLimit, shortestStep), longestStep)
 	w.timer = time.AfterFunc(min(w.step, limit), func() {
 		if w.hasReached(limit) {
 			f()
@@ -153,20 +153,22 @@ func (c timeoutContext) Err() error {
 // Value hides the inner context, or derived contexts would take their error from there.
 func (c timeoutContext) Value(key any) any { return c.parent.Value(key) }
 
-// feignedStall has the beginning of the stall that a test feigns now, or nil.
-var feignedStall atomic.Pointer[time.Time]
+// feignedStall has the stall that a test feigns now, or nil.
+var feignedStall atomic.Pointer[Stall]
 
 func readClock() time.Time {
-	if began := feignedStall.Load(); began != nil {
-		return *began
+	now := time.Now()
+	if s := feignedStall.Load(); s != nil && now.Before(s.Ended) {
+		return s.Began
 	}
-	return time.Now()
+	return now
 }
 
 // FeignStall is a fault for tests in virtual time, where no timer is ever late. It sleeps for d,
 // and every Stopwatch of the process sees that time as a stall. So the test must not be parallel.
 func FeignStall(d time.Duration) {
-	feignedStall.Store(new(time.Now()))
+	now := time.Now()
+	feignedStall.Store(&Stall{now, now.Add(d)})
 	defer feignedStall.Store(nil)
 	time.Sleep(d)
 }

@@ -1,5 +1,5 @@
 // Package fault provides fault points: named places at which a test can make a write path fail,
-// block or die.
+// block, stand still or die.
 //
 // A component takes a *Set in its Config and calls it at each point:
 //

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -48,7 +49,7 @@ func (s *Set) At(point string) error {
 	first := s.hits[point] == 1
 	s.mu.Unlock()
 	if s.dir != "" {
-		s.killIfRequested(point, first)
+		s.actIfRequested(point, first)
 	}
 	for _, f := range do {
 		if err := f(); err != nil {
@@ -90,17 +91,24 @@ const Passed = ".passed"
 
 // Watch returns a Set that looks into a directory at each hit. If a file there has the point's
 // name, the process renames the file to POINT.PID and dies as with Kill. Of several processes, only
-// one dies.
+// one dies. If the file contains the word "stall", the process stands still until SIGCONT instead.
 func Watch(dir string) *Set { return &Set{dir: dir} }
 
-func (s *Set) killIfRequested(point string, first bool) {
+func (s *Set) actIfRequested(point string, first bool) {
 	path := filepath.Join(s.dir, point)
 	if first {
 		_ = os.WriteFile(path+Passed, nil, 0o600) // a test that misses the file reports that
 	}
-	if os.Rename(path, fmt.Sprint(path, ".", os.Getpid())) == nil {
+	taken := fmt.Sprint(path, ".", os.Getpid())
+	if os.Rename(path, taken) != nil {
+		return
+	}
+	if action, _ := os.ReadFile(taken); string(action) != "stall" {
 		killSelf()
 	}
+	runtime.LockOSThread() // if another thread got the signal, this one could run past the point
+	defer runtime.UnlockOSThread()
+	_ = syscall.Tgkill(os.Getpid(), syscall.Gettid(), syscall.SIGSTOP)
 }
 
 // Block makes the given hit wait until release is called. reached is closed when the hit waits.

@@ -86,6 +86,21 @@ func (c *Cluster) Arm(t testing.TB, point string) {
 	}
 }
 
+// ArmStall is like Arm, but the process stands still at the point until it gets SIGCONT.
+func (c *Cluster) ArmStall(t testing.TB, point string) {
+	t.Helper()
+	path := c.faultPointPath(point)
+	if err := errors.Join(os.WriteFile(path+".new", []byte("stall"), 0o600), os.Rename(path+".new", path)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// AwaitStall returns the process that stands still at a point.
+func (c *Cluster) AwaitStall(t testing.TB, point string) (pid int) {
+	t.Helper()
+	return c.awaitHit(t, point, checkStopped)
+}
+
 // Passed reports whether any process has passed a fault point.
 func (c *Cluster) Passed(point string) bool {
 	_, err := os.Stat(c.faultPointPath(point + fault.Passed))
@@ -96,20 +111,7 @@ func (c *Cluster) Passed(point string) bool {
 // If that was the worker of a mount, the mount goes on with the next worker.
 func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	t.Helper()
-	var pid int
-	Wait(t, "somebody to pass "+point, func() error {
-		found, err := filepath.Glob(c.faultPointPath(point + ".[0-9]*"))
-		if err != nil || len(found) == 0 {
-			return errors.New("nobody has")
-		}
-		if pid, err = strconv.Atoi(strings.TrimPrefix(filepath.Ext(found[0]), ".")); err != nil {
-			return err
-		}
-		if err := checkEnded(pid); err != nil {
-			return err
-		}
-		return os.Remove(found[0])
-	})
+	pid := c.awaitHit(t, point, checkEnded)
 	if name = c.workers[pid]; name != "" {
 		return name
 	}
@@ -121,6 +123,25 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	}
 	t.Fatalf("process %d, which died at %s, has no name", pid, point)
 	return ""
+}
+
+// awaitHit waits until a process has hit an armed point and passes check.
+func (c *Cluster) awaitHit(t testing.TB, point string, check func(pid int) error) (pid int) {
+	t.Helper()
+	Wait(t, "somebody to pass "+point, func() error {
+		found, err := filepath.Glob(c.faultPointPath(point + ".[0-9]*"))
+		if err != nil || len(found) == 0 {
+			return errors.New("nobody has")
+		}
+		if pid, err = strconv.Atoi(strings.TrimPrefix(filepath.Ext(found[0]), ".")); err != nil {
+			return err
+		}
+		if err := check(pid); err != nil {
+			return err
+		}
+		return os.Remove(found[0])
+	})
+	return pid
 }
 
 // Mount adds a mount whose process has the given fault; see pkg/fault.

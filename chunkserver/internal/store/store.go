@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -244,9 +245,9 @@ func (s *Store) chooseEmptiestDisk() (*disk, error) {
 var errHangs = errors.New("the disk does not answer")
 
 // beginDiskWait records that an operation waits for a disk, until end is called. The disk hangs
-// while any operation has waited longer than Patience.
+// while any operation has waited longer than Patience, not counting stalls of the process.
 func (s *Store) beginDiskWait(d *disk) (end func()) {
-	late := time.AfterFunc(s.cfg.Patience, func() {
+	late := wait.AfterFunc(s.cfg.Patience, func() {
 		if d.late.Add(1) == 1 {
 			s.cfg.Log.Error("disk does not answer: no new chunks are written to it until it does", "disk", d.dir)
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
 )
@@ -110,20 +111,25 @@ func (c *Cache) Problem() error {
 // MeasureUsage counts the files of the directory, and creates the directory if it is missing.
 func (c *Cache) MeasureUsage(ctx context.Context) (u Usage, err error) {
 	p := make([]byte, binary.Size(u))
-	if err = c.ask(ctx, time.Now().Add(patience), request{Op: opMeasure}, p); err == nil {
+	if err = c.askPatiently(ctx, request{Op: opMeasure}, p); err == nil {
 		_, err = binary.Decode(p, binary.BigEndian, &u)
 	}
 	return u, err
 }
 
-// ask has the disk fill dst, and gives up at the deadline. The disk gets another buffer, because
-// dst may hold the bytes of another file when a late answer comes.
-func (c *Cache) ask(ctx context.Context, deadline time.Time, q request, dst []byte) error {
-	late := time.NewTimer(time.Until(deadline))
-	defer late.Stop()
+// askPatiently is ask for a caller that needs the answer.
+func (c *Cache) askPatiently(ctx context.Context, q request, dst []byte) error {
+	late, watch := wait.After(patience)
+	defer watch.Stop()
+	return c.ask(ctx, late, q, dst)
+}
+
+// ask has the disk fill dst, and gives up when late is closed. The disk gets another buffer,
+// because dst may hold the bytes of another file when a late answer comes.
+func (c *Cache) ask(ctx context.Context, late <-chan struct{}, q request, dst []byte) error {
 	select {
 	case c.slots <- struct{}{}:
-	case <-late.C:
+	case <-late:
 		return errSilent
 	case <-ctx.Done():
 		return errSilent
@@ -142,7 +148,7 @@ func (c *Cache) ask(ctx context.Context, deadline time.Time, q request, dst []by
 		}
 		c.buffers.Put(p)
 		return err
-	case <-late.C:
+	case <-late:
 		c.overdue.Add(1)
 		go func() {
 			<-answer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -56,12 +57,13 @@ func (c *Cache) loadInTime(ctx context.Context, r *Read) (from, end int) {
 	if !ok {
 		return 0, n
 	}
-	began, started := time.Now(), c.started.Load()
-	deadline := began.Add(maxDelay)
+	started := c.started.Load()
+	late, watch := wait.After(maxDelay)
+	defer watch.Stop()
 	var err error
 	if !known {
 		var pages pageSet
-		if err = c.ask(ctx, deadline, request{Op: opSurvey, Name: r.Name}, pages[:]); err == nil {
+		if err = c.ask(ctx, late, request{Op: opSurvey, Name: r.Name}, pages[:]); err == nil {
 			c.surveys.completeSurvey(r.Name, &pages)
 		}
 		if worth = err == nil && pages.hasBlocks(r.Off, n); pages != (pageSet{}) && !r.Upkeep {
@@ -69,11 +71,11 @@ func (c *Cache) loadInTime(ctx context.Context, r *Read) (from, end int) {
 		}
 	}
 	if end = n; worth {
-		if err = c.ask(ctx, deadline, request{opRead, r.Name, r.Off}, r.Dst); err == nil {
+		if err = c.ask(ctx, late, request{opRead, r.Name, r.Off}, r.Dst); err == nil {
 			from, end = findGaps(r.Dst)
 		}
 	}
-	took := time.Since(began)
+	took := watch.Elapsed()
 	if !started { // the helper had to start, or the disk to wake
 		took = 0
 	}
@@ -112,7 +114,7 @@ func (r *Read) complete(from, end int, keep func([]byte)) (fetched int, err erro
 // Warm is like Read, but waits until the disk has the bytes, and also returns the disk's errors.
 // fetched counts the bytes that came from the servers.
 func (c *Cache) Warm(ctx context.Context, r Read) (fetched int, err error) {
-	if err := c.ask(ctx, time.Now().Add(patience), request{opRead, r.Name, r.Off}, r.Dst); err != nil {
+	if err := c.askPatiently(ctx, request{opRead, r.Name, r.Off}, r.Dst); err != nil {
 		return 0, err
 	}
 	from, end := findGaps(r.Dst)
@@ -129,7 +131,7 @@ func (c *Cache) Warm(ctx context.Context, r Read) (fetched int, err error) {
 // Holds reports whether the disk has all pages of these ranges of a chunk.
 func (c *Cache) Holds(ctx context.Context, name Name, ranges []lcfs.Range) (bool, error) {
 	var pages pageSet
-	if err := c.ask(ctx, time.Now().Add(patience), request{Op: opSurvey, Name: name}, pages[:]); err != nil {
+	if err := c.askPatiently(ctx, request{Op: opSurvey, Name: name}, pages[:]); err != nil {
 		return false, err
 	}
 	c.surveys.completeSurvey(name, &pages)

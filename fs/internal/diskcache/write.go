@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"lcfs/internal/wait"
 )
 
 const (
@@ -24,15 +26,15 @@ type change struct {
 // queue holds the changes for the disk, in their order.
 type queue struct {
 	changes chan change
-	bytes   atomic.Int64              // that reserveBuffer has given out
-	begun   atomic.Pointer[time.Time] // of the writer's request; nil = none
+	bytes   atomic.Int64                   // that reserveBuffer has given out
+	request atomic.Pointer[wait.Stopwatch] // of the writer's request; nil = none
 
 	second, admitted atomic.Int64 // the present second, and its bytes so far
 }
 
 func (q *queue) isStuck() bool {
-	begun := q.begun.Load()
-	return begun != nil && time.Since(*begun) > stuckAfter
+	watch := q.request.Load()
+	return watch != nil && watch.Elapsed() > stuckAfter
 }
 
 func (q *queue) exceedsDefaultRate(n int) bool {
@@ -88,7 +90,7 @@ func (c *Cache) enqueue(q request, p []byte) {
 
 // changeAndWait queues a change, and waits for its outcome. It keeps p.
 func (c *Cache) changeAndWait(ctx context.Context, limit time.Duration, q request, p []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := wait.WithTimeout(ctx, limit)
 	defer cancel()
 	done := make(chan error, 1)
 	for changes := c.queue.changes; !c.queue.isStuck(); {
@@ -123,9 +125,9 @@ func (c *Cache) writeQueue() {
 }
 
 func (c *Cache) applyChange(next change) error {
-	c.queue.begun.Store(new(time.Now()))
+	c.queue.request.Store(wait.StartStopwatch())
 	err := c.disk.perform(next.request, next.data)
-	c.queue.begun.Store(nil)
+	c.queue.request.Swap(nil).Stop()
 	if next.Op != opWrite || err == errClosed {
 		return err
 	}

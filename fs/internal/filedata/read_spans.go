@@ -143,7 +143,8 @@ func (d *Data) fillSpan(ctx context.Context, p span, in slots) int {
 func (d *Data) loadSegment(ctx context.Context, s *segment, in slots) {
 	defer d.cache.release(s)
 	var err error
-	start := time.Now()
+	watch := wait.StartStopwatch()
+	defer watch.Stop()
 	for try := 0; ; try++ {
 		row, rowErr := d.cfg.Meta.Chunk(ctx, s.chunk, try > 0)
 		if err = rowErr; err == nil {
@@ -160,7 +161,7 @@ func (d *Data) loadSegment(ctx context.Context, s *segment, in slots) {
 		case lcfs.Unauthenticated:
 			limit = newsPatience
 		}
-		if err == nil || ctx.Err() != nil || try > 0 && time.Since(start) > limit {
+		if err == nil || ctx.Err() != nil || try > 0 && watch.Elapsed() > limit {
 			break
 		}
 		if try > 0 {

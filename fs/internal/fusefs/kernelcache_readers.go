@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/caller"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -98,10 +99,18 @@ func (h *handles) awaitReaders(r *request, ino lcfs.Ino) {
 			left = append(left, h.watchRead(other, ino))
 		}
 	}
-	pause, until := 20*time.Microsecond, time.Now().Add(maxReaderWait)
-	for {
+	if len(left) > 0 {
+		awaitCopies(left)
+	}
+}
+
+// awaitCopies waits until each function has returned false once, or for maxReaderWait at most.
+func awaitCopies(left []func() bool) {
+	_, watch := wait.After(maxReaderWait)
+	defer watch.Stop()
+	for pause := 20 * time.Microsecond; ; {
 		left = slices.DeleteFunc(left, func(copying func() bool) bool { return !copying() })
-		if len(left) == 0 || time.Now().After(until) {
+		if len(left) == 0 || watch.Elapsed() > maxReaderWait {
 			return
 		}
 		time.Sleep(pause)

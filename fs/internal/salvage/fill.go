@@ -11,6 +11,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -159,7 +160,7 @@ func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta
 
 // copyExtent saves bytes from a chunk that is about to be erased.
 func (k *Salvager) copyExtent(ctx context.Context, r *inode, e meta.Extent) error {
-	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	ctx, cancel := wait.WithTimeout(ctx, copyTime)
 	defer cancel()
 	for rest := e.Range(); rest.Len > 0; {
 		part := lcfs.Range{Off: rest.Off, Len: min(rest.Len, copyBytes)}

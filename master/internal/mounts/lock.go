@@ -48,13 +48,13 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 			all.table.RecordLockWait(now, other.SID)
 		}
 	}
-	all.recallLocks(now, lock.File())
+	all.recallLocks(lock.File())
 }
 
 // lockRecall is a recalled lease on a file's locks, for which requests wait.
 type lockRecall struct {
 	holder lcfs.SessionID
-	since  time.Time
+	since  time.Time // by Term.RunningClock
 }
 
 // returnLocksWithin is the time for returning a lease on locks. It exceeds the time after which a
@@ -63,12 +63,12 @@ const returnLocksWithin = sessions.SilentLimit * 3 / 2
 
 // recallLocks recalls the lease on a file's locks, if requests wait for it. A holder without a
 // stream ends the lease with its next hello. The caller holds all.mu.
-func (all *Mounts) recallLocks(now time.Time, file locks.File) {
+func (all *Mounts) recallLocks(file locks.File) {
 	sid, ask := all.locks.Recall(file)
 	if !ask {
 		return
 	}
-	all.recalls[file] = lockRecall{sid, now}
+	all.recalls[file] = lockRecall{sid, all.term.RunningClock()}
 	if t := all.byID[sid]; t != nil {
 		t.out.pushLockAnswer(&wire.Down{Body: &wire.Down_RecallLocks{RecallLocks: wire.NewLockLease(file, nil)}})
 	}
@@ -77,11 +77,11 @@ func (all *Mounts) recallLocks(now time.Time, file locks.File) {
 // dropLateLockHolders ends the stream of each mount that has not returned a lease on locks in time.
 // Until that mount's next hello, its leases count as locks on the whole files, so requests that
 // must not wait are refused. The caller holds all.mu.
-func (all *Mounts) dropLateLockHolders(now time.Time) {
+func (all *Mounts) dropLateLockHolders() {
 	for file, r := range all.recalls {
 		if !all.locks.Recalled(file) {
 			delete(all.recalls, file)
-		} else if now.Sub(r.since) >= returnLocksWithin {
+		} else if all.term.RunningClock().Sub(r.since) >= returnLocksWithin {
 			all.dropStream(r.holder)
 		}
 	}

@@ -172,7 +172,7 @@ func (vs *Volumes) watchTimeouts() {
 			all.evictExpiredMembers(before, now)
 			all.updateSessions(func(t *sessions.Table) {
 				t.Notes = notes
-				all.dropLateLockHolders(time.Now())
+				all.dropLateLockHolders()
 				for _, sid := range all.locks.Awaited() {
 					t.RecordLockWait(time.Now(), sid)
 				}

@@ -33,7 +33,7 @@ type holdReleaser struct {
 	// Only run uses these.
 	released time.Time    // when a chunk was last released
 	offsite  state.Backup // the last row of an offsite run
-	renewed  time.Time    // when that row was first seen
+	renewed  time.Time    // when that row was first seen, by Term.RunningClock
 }
 
 func newHoldReleaser(m *Manager) *holdReleaser {
@@ -110,10 +110,11 @@ func (h *holdReleaser) isOverdue(b *state.Backup, limit time.Duration) bool {
 	if !b.Offsite {
 		return !b.Lapsed && time.Since(time.Unix(0, b.Began)) > limit
 	}
+	now := h.m.term.RunningClock()
 	if h.offsite != *b {
-		h.offsite, h.renewed = *b, time.Now()
+		h.offsite, h.renewed = *b, now
 	}
-	return time.Since(h.renewed) > state.OffsiteLease
+	return now.Sub(h.renewed) > state.OffsiteLease
 }
 
 func (h *holdReleaser) endHold(cmd state.Command) error {

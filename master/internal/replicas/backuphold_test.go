@@ -7,12 +7,13 @@ import (
 
 	"lcfs/internal/clustersetting"
 	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
 )
 
 // TestOffsiteLease: neither another master's clock nor backup-hold ends a run that is renewed.
 func TestOffsiteLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, run := &holdReleaser{}, state.Backup{Number: 1, Offsite: true}
+		h, run := newHoldReleaser(&Manager{term: &term.Term{}}), state.Backup{Number: 1, Offsite: true}
 		for run.Began = range 3 {
 			for range 2 {
 				if h.isOverdue(&run, 0) {

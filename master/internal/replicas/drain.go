@@ -123,6 +123,7 @@ type drain struct {
 	ctx   context.Context // ends with the drain
 	proof uint32          // see Servers.Prove
 
+	// The times are by Term.RunningClock.
 	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; countChunksLeft uses it
 	left       uint64                     // chunks that needed the server at the last count
 	moved      time.Time                  // when that number last fell, or no copy waited for room
@@ -222,24 +223,26 @@ func (d *drain) countChunksLeft(enough int) (n uint64, most int, stuck map[lcfs.
 // hasWaitedForRepair notes that no live server has a chunk, and reports whether repair has had its
 // time to mend the chunk. since is the note of the previous count.
 func (d *drain) hasWaitedForRepair(c *state.Chunk, since time.Time, now *survey) bool {
+	clock := d.m.term.RunningClock()
 	if since.IsZero() {
-		since = now.at
+		since = clock
 	}
 	d.sourceless[c.ID] = since
 	mends := len(now.serversGrowingShards(c)) > 0 || slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying && now.alive[p.Server]
 	})
-	return !mends && now.at.Sub(since) > sourceFor
+	return !mends && clock.Sub(since) > sourceFor
 }
 
 // lacksRoom reports whether the drain has stood still for long, with copies that wait for room.
 // Programs find less room during a drain, so it must not go on in vain.
 func (d *drain) lacksRoom(left uint64) bool {
+	now := d.m.term.RunningClock()
 	if left == 0 || left < d.left || d.moved.IsZero() || d.m.Backlog().Waits[Room] == 0 {
-		d.moved = time.Now()
+		d.moved = now
 	}
 	d.left = left
-	return time.Since(d.moved) > roomFor
+	return now.Sub(d.moved) > roomFor
 }
 
 // explainStuck says which data has no source, and how to go on.

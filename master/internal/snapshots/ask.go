@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -49,7 +50,7 @@ func (m *Manager) Take(ctx context.Context, scope state.Scope,
 // Flush asks the mounts in a scope for their pending changes, and names those that did not confirm
 // in time.
 func (m *Manager) Flush(ctx context.Context, scope state.Scope) (without []string) {
-	ctx, cancel := context.WithTimeout(ctx, flushFor)
+	ctx, cancel := wait.WithTimeout(ctx, flushFor)
 	defer cancel()
 	return m.Mounts.Flush(ctx, scope)
 }

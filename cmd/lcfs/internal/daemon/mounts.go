@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/internal/rundir"
+	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -195,9 +196,8 @@ func (s *Server) awaitEndAndFlush(n int, m *mount) {
 		abort = s.explainFailure(context.Background(), Serve, m.point, errAborted)
 		s.log.Error("the kernel has aborted the mount's connection; programs there get errors", "mount", m.point)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
+	ctx, cancel := s.limitLastFlush()
 	defer cancel()
-	defer context.AfterFunc(s.told, func() { time.AfterFunc(stopLimit, cancel) })()
 	m.err = cmp.Or(m.volume.Close(ctx), m.kernel.LostStores())
 	m.shelf.Clear()
 	err := s.explainFailure(ctx, Flush, m.point, m.err)
@@ -208,6 +208,20 @@ func (s *Server) awaitEndAndFlush(n int, m *mount) {
 		l.noteFinished(n)
 	})
 	close(m.gone)
+}
+
+// limitLastFlush returns a context at whose end a mount gives up its pending changes.
+func (s *Server) limitLastFlush() (context.Context, context.CancelFunc) {
+	ctx, cancel := wait.WithTimeout(context.Background(), flushLimit)
+	go func() {
+		select {
+		case <-s.told.Done():
+			defer wait.AfterFunc(stopLimit, cancel).Stop()
+			<-ctx.Done()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }
 
 // removeAborted removes a mount that has stayed at its mount point after the end of its connection,

@@ -11,6 +11,7 @@ import (
 	"lcfs/embedded"
 	"lcfs/fs"
 	"lcfs/internal/rundir"
+	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -185,10 +186,12 @@ func (s *Server) endMounts() error {
 	for _, m := range away {
 		go s.forceUnmount(m)
 	}
+	late, watch := wait.After(seizeLimit + stopLimit + graceLimit)
+	defer watch.Stop()
 	select {
 	case <-s.ended:
 		return nil
-	case <-time.After(seizeLimit + stopLimit + graceLimit):
+	case <-late:
 		return s.explainFailure(context.Background(), EndMounts, "", errRequest)
 	}
 }

@@ -54,7 +54,8 @@ type holder struct {
 	stop     func()    // has the same effect as the end of Run's context
 	dumps    chan os.Signal
 
-	workerScore int // see exemptFromOOMKiller
+	clock       wait.Stopwatch // of restartBackoff; it looks for stalls only while no worker serves
+	workerScore int            // see exemptFromOOMKiller
 
 	mu      sync.Mutex
 	writing map[int]int // notifications under way, by mount
@@ -91,6 +92,7 @@ func runWorkers(ctx context.Context, cfg Config,
 	signal.Notify(h.dumps, syscall.SIGQUIT, syscall.SIGABRT)
 	defer signal.Stop(h.dumps)
 	defer h.abortBlockedNotifications()
+	defer h.clock.Stop()
 	var p restartBackoff
 	for s := first(ctx, h); ; s = h.startNextWorker(ctx) {
 		dumped := h.superviseWorker(ctx, s)
@@ -101,9 +103,10 @@ func runWorkers(ctx context.Context, cfg Config,
 			return s.status, nil
 		}
 		h.recordExit(s)
-		delay, again := p.delayAfterExit(time.Now(), s.served, s.hasCrashed(), ctx.Err() != nil)
+		h.clock.Start()
+		delay, again := p.delayAfterExit(h.clock.Now(), s.served, s.hasCrashed(), ctx.Err() != nil)
 		if s.starved && ctx.Err() == nil {
-			delay, again = p.delayAfterOOMKill(time.Now(), s.served), true
+			delay, again = p.delayAfterOOMKill(h.clock.Now(), s.served), true
 		}
 		if !again {
 			return 0, fmt.Errorf("its worker keeps failing: %s", s.describeExit())
@@ -122,9 +125,11 @@ func runWorkers(ctx context.Context, cfg Config,
 // done. It reports whether somebody has ended the holder with a signal that asks for a stack dump.
 func (h *holder) superviseWorker(ctx context.Context, s *worker) (dumped bool) {
 	limit := cmp.Or(h.cfg.startLimit, startLimit)
-	var late <-chan time.Time
+	var late <-chan struct{}
+	watch := new(wait.Stopwatch)
+	defer func() { watch.Stop() }()
 	if s.onTrial {
-		late = time.After(limit)
+		late, watch = wait.After(limit)
 	}
 	for stop, serving, slow := ctx.Done(), s.serving, false; ; {
 		select {
@@ -135,15 +140,16 @@ func (h *holder) superviseWorker(ctx context.Context, s *worker) (dumped bool) {
 			return dumped
 		case <-serving:
 			serving, late = nil, nil
+			watch.Stop()
 		case <-stop:
 			if stop = nil; !s.toldToStop {
 				s.signal(syscall.SIGTERM)
 			}
-			if serving != nil && late == nil && s.successor {
-				late = time.After(limit)
+			if serving != nil && late == nil && !slow && s.successor {
+				late, watch = wait.After(limit)
 			}
 		case <-late:
-			slow = true
+			slow, late = true, nil
 			s.signal(syscall.SIGKILL)
 		case dump := <-h.dumps:
 			dumped = true
@@ -245,7 +251,8 @@ func (h *holder) noteServing(s *worker) {
 		// Until now Ctrl-C had to reach this process. The call fails for the leader of a group.
 		_, _ = unix.Setsid()
 	}
-	h.served, s.served = true, time.Now()
+	h.clock.Stop()
+	h.served, s.served = true, h.clock.Now()
 	if !s.adopted {
 		h.setOOMScore(s)
 	}

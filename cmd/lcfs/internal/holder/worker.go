@@ -24,7 +24,7 @@ type worker struct {
 	serving chan struct{} // closed when it serves
 	gone    chan struct{} // closed when it has ended; the fields below are valid from then on
 
-	served   time.Time // since when; zero = never
+	served   time.Time // since when, by holder.clock; zero = never
 	failure  string    // why its start has failed
 	replaced bool      // it has asked for another binary, with the note in request
 	request  []byte

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -53,7 +54,7 @@ type Store struct {
 	write sync.Mutex
 	buf   []byte // guarded by write
 
-	since atomic.Pointer[time.Time] // when the current write began; nil if there is none
+	writing atomic.Pointer[wait.Stopwatch] // of the current write; nil if there is none
 
 	bypassed atomic.Bool // see SetBypassed
 
@@ -274,7 +275,7 @@ func (l *Store) IsBypassed() bool { return l.bypassed.Load() }
 // StoreEntries does the work of StoreLogs, also while raft is bypassed.
 func (l *Store) StoreEntries(entries []*raft.Log) error {
 	l.noteWriteStart()
-	defer l.since.Store(nil)
+	defer l.replaceStopwatch(nil)
 	l.write.Lock()
 	defer l.write.Unlock()
 	replaces, err := l.checkNextIndex(entries[0].Index)
@@ -297,15 +298,18 @@ func (l *Store) StoreEntries(entries []*raft.Log) error {
 	return nil
 }
 
-func (l *Store) noteWriteStart() {
-	now := time.Now()
-	l.since.Store(&now)
+func (l *Store) noteWriteStart() { l.replaceStopwatch(wait.StartStopwatch()) }
+
+func (l *Store) replaceStopwatch(next *wait.Stopwatch) {
+	if old := l.writing.Swap(next); old != nil {
+		old.Stop()
+	}
 }
 
-// CurrentWriteAge returns how long the current write has been under way, or 0.
+// CurrentWriteAge returns how long the process has run during the current write, or 0.
 func (l *Store) CurrentWriteAge() time.Duration {
-	if since := l.since.Load(); since != nil {
-		return time.Since(*since)
+	if w := l.writing.Load(); w != nil {
+		return w.Elapsed()
 	}
 	return 0
 }
@@ -436,16 +440,11 @@ func (l *Store) writeBatch(s *segment, entries []*raft.Log) (n int, err error) {
 // writeAndSync writes buf to the end of head and syncs it. After an error, nothing may be written
 // after the bytes that may have reached the file.
 func (l *Store) writeAndSync(head *segment) error {
-	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
-		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
-			l.cfg.SyncTimeout))
-	})
-	defer late.Stop()
+	late := l.startDiskWatchdog(head)
 	err := l.cfg.Fault.At("consensus.log.write")
-	if err == nil {
+	if late.Stop(); err == nil {
 		err = RetryUntilRoom(l.cfg.AwaitRoom, func() error {
-			late.Reset(l.cfg.SyncTimeout) // a write may include the sync; a wait for room does not count
-			defer late.Stop()
+			defer l.startDiskWatchdog(head).Stop() // a write may include the sync; a wait for room does not count
 			_, err := head.file.WriteAt(l.buf, head.end)
 			return err
 		})
@@ -456,7 +455,7 @@ func (l *Store) writeAndSync(head *segment) error {
 		l.mu.Unlock()
 		return lcfs.E("append to log", lcfs.KindOf(err), err)
 	}
-	late.Reset(l.cfg.SyncTimeout)
+	defer l.startDiskWatchdog(head).Stop()
 	if err = l.cfg.Fault.At("consensus.log.sync"); err == nil {
 		err = head.file.Sync()
 	}
@@ -464,6 +463,14 @@ func (l *Store) writeAndSync(head *segment) error {
 		return lcfs.Errorf("sync log", lcfs.IO, "%s: %v", head.path, err)
 	}
 	return nil
+}
+
+// startDiskWatchdog calls Fatal after SyncTimeout, unless the caller stops it.
+func (l *Store) startDiskWatchdog(head *segment) *wait.Stopwatch {
+	return wait.AfterFunc(l.cfg.SyncTimeout, func() {
+		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
+			l.cfg.SyncTimeout))
+	})
 }
 
 // cacheRecent keeps the newest entries in memory.
