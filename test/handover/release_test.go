@@ -35,11 +35,14 @@ func TestOldRelease(t *testing.T) {
 	must(t, errors.Join(os.WriteFile(p+"file", []byte("old"), 0o644), syncPaths(p+"file")))
 	l := r.startLoad(m.point, "work", noPrograms+",stream", "-idle=200ms")
 	awaitRestarts(3)
+	c.AwaitStatus("the lease on the volume", func(s *status.Cluster) bool {
+		return len(s.Mounts) == 1 && s.Mounts[0].VolumeLease
+	})
 
 	master, up := r.Worker(t, "master-1"), r.UpLater(t)
 	cluster.Stop(t, master)
-	// On a slow machine the lease may end first, and the calls then need the master.
-	rescue := time.AfterFunc(time.Minute, func() { _ = syscall.Kill(master, syscall.SIGCONT) })
+	// The calls need the master after all if a slow machine lets the lease end first.
+	rescue := time.AfterFunc(15*time.Second, func() { _ = syscall.Kill(master, syscall.SIGCONT) })
 	defer rescue.Stop()
 	must(t, withFile(p+"new", unix.O_WRONLY|unix.O_CREAT, func(fd int) error {
 		must(t, errors.Join(writeNew(fd), os.Rename(p+"file", p+"other"), unix.Fsetxattr(fd, "user.old", nil, 0)))
