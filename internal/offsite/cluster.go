@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/internal/election"
+	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -70,7 +71,7 @@ func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Res
 
 // askLeader repeats a call that reads, or renews the lock, while the masters elect a leader.
 func askLeader(ctx context.Context, call func(context.Context) error) error {
-	patience, cancel := context.WithTimeout(ctx, leaderPatience)
+	patience, cancel := wait.WithTimeout(ctx, leaderPatience)
 	defer cancel()
 	return election.RepeatCall(patience, func() error {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)

@@ -49,7 +49,7 @@ func (s *Service) EndBackup(ctx context.Context, r *wire.EndBackupRequest) (*wir
 // beginHold begins the hold of a backup, and waits until this master's state has the hold: an
 // earlier state might name chunks that are gone. It returns the backup's number.
 func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
+	ctx, cancel := wait.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	q := &wire.BeginBackupRequest{Master: string(s.Self.ID), Automatic: automatic}
 	// The hold of an attempt without an answer ends with its time.

@@ -109,7 +109,7 @@ func (s *Service) holdPatiently(ctx context.Context, q *wire.HoldOffsiteRequest,
 	if q.Flush {
 		timeout = flushTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := wait.WithTimeout(ctx, patience)
 	defer cancel()
 	err = election.RepeatCall(ctx, func() error {
 		// The caller must learn the number of a run that has begun, to end it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/internal/wait"
+	"lcfs/pkg/wire"
 )
 
 func TestStallIsNoHangingDirectory(t *testing.T) {
@@ -17,6 +18,20 @@ func TestStallIsNoHangingDirectory(t *testing.T) {
 			wait.FeignStall(time.Hour)
 			time.Sleep(time.Second)
 			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestCallOutlastsStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stall := time.Hour
+		if err := askLeader(t.Context(), func(ctx context.Context) error {
+			wait.FeignStall(stall)
+			stall = 0
+			synctest.Wait()
+			return wire.ToStatus(ctx.Err())
 		}); err != nil {
 			t.Error(err)
 		}
