@@ -90,15 +90,14 @@ func TestFileThatHangs(t *testing.T) {
 		}
 	}
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		read := make(chan struct{})
+		read := make(chan error, 1)
 		go func() {
-			defer close(read)
-			_ = c.data.Read(t.Context(), w.row, 64, make([]byte, 1000), func([]byte) error { return nil })
+			read <- c.data.Read(t.Context(), w.row, 64, make([]byte, 1000), func([]byte) error { return nil })
 		}()
-		select {
-		case <-read:
-		case <-time.After(5 * time.Second):
-			t.Fatal("the mount hangs, whatever it reads")
+		for naps := 0; len(read) == 0; naps++ { // a stall of the process counts as one nap
+			if time.Sleep(10 * time.Millisecond); naps == 500 {
+				t.Fatal("the mount hangs, whatever it reads")
+			}
 		}
 	}
 }

@@ -166,7 +166,9 @@ func (c tampered) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-func TestFramesArriveAsSent(t *testing.T) {
+func TestFramesArriveAsSent(t *testing.T) { synctest.Test(t, testFramesArriveAsSent) }
+
+func testFramesArriveAsSent(t *testing.T) {
 	c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 	payload := bytes.Repeat([]byte("payload "), 1000)
 	go func() {
@@ -195,7 +197,9 @@ func TestFramesArriveAsSent(t *testing.T) {
 
 // One flipped bit anywhere in a frame is found, except in the payload of OpData, which the mount
 // verifies.
-func TestTamperedFrames(t *testing.T) {
+func TestTamperedFrames(t *testing.T) { synctest.Test(t, testTamperedFrames) }
+
+func testTamperedFrames(t *testing.T) {
 	for _, op := range []DataOp{OpAppend, OpAppendRoot, OpData} {
 		for at := range FrameHeaderSize + pki.FrameMACSize + 20 {
 			pos := 0
@@ -234,7 +238,9 @@ func TestTamperedFrames(t *testing.T) {
 }
 
 // A reader that does not call Prove gets no further frames.
-func TestAppendAsServersKnowIt(t *testing.T) {
+func TestAppendAsServersKnowIt(t *testing.T) { synctest.Test(t, testAppendAsServersKnowIt) }
+
+func testAppendAsServersKnowIt(t *testing.T) {
 	old := appendDataWelcome(nil, [16]byte{3}, 0)
 	clear(old[12:16])
 	if _, features, _, err := parseDataWelcome(old); err != nil || features != 0 {
@@ -260,7 +266,9 @@ func TestAppendAsServersKnowIt(t *testing.T) {
 }
 
 // A peer without the ticket's secret cannot make the server hold much memory.
-func TestLargeFirstFrame(t *testing.T) {
+func TestLargeFirstFrame(t *testing.T) { synctest.Test(t, testLargeFirstFrame) }
+
+func testLargeFirstFrame(t *testing.T) {
 	c, s := newDataConnPair(t, func(b []byte) []byte { return b })
 	go func() { _ = c.WriteFrame(Frame{Op: OpAppend}, make([]byte, maxFirstPayload+1)) }()
 	if _, err := s.ReadFrame(time.Minute); !errors.Is(err, lcfs.Corrupt) {

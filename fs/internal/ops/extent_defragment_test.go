@@ -18,10 +18,7 @@ import (
 func TestDefragment(t *testing.T) {
 	t.Log("seed", *seed)
 	for _, alone := range []bool{true, false} {
-		t.Run(fmt.Sprint("alone=", alone), func(t *testing.T) {
-			t.Parallel() // it mostly waits for the file to rest
-			checkDefragment(t, alone)
-		})
+		t.Run(fmt.Sprint("alone=", alone), inVirtualTime(func(t *testing.T) { checkDefragment(t, alone) }))
 	}
 }
 

@@ -159,7 +159,7 @@ func (m *mount) recallVolumeLease(t testing.TB) {
 	must(t, m.names.Flush(bg))
 }
 
-// inVirtualTime makes a subtest run in virtual time. The tests with random or concurrent workloads
+// inVirtualTime makes a subtest run in virtual time. The tests with concurrent or interrupted work
 // stay on the real clock, on which the mount's timers fire in the middle of the work.
 func inVirtualTime(test func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) { harness.RunInVirtualTime(t, test) }
