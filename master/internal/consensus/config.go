@@ -46,11 +46,11 @@ type Config struct {
 	// DiskPatience is how long a write to the log may hang before the leader gives up the lead, 5 s
 	// by default.
 	DiskPatience time.Duration
-	// Heartbeat is 500 ms by default. The followers elect a new leader after one to three times
-	// this long without a heartbeat.
-	Heartbeat   time.Duration
-	CatchUpTime time.Duration // a new master must keep up for this long before it votes; default 10 s
+	CatchUpTime  time.Duration // a new master must keep up for this long before it votes; default 10 s
 }
+
+// The followers elect a new leader after one to three times this long without a heartbeat.
+const heartbeat = 500 * time.Millisecond
 
 const minSegment = 8 * lcfs.MaxCommand // so that the first segment can hold a command
 
@@ -68,7 +68,6 @@ func (c *Config) validateAndSetDefaults() error {
 	setDefault(&c.SegmentSize, max(minSegment, c.SnapshotBytes/4))
 	setDefault(&c.SyncTimeout, 10*time.Second)
 	setDefault(&c.DiskPatience, 5*time.Second)
-	setDefault(&c.Heartbeat, 500*time.Millisecond)
 	setDefault(&c.CatchUpTime, 10*time.Second)
 	if c.SegmentSize < minSegment || c.SegmentSize > 1<<30 {
 		return lcfs.Errorf("start consensus", lcfs.Invalid, "segment size %d: want %d to %d", c.SegmentSize, minSegment,

@@ -55,7 +55,7 @@ func (s *stateComparer) noteRefusedReplace(from uint64) {
 	}
 	s.compareSoon()
 	// the leader would retry at once, and this follower has nothing else to do
-	_ = wait.Sleep(s.n.ctx, s.n.cfg.Heartbeat)
+	_ = wait.Sleep(s.n.ctx, heartbeat)
 }
 
 // compareSoon makes compareRegularly compare the states soon.
@@ -115,7 +115,7 @@ func (s *stateComparer) checkInstall(index, term uint64, own bool) error {
 // compareRegularly compares this node's state with the peers' states, so that no master leads for
 // long after it has parted from them.
 func (s *stateComparer) compareRegularly() {
-	tick := time.NewTicker(10 * s.n.cfg.Heartbeat)
+	tick := time.NewTicker(10 * heartbeat)
 	defer tick.Stop()
 	for {
 		select {
@@ -128,7 +128,7 @@ func (s *stateComparer) compareRegularly() {
 			s.compareSoon()
 		}
 		// a leader whose entries do not fit repeats them without a pause
-		if wait.Sleep(s.n.ctx, s.n.cfg.Heartbeat) != nil {
+		if wait.Sleep(s.n.ctx, heartbeat) != nil {
 			return
 		}
 	}

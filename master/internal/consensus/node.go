@@ -188,9 +188,9 @@ func (n *Node) start() error {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(n.peer)
 	c.Logger = log
-	c.HeartbeatTimeout, c.LeaderLeaseTimeout = n.cfg.Heartbeat, n.cfg.Heartbeat
-	c.ElectionTimeout = n.cfg.Heartbeat * 3 / 2 // disks have to sync the votes
-	c.MaxAppendEntries = 128                    // raft allocates for this many entries with each commit
+	c.HeartbeatTimeout, c.LeaderLeaseTimeout = heartbeat, heartbeat
+	c.ElectionTimeout = heartbeat * 3 / 2 // disks have to sync the votes
+	c.MaxAppendEntries = 128              // raft allocates for this many entries with each commit
 	c.BatchApplyCh = true
 	c.NoSnapshotRestoreOnStart = true
 	c.NoLegacyTelemetry = true

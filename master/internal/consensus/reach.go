@@ -26,7 +26,7 @@ const (
 // not notice, as the leader opens its connections; but mounts and chunkservers could not connect
 // either. The lead stays here if no other master is better connected.
 func (n *Node) watchReach() {
-	tick := time.NewTicker(10 * n.cfg.Heartbeat)
+	tick := time.NewTicker(10 * heartbeat)
 	defer tick.Stop()
 	var ceded time.Time // when another master last took the lead over
 	for {
@@ -35,7 +35,7 @@ func (n *Node) watchReach() {
 			return
 		case <-tick.C:
 		}
-		tick.Reset(10 * n.cfg.Heartbeat)
+		tick.Reset(10 * heartbeat)
 		if n.leadingTerm() == 0 || n.isOnlyVoter() {
 			n.missed.Store(0)
 			continue
@@ -48,7 +48,7 @@ func (n *Node) watchReach() {
 		}
 		switch n.missed.Add(1) {
 		case 1: // programs may be waiting already
-			tick.Reset(n.cfg.Heartbeat)
+			tick.Reset(heartbeat)
 		case 2:
 			n.cfg.Log.Error(
 				"the other masters cannot connect to this one: is its address right, and open in the firewall?", "addr",
@@ -76,11 +76,11 @@ func (n *Node) transferLead(heir string) bool {
 			n.cfg.Log.Info("it did not take the lead over", "server", heir, "err", err)
 			term = 0
 		}
-		if !n.pollUntil(n.ctx, electedAfter*n.cfg.Heartbeat, func() bool { return n.leadingTerm() > term }) {
+		if !n.pollUntil(n.ctx, electedAfter*heartbeat, func() bool { return n.leadingTerm() > term }) {
 			return true
 		}
 		// raft ignores a transfer to a master whose own election has not timed out yet
-		if n.pollUntil(n.ctx, 3*n.cfg.Heartbeat, func() bool { return n.leadingTerm() == 0 }) {
+		if n.pollUntil(n.ctx, 3*heartbeat, func() bool { return n.leadingTerm() == 0 }) {
 			break
 		}
 	}
@@ -92,7 +92,7 @@ func (n *Node) pollUntil(ctx context.Context, limit time.Duration, done func() b
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !done() {
-		if wait.Sleep(ctx, n.cfg.Heartbeat/20) != nil {
+		if wait.Sleep(ctx, heartbeat/20) != nil {
 			return false
 		}
 	}
@@ -104,8 +104,8 @@ func (n *Node) pollUntil(ctx context.Context, limit time.Duration, done func() b
 // and a new firewall spares old connections. Hears waits for the next heartbeat if one is due.
 func (n *Node) Hears(ctx context.Context, id lcfs.ServerID) bool {
 	began := time.Now()
-	return began.Sub(n.lastHeartbeat(id)) < 2*n.cfg.Heartbeat &&
-		n.pollUntil(ctx, n.cfg.Heartbeat, func() bool { return n.lastHeartbeat(id).After(began) })
+	return began.Sub(n.lastHeartbeat(id)) < 2*heartbeat &&
+		n.pollUntil(ctx, heartbeat, func() bool { return n.lastHeartbeat(id).After(began) })
 }
 
 func (n *Node) lastHeartbeat(id lcfs.ServerID) time.Time {

@@ -189,7 +189,7 @@ func (n *Node) otherVoters() (peers []string) {
 // run asks the peers, and lets raft take part once enough of them have answered.
 func (a *rejoin) run() {
 	n := a.n
-	tick := time.NewTicker(n.cfg.Heartbeat)
+	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	asked := map[string]bool{}
 	var since time.Time // when a majority had answered
@@ -205,7 +205,7 @@ func (a *rejoin) run() {
 		if majority && since.IsZero() {
 			since = time.Now()
 		}
-		if majority && time.Since(since) >= patience*n.cfg.Heartbeat {
+		if majority && time.Since(since) >= patience*heartbeat {
 			if a.hasDivergedPeer() {
 				n.comparer.compareStatesAndAct()
 			}
@@ -243,7 +243,7 @@ func (a *rejoin) queryPeer(peer string) {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			a.markAbsent(peer)
 		}
-		if wait.Sleep(n.ctx, n.cfg.Heartbeat) != nil {
+		if wait.Sleep(n.ctx, heartbeat) != nil {
 			return
 		}
 	}
@@ -270,7 +270,7 @@ func (a *rejoin) finish(missing bool) error {
 	if missing {
 		a.noVotesUpTo += skippedTerms + rand.Uint64N(1<<32)
 	}
-	a.preferredUntil = time.Now().Add(preferredFor * n.cfg.Heartbeat)
+	a.preferredUntil = time.Now().Add(preferredFor * heartbeat)
 	close(a.over)
 	a.admitLeaders()
 	return nil

@@ -143,7 +143,7 @@ func testLoneMasterLeadsAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	harness.Await(t, "m1 alone", n.singleVoter.isActive)
-	if took := time.Since(began); took >= n.cfg.Heartbeat {
+	if took := time.Since(began); took >= heartbeat {
 		t.Errorf("m1 leads after %v", took)
 	}
 	term := n.leadingTerm()
