@@ -165,9 +165,6 @@ func (r *Root) OpenFile(name string, flag int, perm fs.FileMode) (*Handle, error
 		return nil, err
 	}
 	h.file.Quiet = false // Close always flushes
-	if !h.writes() && !h.isDir && h.node.past == nil {
-		h.file.Heard.Reads()
-	}
 	return h, nil
 }
 
