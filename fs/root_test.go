@@ -11,8 +11,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/fstest"
@@ -22,6 +24,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
+	"lcfs/test/harness/memnet"
 )
 
 var _ interface {
@@ -96,7 +99,9 @@ func wantNoChanges(t *testing.T, r *Root, dir string, want error) {
 	}
 }
 
-func TestRootFS(t *testing.T) {
+func TestRootFS(t *testing.T) { memnet.Run(t, testRootFS) }
+
+func testRootFS(t *testing.T) {
 	r, cfg := newTree(t)
 	must(t, r.v.Sync(bg))
 	must(t, fstest.TestFS(r.FS(), "d/f", "top", "d/e/empty", "d/e/link"))
@@ -113,7 +118,9 @@ func TestRootFS(t *testing.T) {
 	}
 }
 
-func TestRootConfines(t *testing.T) {
+func TestRootConfines(t *testing.T) { memnet.Run(t, testRootConfines) }
+
+func testRootConfines(t *testing.T) {
 	r, _ := newTree(t)
 	takeSnapshot(t, r.v, "s")
 	sub, err := r.OpenRoot("d/e")
@@ -129,7 +136,9 @@ func TestRootConfines(t *testing.T) {
 	wantContent(t, r, "d/f", "content")
 }
 
-func TestRootSnapshots(t *testing.T) {
+func TestRootSnapshots(t *testing.T) { memnet.Run(t, testRootSnapshots) }
+
+func testRootSnapshots(t *testing.T) {
 	r, cfg := newTree(t)
 	takeSnapshot(t, r.v, "s")
 	must(t, r.WriteFile("d/f", []byte("later"), 0))
@@ -159,7 +168,9 @@ func TestRootSnapshots(t *testing.T) {
 }
 
 // TestRootKeys reads with a read-only key, also after a rotation.
-func TestRootKeys(t *testing.T) {
+func TestRootKeys(t *testing.T) { memnet.Run(t, testRootKeys) }
+
+func testRootKeys(t *testing.T) {
 	r, cfg := newTree(t)
 	id, err := keys.NewIdentity()
 	must(t, err)
@@ -180,7 +191,9 @@ func TestRootKeys(t *testing.T) {
 	wantContent(t, reader, "d/f", "contents")
 }
 
-func TestRootQuota(t *testing.T) {
+func TestRootQuota(t *testing.T) { memnet.Run(t, testRootQuota) }
+
+func testRootQuota(t *testing.T) {
 	r, _ := newTree(t)
 	const quota = 3 << 19
 	must(t, errorOfTwo(r.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
@@ -199,7 +212,9 @@ func TestRootQuota(t *testing.T) {
 }
 
 // TestRootAttributes covers what the comparison with os.Root does not meet.
-func TestRootAttributes(t *testing.T) {
+func TestRootAttributes(t *testing.T) { memnet.Run(t, testRootAttributes) }
+
+func testRootAttributes(t *testing.T) {
 	r, _ := newTree(t)
 	files, dir := r.v.Files(), lcfs.Ino(statOf(t, r, "d").Ino)
 	must(t, errorOfTwo(files.SetAttr(bg, dir, Change{GID: new(uint32(77)), Mode: new(uint32(0o2777))})))
@@ -225,9 +240,137 @@ func TestRootAttributes(t *testing.T) {
 	must(t, h.Close())
 }
 
+// TestRootArguments covers the arguments that the comparison with os.Root does not use.
+func TestRootArguments(t *testing.T) { memnet.Run(t, testRootArguments) }
+
+func testRootArguments(t *testing.T) {
+	r, _ := newTree(t)
+	for _, flag := range []int{syscall.O_NOFOLLOW, syscall.O_ACCMODE} {
+		wantError(t, errorOfTwo(r.OpenFile("d/f", flag, 0)), syscall.EINVAL)
+	}
+	for _, flag := range []int{os.O_WRONLY, os.O_TRUNC, os.O_CREATE} {
+		wantError(t, errorOfTwo(r.OpenFile("d", flag, 0)), syscall.EISDIR)
+	}
+	wantError(t, r.RemoveAll("missing/."), syscall.EINVAL)
+	wantError(t, r.RemoveAll("missing/.."), syscall.EINVAL)
+	must(t, errors.Join(r.Symlink("f/", "d/slash"), r.Symlink("d/", "dir"), r.Symlink("f", "d/plain")))
+	wantError(t, errorOfTwo(r.Stat("d/slash")), syscall.ENOTDIR)
+	wantError(t, errorOfTwo(r.Stat("d/plain/")), syscall.ENOTDIR)
+	wantContent(t, r, "dir/f", "content")
+
+	file, err := r.OpenFile("d/f", os.O_EXCL, 0) // without O_CREATE, the flag means nothing
+	must(t, err)
+	dir, err := r.Open(".")
+	must(t, err)
+	for _, err := range []error{errorOfTwo(file.Seek(0, -1)), errorOfTwo(file.Seek(0, io.SeekEnd+1)),
+		errorOfTwo(dir.Seek(1, io.SeekStart)), errorOfTwo(dir.Seek(0, io.SeekEnd)), file.Truncate(0)} {
+		wantError(t, err, syscall.EINVAL)
+	}
+	for range 2 {
+		var got []string
+		for _, n := range []int{2, 2, 2, 0} {
+			list, err := dir.ReadDir(n)
+			got = append(got, fmt.Sprint(len(list), err))
+		}
+		if want := []string{"2 <nil>", "1 <nil>", "0 EOF", "0 <nil>"}; !slices.Equal(got, want) {
+			t.Errorf("ReadDir gives %q, want %q", got, want)
+		}
+		must(t, errorOfTwo(dir.Seek(0, io.SeekStart)))
+	}
+	must(t, errors.Join(file.Close(), dir.Close()))
+}
+
+// TestRootSyncFlag shows that only a successful write with O_SYNC leaves no bytes in memory.
+func TestRootSyncFlag(t *testing.T) { memnet.Run(t, testRootSyncFlag) }
+
+func testRootSyncFlag(t *testing.T) {
+	r, _ := newTree(t)
+	write := func(flag int, off int64, wantErr error, wantPending bool) {
+		t.Helper()
+		h, err := r.OpenFile("d/f", os.O_WRONLY|flag, 0)
+		must(t, err)
+		t.Cleanup(func() { must(t, h.Close()) })
+		wantError(t, errorOfTwo(h.WriteAt([]byte("x"), off)), wantErr)
+		if n := r.v.data.PendingBytes(h.node.id); (n > 0) != wantPending {
+			t.Errorf("flag %#x at %d: %d bytes are pending", flag, off, n)
+		}
+	}
+	write(0, 0, nil, true)
+	write(os.O_SYNC, math.MaxInt64, syscall.EFBIG, true)
+	write(os.O_SYNC, 1, nil, false)
+}
+
+// TestRootOvertaken lets another program change names after a call has walked its path.
+func TestRootOvertaken(t *testing.T) { memnet.Run(t, testRootOvertaken) }
+
+func testRootOvertaken(t *testing.T) {
+	r, _ := newTree(t)
+	v, dir := r.v, lcfs.Ino(statOf(t, r, "d").Ino)
+	overtake := func(call func() error, change func() error) error {
+		result := make(chan error)
+		must(t, v.calls.withLocks(bg, func() error {
+			go func() { result <- call() }()
+			time.Sleep(time.Second)
+			return change()
+		}, dir))
+		return <-result
+	}
+	create := func(name string, kind uint32) func() error {
+		return func() error { return errorOfTwo(v.ops.Create(bg, dir, name, kind|0o700, 0, r.who)) }
+	}
+	open := func(name string, flag int) func() error {
+		return func() error {
+			h, err := r.OpenFile(name, os.O_CREATE|flag, 0)
+			if err != nil {
+				return err
+			}
+			return h.Close()
+		}
+	}
+	wantError(t, overtake(open("d/shared", 0), create("shared", syscall.S_IFREG)), nil)
+	wantError(t, overtake(open("d/own", os.O_EXCL), create("own", syscall.S_IFREG)), syscall.EEXIST)
+	wantError(t, overtake(func() error { return r.Remove("d/f") }, func() error {
+		return errors.Join(v.ops.Unlink(bg, dir, "f"), create("f", syscall.S_IFDIR)())
+	}), nil)
+	must(t, r.Mkdir("d/g", 0o700))
+	wantError(t, overtake(func() error { return r.Remove("d/g") }, func() error {
+		return errors.Join(v.ops.Rmdir(bg, dir, "g"), create("g", syscall.S_IFREG)())
+	}), nil)
+
+	must(t, r.RemoveAll("d/e"))
+	must(t, r.WriteFile("d/f", nil, 0))
+	tree, err := r.walkPath(bg, "d", walkRules{})
+	must(t, err)
+	file, err := r.walkPath(bg, "d/f", walkRules{})
+	must(t, err)
+	wantError(t, overtake(func() error { return r.removeTree(bg, tree, 0) }, func() (err error) {
+		for _, name := range []string{"shared", "own", "f"} {
+			err = errors.Join(err, v.ops.Unlink(bg, dir, name))
+		}
+		return err
+	}), nil)
+	wantError(t, (&Handle{root: r, flag: os.O_TRUNC}).openInode(bg, file), lcfs.Stale)
+}
+
+// TestRootKeepsErrors shows that the end of a context replaces only the error of an interruption.
+func TestRootKeepsErrors(t *testing.T) {
+	ended, cancel := context.WithCancel(bg)
+	cancel()
+	for _, c := range []struct {
+		root, volume context.Context
+		want         error
+	}{{ended, bg, context.Canceled}, {bg, ended, fs.ErrClosed}, {bg, bg, syscall.EINTR}} {
+		r := &Root{ctx: c.root, v: &Volume{calls: &rootCalls{open: c.volume}}}
+		wantError(t, r.translateError(lcfs.Interrupted), c.want)
+		wantError(t, r.translateError(lcfs.NotFound), syscall.ENOENT)
+	}
+}
+
 // TestRootConcurrent lets goroutines create, append to and replace the same files: in one session,
 // and then in two.
-func TestRootConcurrent(t *testing.T) {
+func TestRootConcurrent(t *testing.T) { memnet.Run(t, testRootConcurrent) }
+
+func testRootConcurrent(t *testing.T) {
 	const workers, rounds = 6, 15
 	cfg := newConfig(t)
 	var roots []*Root
@@ -258,7 +401,9 @@ func TestRootConcurrent(t *testing.T) {
 
 // TestRootEnds ends a Root's context, and then closes the volume under a program that writes. No
 // accepted byte may be lost.
-func TestRootEnds(t *testing.T) {
+func TestRootEnds(t *testing.T) { memnet.Run(t, testRootEnds) }
+
+func testRootEnds(t *testing.T) {
 	other, cfg := newTree(t)
 	v := openVolume(t, cfg)
 	ctx, cancel := context.WithCancel(bg)
@@ -288,25 +433,29 @@ func TestRootEnds(t *testing.T) {
 }
 
 // TestRootDeadline lets calls wait for a silent master. Their bytes arrive when it answers again.
-func TestRootDeadline(t *testing.T) {
+func TestRootDeadline(t *testing.T) { memnet.Run(t, testRootDeadline) }
+
+func testRootDeadline(t *testing.T) {
 	data := t.TempDir()
 	cfg := clusterIn(t, data)
 	must(t, Format(bg, cfg, func(*keys.Identity) error { return nil }))
-	var silence sync.RWMutex
+	var silent atomic.Bool
+	answers := make(chan struct{})
 	r := openRoot(t, startHostileProxy(t, cfg, data, func(*wire.Up) {
-		silence.RLock()
-		defer silence.RUnlock()
+		if silent.Load() {
+			<-answers
+		}
 	}, nil))
 	h, err := r.v.Root(bg).Create("f")
 	must(t, err)
-	silence.Lock()
+	silent.Store(true)
 	ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
 	defer cancel()
 	h.root.ctx = ctx
 	n, _ := h.Write([]byte("late")) // may have to wait, too
 	wantError(t, h.Sync(), context.DeadlineExceeded)
 	wantError(t, h.Close(), context.DeadlineExceeded)
-	silence.Unlock()
+	close(answers)
 	must(t, r.v.Sync(bg))
 	wantContent(t, r, "f", "late"[:n])
 }

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lcfs/test/harness/memnet"
 )
 
 // twinRoot is what Root and os.Root have in common, with files of type F.
@@ -52,7 +54,9 @@ type twin[F twinFile] struct {
 
 // TestRootTwin makes the same calls in a Root and in an os.Root. The seed is fixed unless -seed is
 // given, as the two may differ: os.Root follows only 8 links.
-func TestRootTwin(t *testing.T) {
+func TestRootTwin(t *testing.T) { memnet.Run(t, testRootTwin) }
+
+func testRootTwin(t *testing.T) {
 	chosen := uint64(1)
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name == "seed" {
