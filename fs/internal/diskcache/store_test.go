@@ -84,7 +84,8 @@ func TestMemoryNeedsASize(t *testing.T) {
 	defer pipe.Close()
 	for _, size := range []int64{0, 1 << 20} {
 		for _, f := range []*os.File{memory, pipe} {
-			if _, err := (&store{size: size}).computeUsage(directory{f}, 0); (err != nil) != (size == 0 && f == memory) {
+			_, err := (&store{size: size}).computeUsage(directory{f}, 0)
+			if (err != nil) != (size == 0 && f == memory) {
 				t.Errorf("size %d in %s: %v", size, f.Name(), err)
 			}
 		}
