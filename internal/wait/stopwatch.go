@@ -130,6 +130,9 @@ func (w *Stopwatch) LastStall() Stall {
 // the context has no Deadline of its own.
 func WithTimeout(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
+	if limit <= 0 {
+		cancel(context.DeadlineExceeded)
+	}
 	w := AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
 	return timeoutContext{ctx, parent}, func() {
 		w.Stop()

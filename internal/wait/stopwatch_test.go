@@ -104,3 +104,11 @@ func TestWithTimeout(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeoutOfZero(t *testing.T) {
+	ctx, cancel := WithTimeout(t.Context(), 0)
+	defer cancel()
+	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a context without time begins with %v", err)
+	}
+}
