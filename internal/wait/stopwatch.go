@@ -24,7 +24,10 @@ type Stall struct{ Began, Ended time.Time }
 // is over. The zero value is stopped. Stopwatch is safe for concurrent use.
 type Stopwatch struct {
 	mu      sync.Mutex
-	timer   *time.Timer // of the next check; nil while the Stopwatch is stopped
+	limit   time.Duration
+	atLimit func()      // nil: there is no limit
+	timer   *time.Timer // of the next check; nil before the first start
+	running bool
 	step    time.Duration
 	began   time.Time // by Now
 	checked time.Time
@@ -33,49 +36,54 @@ type Stopwatch struct {
 }
 
 // StartStopwatch returns a running Stopwatch.
-func StartStopwatch() *Stopwatch { return AfterFunc(math.MaxInt64, nil) }
+func StartStopwatch() *Stopwatch { return AfterFunc(0, nil) }
 
 // AfterFunc calls f in its own goroutine once the process has run for limit, unless the Stopwatch
 // is stopped before.
 func AfterFunc(limit time.Duration, f func()) *Stopwatch {
-	w := new(Stopwatch)
-	w.start(limit, f)
+	w := &Stopwatch{limit: limit, atLimit: f}
+	w.Start()
 	return w
 }
 
-// After is like AfterFunc, but closes late.
+// After is like AfterFunc, but closes late. Do not restart its Stopwatch.
 func After(limit time.Duration) (late <-chan struct{}, w *Stopwatch) {
 	c := make(chan struct{})
 	return c, AfterFunc(limit, func() { close(c) })
 }
 
-// Start starts or restarts a Stopwatch without a limit. Elapsed begins at zero, while Now goes on.
-func (w *Stopwatch) Start() { w.start(math.MaxInt64, nil) }
-
-func (w *Stopwatch) start(limit time.Duration, f func()) {
+// Start starts or restarts a Stopwatch. Elapsed and any limit begin anew, while Now goes on.
+func (w *Stopwatch) Start() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.atLimit == nil {
+		w.limit = math.MaxInt64
+	}
 	w.began = w.checkForStall()
-	w.step = min(max(limit/stepsPerLimit, shortestStep), longestStep)
-	w.timer = time.AfterFunc(min(w.step, limit), func() {
-		if w.hasReached(limit) {
-			f()
+	w.running, w.step = true, min(max(w.limit/stepsPerLimit, shortestStep), longestStep)
+	if w.timer != nil {
+		w.timer.Reset(min(w.step, w.limit))
+		return
+	}
+	w.timer = time.AfterFunc(min(w.step, w.limit), func() {
+		if w.hasReachedLimit() {
+			w.atLimit()
 		}
 	})
 }
 
-// hasReached stops a Stopwatch that has reached the limit, and otherwise schedules its next check.
-func (w *Stopwatch) hasReached(limit time.Duration) bool {
+// hasReachedLimit stops a Stopwatch at its limit, and otherwise schedules its next check.
+func (w *Stopwatch) hasReachedLimit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.timer == nil {
+	if !w.running {
 		return false
 	}
-	if left := limit - w.checkForStall().Sub(w.began); left > 0 {
+	if left := w.limit - w.checkForStall().Sub(w.began); left > 0 {
 		w.timer.Reset(min(w.step, left))
 		return false
 	}
-	w.timer = nil
+	w.running = false
 	return true
 }
 
@@ -83,7 +91,7 @@ func (w *Stopwatch) hasReached(limit time.Duration) bool {
 // because it may wake from a stall before the timer does. The caller holds w.mu.
 func (w *Stopwatch) checkForStall() time.Time {
 	now := readClock()
-	if gap := now.Sub(w.checked); w.timer != nil && gap >= stallSteps*w.step {
+	if gap := now.Sub(w.checked); w.running && gap >= stallSteps*w.step {
 		w.last = Stall{w.checked, now}
 		w.lost += gap - w.step
 	}
@@ -95,12 +103,12 @@ func (w *Stopwatch) checkForStall() time.Time {
 func (w *Stopwatch) Stop() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.timer == nil {
+	if !w.running {
 		return false
 	}
 	w.timer.Stop()
 	w.checkForStall()
-	w.timer = nil
+	w.running = false
 	return true
 }
 

@@ -75,6 +75,23 @@ func TestStopPreventsTheCall(t *testing.T) {
 	})
 }
 
+func TestRestartKeepsTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		called := make(chan time.Time)
+		w := AfterFunc(time.Minute, func() { called <- time.Now() })
+		for _, before := range []func() bool{func() bool { return true }, w.Stop} {
+			time.Sleep(time.Second)
+			before()
+			w.Start()
+			if began := time.Now(); (<-called).Sub(began) != time.Minute {
+				t.Errorf("after a restart, the limit ends after %v", time.Since(began))
+			}
+			w.Start()
+		}
+		w.Stop()
+	})
+}
+
 func TestWithTimeout(t *testing.T) {
 	for _, c := range []struct {
 		end  func(cancel, cancelParent func())

@@ -143,8 +143,7 @@ func (d *Data) fillSpan(ctx context.Context, p span, in slots) int {
 func (d *Data) loadSegment(ctx context.Context, s *segment, in slots) {
 	defer d.cache.release(s)
 	var err error
-	watch := wait.StartStopwatch()
-	defer watch.Stop()
+	var watch *wait.Stopwatch // since the first failure
 	for try := 0; ; try++ {
 		row, rowErr := d.cfg.Meta.Chunk(ctx, s.chunk, try > 0)
 		if err = rowErr; err == nil {
@@ -164,9 +163,14 @@ func (d *Data) loadSegment(ctx context.Context, s *segment, in slots) {
 		if err == nil || ctx.Err() != nil || try > 0 && watch.Elapsed() > limit {
 			break
 		}
-		if try > 0 {
+		if try == 0 {
+			watch = wait.StartStopwatch()
+		} else {
 			_ = wait.Sleep(ctx, min(time.Second, 10*time.Millisecond<<min(try, 10)))
 		}
+	}
+	if watch != nil {
+		watch.Stop()
 	}
 	d.cache.finishLoad(s, err)
 }

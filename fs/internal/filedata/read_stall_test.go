@@ -20,7 +20,7 @@ func TestReadOutlastsStall(t *testing.T) {
 			if op != chunktest.OpRead || tries == 5 {
 				return nil
 			}
-			if tries++; tries == 1 {
+			if tries++; tries == 2 {
 				wait.FeignStall(time.Hour)
 			}
 			return lcfs.Unavailable
@@ -30,6 +30,7 @@ func TestReadOutlastsStall(t *testing.T) {
 		if err := d.Flush(t.Context(), m.ino); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(time.Hour) // the chunk closes, so the masters have no redo for the read
 		if _, err := d.Read(t.Context(), m.ino, fid, 0, make([]byte, size), size); err != nil || tries != 5 {
 			t.Errorf("after %d failed tries, the read returns %v", tries, err)
 		}

@@ -440,11 +440,16 @@ func (l *Store) writeBatch(s *segment, entries []*raft.Log) (n int, err error) {
 // writeAndSync writes buf to the end of head and syncs it. After an error, nothing may be written
 // after the bytes that may have reached the file.
 func (l *Store) writeAndSync(head *segment) error {
-	late := l.startDiskWatchdog(head)
+	late := wait.AfterFunc(l.cfg.SyncTimeout, func() {
+		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
+			l.cfg.SyncTimeout))
+	})
+	defer late.Stop()
 	err := l.cfg.Fault.At("consensus.log.write")
-	if late.Stop(); err == nil {
+	if err == nil {
 		err = RetryUntilRoom(l.cfg.AwaitRoom, func() error {
-			defer l.startDiskWatchdog(head).Stop() // a write may include the sync; a wait for room does not count
+			late.Start() // a write may include the sync; a wait for room does not count
+			defer late.Stop()
 			_, err := head.file.WriteAt(l.buf, head.end)
 			return err
 		})
@@ -455,7 +460,7 @@ func (l *Store) writeAndSync(head *segment) error {
 		l.mu.Unlock()
 		return lcfs.E("append to log", lcfs.KindOf(err), err)
 	}
-	defer l.startDiskWatchdog(head).Stop()
+	late.Start()
 	if err = l.cfg.Fault.At("consensus.log.sync"); err == nil {
 		err = head.file.Sync()
 	}
@@ -463,14 +468,6 @@ func (l *Store) writeAndSync(head *segment) error {
 		return lcfs.Errorf("sync log", lcfs.IO, "%s: %v", head.path, err)
 	}
 	return nil
-}
-
-// startDiskWatchdog calls Fatal after SyncTimeout, unless the caller stops it.
-func (l *Store) startDiskWatchdog(head *segment) *wait.Stopwatch {
-	return wait.AfterFunc(l.cfg.SyncTimeout, func() {
-		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
-			l.cfg.SyncTimeout))
-	})
 }
 
 // cacheRecent keeps the newest entries in memory.
