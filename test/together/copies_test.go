@@ -63,11 +63,15 @@ func (r *rig) watchStalls(ctx context.Context) {
 		time.Sleep(stall / 4)
 		if late := time.Since(began) - stall/4; late > stall {
 			r.note("the machine has stalled for %v", late.Round(time.Millisecond))
-			r.mu.Lock()
-			r.stalled = time.Now()
-			r.mu.Unlock()
+			r.recordStall()
 		}
 	}
+}
+
+func (r *rig) recordStall() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stalled = time.Now()
 }
 
 func (r *rig) stalledSince(t time.Time) bool {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/test/cluster"
 )
 
 func (r *rig) dataDir(server string) string { return filepath.Join(r.Dir, "data", server) }
@@ -98,19 +99,29 @@ func (r *rig) restartLeader() {
 	r.awaitSpare()
 }
 
-// pauseMasters stops all masters for longer than a member may be silent. No mount may lose its
-// session for that.
+// pauseMasters stops all masters for longer than a member may be silent. Half of the time the
+// chunkservers and the mounts stop, too, as in one paused machine. No mount may lose its session.
 func (r *rig) pauseMasters() {
 	r.awaitSpare()
 	defer r.excuse("", chunkservers-1)()
-	signalMasters := func(signal syscall.Signal) {
-		for _, name := range r.listServers("master") {
-			r.Signal(r, name, signal)
+	names, isWhole := r.listServers("master"), r.Rand.IntN(2) == 0
+	if isWhole {
+		r.note("  and all other processes")
+		names = append(names, r.listServers("chunkserver")...)
+		for _, v := range r.volumes {
+			names = append(names, v.mountName(0), v.mountName(1))
 		}
 	}
-	signalMasters(syscall.SIGSTOP)
+	for _, name := range names {
+		cluster.Stop(r, r.Worker(r, name)) // Signal would excuse a lost session
+	}
 	time.Sleep(12 * time.Second)
-	signalMasters(syscall.SIGCONT)
+	if isWhole {
+		r.recordStall()
+	}
+	for _, name := range slices.Backward(names) {
+		r.Signal(r, name, syscall.SIGCONT)
+	}
 	r.Leader()
 	r.awaitSpare()
 }
