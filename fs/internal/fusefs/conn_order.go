@@ -45,8 +45,13 @@ func (o *requestOrder) isHandledBefore(unique uint64) bool {
 // for the answer to a RELEASE, and sends no RELEASE before the handle's reads and writes are
 // answered.
 func (r *request) awaitCloses() {
-	for pause := 50 * time.Microsecond; !r.conn.hasHandledCloses(r); pause *= 2 {
-		if time.Since(r.readAt) > lateClose {
+	if r.conn.hasHandledCloses(r) {
+		return
+	}
+	_, watch := wait.After(lateClose)
+	defer watch.Stop()
+	for pause := 50 * time.Microsecond; !r.conn.hasHandledCloses(r); pause = min(2*pause, lateClose/4) {
+		if watch.Elapsed() > lateClose {
 			r.conn.order.all.Store(r.unique) // an earlier request never arrives: its program was killed
 			return
 		}

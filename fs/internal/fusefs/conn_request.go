@@ -137,8 +137,8 @@ type call struct {
 	mu          sync.Mutex
 	done        chan struct{} // nil: the request never waited
 	err         error
-	since       time.Time // when it began to wait
-	interrupted bool      // guarded by conn.mu
+	waited      time.Duration // as checkWaiting counts it; guarded by conn.mu
+	interrupted bool          // guarded by conn.mu
 }
 
 var _ context.Context = (*call)(nil)
@@ -169,7 +169,7 @@ func (c *call) Done() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.done == nil {
-		c.done, c.since = make(chan struct{}), time.Now()
+		c.done = make(chan struct{})
 		if !c.conn.beginWait(c) {
 			c.cancelLocked()
 		}

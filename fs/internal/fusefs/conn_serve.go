@@ -354,8 +354,8 @@ func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 		select {
 		case <-c.lost:
 			return
-		case now := <-tick.C:
-			c.checkWaiting(now)
+		case <-tick.C:
+			c.checkWaiting()
 			c.buffers.shared.Trim()
 			c.running.Go(func() { everySecond(ctx) })
 		}
@@ -363,9 +363,10 @@ func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 }
 
 // checkWaiting cancels interrupted requests that have waited for longer than patience; the kernel
-// reports only the first signal. It also starts a reader if none is reading, which happens when an
-// operation waits without calling Done.
-func (c *conn) checkWaiting(now time.Time) {
+// reports only the first signal. Each check counts as a second, so a stall of the process is no
+// wait. checkWaiting also starts a reader if none is reading, which happens when an operation waits
+// without calling Done.
+func (c *conn) checkWaiting() {
 	if c.reading.Load() == 0 {
 		c.startReader()
 	}
@@ -375,7 +376,7 @@ func (c *conn) checkWaiting(now time.Time) {
 	var late []*call
 	c.mu.Lock()
 	for _, w := range c.waiting {
-		if w.interrupted && !w.uninterruptible && now.Sub(w.since) > patience {
+		if w.waited += time.Second; w.interrupted && !w.uninterruptible && w.waited > patience {
 			late = append(late, w)
 		}
 	}

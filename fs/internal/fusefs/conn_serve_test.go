@@ -167,17 +167,20 @@ func TestInterrupt(t *testing.T) {
 	hit, spared := k.send(opWaits, 0), k.send(opWaits, 0)
 	<-k.wait
 	<-k.wait
-	since := time.Now().Add(time.Hour) // out of reach of the real clock
-	k.conn.mu.Lock()
-	for _, w := range k.conn.waiting {
-		w.since = since
+	setWaited := func(d time.Duration) {
+		k.conn.mu.Lock()
+		defer k.conn.mu.Unlock()
+		for _, w := range k.conn.waiting {
+			w.waited = d
+		}
 	}
-	k.conn.mu.Unlock()
+	setWaited(-time.Hour) // out of reach of the real clock
 	k.send(opInterrupt, hit)
 	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
-	k.conn.checkWaiting(since.Add(patience)) // too early
+	k.conn.checkWaiting() // too early
 	k.expectAnswer(k.send(opQuick, 0), fuse.OK)
-	k.conn.checkWaiting(since.Add(patience + time.Second))
+	setWaited(patience)
+	k.conn.checkWaiting()
 	k.expectAnswer(hit, fuse.EINTR)
 	k.end <- struct{}{}
 	k.expectAnswer(spared, fuse.OK)

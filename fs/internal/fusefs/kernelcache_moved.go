@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/caller"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -65,10 +66,12 @@ func (fs *filesystem) awaitMovedEntry(r *request) {
 			c := r.conn
 			c.running.Go(func() { fs.dropMovedEntry(c, m) })
 		})
+		late, watch := wait.After(patience)
+		defer watch.Stop()
 		select {
 		case <-m.done:
 		case <-r.Done():
-		case <-time.After(patience):
+		case <-late:
 		}
 	}
 	fs.places.forgetMoveOf(r.thread)
@@ -87,7 +90,7 @@ func (fs *filesystem) dropMovedEntry(c *conn, m *dirMove) {
 	if !c.kernelHasInode(m.ino) || below == "" || deviceAt(point) != fs.files.handles.dev {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := wait.WithTimeout(context.Background(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/proc/self/exe")
 	cmd.Args[0] = lookUpName

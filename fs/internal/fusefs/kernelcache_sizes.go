@@ -4,9 +4,9 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
 
@@ -98,9 +98,11 @@ func (s *resizeTracker) raiseKernelSize(r *request, a *ops.Attr, cuts uint64) {
 		c.raiseSize(ino, size)
 		close(sent)
 	})
+	late, watch := wait.After(maxReaderWait)
+	defer watch.Stop()
 	select {
 	case <-sent:
-	case <-time.After(maxReaderWait): // the kernel has raised the size, and waits for the page of a stalled write
+	case <-late: // the kernel has raised the size, and waits for the page of a stalled write
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -87,7 +87,10 @@ func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), e
 		}
 		all.mu.Unlock()
 		if vacant && answers && !pinged { // the server may still be looking for this leader
-			answers, pinged = all.PingServer(c.id) == nil, true
+			began := time.Now() // a ping that fails during a stall of the leader shows nothing
+			if err := all.PingServer(c.id); err == nil || !all.term.LastStall().Ended.After(began) {
+				answers, pinged = err == nil, true
+			}
 			continue
 		}
 		select {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,15 +50,16 @@ type rejoin struct {
 	follows chan struct{} // closed once raft gets the messages of leaders
 	over    chan struct{} // closed once raft takes part; the fields below are fixed from then on
 
-	mu             sync.Mutex
-	heard          map[string]peerReport // by peer
-	absent         map[string]bool       // peers that refused the connection
-	term           uint64                // the greatest term that the peers know
-	noVotesUpTo    uint64                // the node gives no vote in a term up to this one
-	required       logstore.EntryID
-	holder         string // the peer that reported required; "" if it came from the vote file
-	preferred      logstore.EntryID
-	preferredUntil time.Time
+	mu          sync.Mutex
+	heard       map[string]peerReport // by peer
+	absent      map[string]bool       // peers that refused the connection
+	term        uint64                // the greatest term that the peers know
+	noVotesUpTo uint64                // the node gives no vote in a term up to this one
+	required    logstore.EntryID
+	holder      string // the peer that reported required; "" if it came from the vote file
+	preferred   logstore.EntryID
+
+	preferenceOver atomic.Bool // preferred counts no longer
 }
 
 // peerReport holds a peer's report about itself.
@@ -73,7 +75,7 @@ const (
 	// added, as another start may skip terms, too, and would arrive at the same term.
 	skippedTerms = 1 << 16
 
-	// In heartbeats:
+	// In heartbeats; stalls of the process do not count:
 	absentAfter  = 2  // wait for a peer that refuses connections: it may be about to start
 	silentAfter  = 10 // wait for a peer that does not answer: it may be reading its log
 	followAfter  = 20
@@ -192,7 +194,7 @@ func (a *rejoin) run() {
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	asked := map[string]bool{}
-	var since time.Time // when a majority had answered
+	var waited *wait.Stopwatch // since a majority has answered
 	for beats := 0; ; {
 		others := n.otherVoters()
 		for _, peer := range others {
@@ -202,10 +204,11 @@ func (a *rejoin) run() {
 			}
 		}
 		patience, majority := a.heartbeatsToWait(others)
-		if majority && since.IsZero() {
-			since = time.Now()
+		if majority && waited == nil {
+			waited = wait.StartStopwatch()
+			defer waited.Stop()
 		}
-		if majority && time.Since(since) >= patience*heartbeat {
+		if majority && waited.Elapsed() >= patience*heartbeat {
 			if a.hasDivergedPeer() {
 				n.comparer.compareStatesAndAct()
 			}
@@ -270,7 +273,7 @@ func (a *rejoin) finish(missing bool) error {
 	if missing {
 		a.noVotesUpTo += skippedTerms + rand.Uint64N(1<<32)
 	}
-	a.preferredUntil = time.Now().Add(preferredFor * heartbeat)
+	wait.AfterFunc(preferredFor*heartbeat, func() { a.preferenceOver.Store(true) })
 	close(a.over)
 	a.admitLeaders()
 	return nil
@@ -280,7 +283,7 @@ func (a *rejoin) finish(missing bool) error {
 // The rejoin must be over.
 func (a *rejoin) mayLead(term uint64, last logstore.EntryID) bool {
 	return term > a.noVotesUpTo && !last.Less(a.required) &&
-		(!last.Less(a.preferred) || time.Now().After(a.preferredUntil))
+		(!last.Less(a.preferred) || a.preferenceOver.Load())
 }
 
 // LacksEntries reports whether the node still lacks committed entries that it learned of while

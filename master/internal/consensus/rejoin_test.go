@@ -6,8 +6,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
+	"lcfs/test/harness"
+	"lcfs/test/harness/memnet"
 )
 
 // TestArrivalRefuses sends messages to a node that has heard of term 7 and of entry 100 of term 5.
@@ -30,7 +33,7 @@ func TestArrivalRefuses(t *testing.T) {
 		t.Error("it votes before it has arrived")
 	}
 	a.deriveMinimumEntries()
-	a.noVotesUpTo, a.preferredUntil = a.term, time.Now().Add(time.Hour)
+	a.noVotesUpTo = a.term
 	close(a.over)
 	for _, c := range []struct {
 		what    string
@@ -50,13 +53,36 @@ func TestArrivalRefuses(t *testing.T) {
 			t.Errorf("%s: refused %v", c.what, !c.refused)
 		}
 	}
-	a.preferredUntil = time.Time{}
+	a.preferenceOver.Store(true)
 	if refuses(vote(8, 5, 100)) {
 		t.Error("an entry that may not be committed is wanted for ever")
 	}
 	if !refuses(vote(8, 5, 99)) {
 		t.Error("a committed entry is not wanted for ever")
 	}
+}
+
+// TestRejoinSkipsStalls: a master that has stood still has not waited for its peers meanwhile.
+func TestRejoinSkipsStalls(t *testing.T) { memnet.Run(t, testRejoinSkipsStalls) }
+
+func testRejoinSkipsStalls(t *testing.T) {
+	c := startMasters(t)
+	c.propose(t, []byte("everywhere"))
+	c.awaitSameState(t)
+	c.stop(t, "m3")
+	c.start(t, "m2", c.stop(t, "m2"))
+	a := c.nodes["m2"].rejoin
+	mayLeadWithoutPreferred := func() bool { return a.mayLead(a.noVotesUpTo+1, a.required) }
+	a.recordReport("other", progress{last: logstore.EntryID{Term: 1000, Index: 1000}})
+	time.Sleep(100 * time.Millisecond) // m1 answers
+	if wait.FeignStall(time.Minute); a.isOver() {
+		t.Error("a stall ends the wait for m3")
+	}
+	harness.Await(t, "the end of the rejoin", a.isOver)
+	if wait.FeignStall(time.Minute); mayLeadWithoutPreferred() {
+		t.Error("a stall ends the preference for the newest entry")
+	}
+	harness.Await(t, "the end of the preference", mayLeadWithoutPreferred)
 }
 
 // TestRequiredEntryIsKept opens a file of votes again.

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -116,8 +115,7 @@ func testOldCopyElectsNobodyBehind(t *testing.T) {
 			if isLeading(c.nodes[id])() {
 				t.Fatalf("%s leads without what m1 and m2 have acknowledged", id)
 			}
-			if a := c.nodes[id].rejoin; !a.isOver() ||
-				time.Now().Before(a.preferredUntil) { // what may be committed counts
+			if a := c.nodes[id].rejoin; !a.preferenceOver.Load() { // what may be committed counts
 				tries.Store(0)
 			}
 		}

@@ -215,14 +215,15 @@ func detachHalfMade(d description) {
 // detachIfDead removes the mount at point if its connection has ended, and reports whether it did.
 // The kernel answers for such a mount at once. Any other mount may hang, as during a takeover.
 func detachIfDead(point string) bool {
-	const limit = 2 * time.Second
+	late, watch := wait.After(2 * time.Second)
+	defer watch.Stop()
 	answer := make(chan error, 1)
 	go func() { answer <- unix.Statfs(point, &unix.Statfs_t{}) }()
 	select {
 	case err := <-answer:
 		// ECONNABORTED: the connection has ended during the call
 		return (errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)) && fs.Detach(point) == nil
-	case <-time.After(limit):
+	case <-late:
 		return false
 	}
 }
