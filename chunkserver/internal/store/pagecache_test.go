@@ -8,17 +8,7 @@ import (
 )
 
 // TestRecent writes far more than may stay in the page cache, and asks the kernel what did.
-// A kernel that is short of memory evicts more than the store, so the recent bytes have five tries.
 func TestRecent(t *testing.T) {
-	for range 5 {
-		if keepsRecentBytes(t) {
-			return
-		}
-	}
-	t.Error("the recent bytes leave the page cache")
-}
-
-func keepsRecentBytes(t *testing.T) bool {
 	h := newStore(t)
 	var fs unix.Statfs_t
 	check(t, unix.Statfs(h.disks[0].dir, &fs))
@@ -43,11 +33,11 @@ func keepsRecentBytes(t *testing.T) bool {
 		check(t, c.append(r, 2_000_000))
 		check(t, r.Flush())
 	}
-	ofLarge, ofSmall := cached(r), cached(r2)
-	t.Logf("%d of %d bytes are still cached, and %d of the small chunk", ofLarge, len(c.bytes), ofSmall)
-	if ofLarge > 5<<20 {
-		t.Error("old bytes stay in the page cache")
+	if n := cached(r); n < 2_000_000 || n > 5<<20 {
+		t.Errorf("%d bytes of %d are still cached", n, len(c.bytes))
+	}
+	if n := cached(r2); n < 100_000 {
+		t.Errorf("only %d bytes of a small chunk are still cached", n)
 	}
 	c.checkStored(t, h.Store, len(c.bytes))
-	return ofLarge >= 2_000_000 && ofSmall >= 100_000
 }
