@@ -211,6 +211,32 @@ func testRootQuota(t *testing.T) {
 	must(t, errors.Join(r.Remove("p/f"), r.WriteFile("p/g", data[:100], 0o644), r.RemoveAll("p")))
 }
 
+// TestRootAllowance: without room for metadata, a program can replace a page, but not fill a hole.
+func TestRootAllowance(t *testing.T) { memnet.Run(t, testRootAllowance) }
+
+func testRootAllowance(t *testing.T) {
+	r, _ := newTree(t)
+	must(t, errorOfTwo(r.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
+		ProjectChange{Bytes: new(int64(64 << 10))})))
+	h, err := r.Create("p/f")
+	must(t, err)
+	page := bytes.Repeat([]byte("a"), 4096)
+	must(t, errors.Join(errorOfTwo(h.Write(page)), h.Truncate(2*4096), h.Sync()))
+	var ballast [10]lcfs.Ino
+	for i := range ballast {
+		must(t, r.WriteFile(fmt.Sprint("p/", i), nil, 0o644))
+		ballast[i] = lcfs.Ino(statOf(t, r, fmt.Sprint("p/", i)).Ino)
+	}
+	for n, size := 0, lcfs.MaxXattr; size > 0; n++ {
+		if err := r.v.Files().SetXattr(bg, ballast[n%10], fmt.Sprint("user.", n), make([]byte, size), 0); err != nil {
+			size /= 2
+		}
+	}
+	must(t, errorOfTwo(h.WriteAt(page, 0)))
+	wantError(t, errorOfTwo(h.WriteAt(page, 4096)), syscall.EDQUOT)
+	must(t, h.Close())
+}
+
 // TestRootAttributes covers what the comparison with os.Root does not meet.
 func TestRootAttributes(t *testing.T) { memnet.Run(t, testRootAttributes) }
 

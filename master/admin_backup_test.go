@@ -2,9 +2,13 @@ package master
 
 import (
 	"bytes"
+	"context"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/local"
@@ -268,5 +272,53 @@ func testNewMasterIdentifiesCluster(t *testing.T) {
 	cid, vid := m.CID(), k.VID()
 	if err != nil || !bytes.Equal(got.Cluster, cid[:]) || !bytes.Equal(got.Volume, vid[:]) {
 		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+// scanStream collects the ids of the chunks that ScanState lists.
+type scanStream struct {
+	grpc.ServerStream
+	chunks []uint64
+}
+
+func (s *scanStream) Context() context.Context { return context.Background() }
+
+func (s *scanStream) Send(p *wire.StatePart) error {
+	for _, c := range p.Chunks {
+		s.chunks = append(s.chunks, c.Id)
+	}
+	return nil
+}
+
+// TestScanListsOpenChunk writes a file after the leader has closed the chunks for an offsite run,
+// while the run's master lags. The copy gets the file, so it needs the file's open chunk, too.
+func TestScanListsOpenChunk(t *testing.T) { inVirtualTime(t, testScanListsOpenChunk) }
+
+func testScanListsOpenChunk(t *testing.T) {
+	w := newCheckedCluster(t, 2, 2)
+	lagging := mustGet(state.Open(state.Config{Dir: t.TempDir(), Log: w.m.cfg.Log}))
+	defer lagging.Close()
+	s := w.m.newAdminService(true)
+	s.Self = &local.Master{ID: w.m.self.ID, Dir: w.m.self.Dir, State: lagging}
+	var run uint64
+	harness.Await(t, "the run to begin", func() bool {
+		r, err := s.HoldOffsite(t.Context(), &wire.HoldOffsiteRequest{Master: string(s.Self.ID)})
+		run = r.GetIndex()
+		return err == nil
+	})
+	stream, ended := &scanStream{}, make(chan error, 1)
+	go func() { ended <- s.ScanState(&wire.ScanStateRequest{Run: run}, stream) }()
+	harness.Await(t, "the hold on all chunks", func() (held bool) {
+		w.m.self.State.View(func(v *state.View) { held = v.Backups()[0].Below > state.NoChunks })
+		return held
+	})
+	open := w.write(1000, false)
+	snapshot := mustGet(w.m.self.State.Snapshot())
+	defer snapshot.Release()
+	var file bytes.Buffer
+	mustRestore(t, snapshot.Stream(&file))
+	mustRestore(t, lagging.Restore(&file))
+	if err := <-ended; err != nil || !slices.Contains(stream.chunks, open) {
+		t.Errorf("the scan lists the chunks %x, want %x: %v", stream.chunks, open, err)
 	}
 }

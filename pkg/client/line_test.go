@@ -136,6 +136,11 @@ func TestFarReadsShareConnections(t *testing.T) {
 		r := newLineRig(t, 0, 20*ms)
 		r.want("time", r.readTogether(100, 1, 1000), 20*ms)
 	})
+	inBubble(t, "one spare connection is enough", func(t *testing.T) {
+		r := newLineRig(t, 0, 20*ms)
+		r.readTogether(1, 20, 1000)
+		r.want("connections", r.sum(openConns), firstConns)
+	})
 	inBubble(t, "small reads pass large ones", func(t *testing.T) {
 		r := newLineRig(t, 100*megabit, 20*ms)
 		var ahead sync.WaitGroup

@@ -133,7 +133,8 @@ func (b *batch) putExtentChange(ino lcfs.Ino, e *meta.Extent, add bool) {
 	b.extents[k] = c
 }
 
-func (b *batch) isEmpty() bool { return len(b.touched) == 0 && len(b.chunks) == 0 }
+// isEmpty is for a batch of the journal, which never has chunks; see Tx.AddChunks.
+func (b *batch) isEmpty() bool { return len(b.touched) == 0 }
 
 func (b *batch) isFull() bool { return b.maxRowCount() > batchRows || b.maxCommandBytes() > batchBytes }
 

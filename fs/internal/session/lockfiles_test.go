@@ -2,6 +2,8 @@ package session
 
 import (
 	"bytes"
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -65,5 +67,18 @@ func TestLockFileOfNextSession(t *testing.T) {
 	later.close(true)
 	if len(dead) != 1 || !bytes.Equal(dead[0], next[:]) {
 		t.Errorf("reported as dead: %x, want %s", dead, next)
+	}
+}
+
+// TestLockFilesInSharedDirectory: another user could put an unlocked file there, and so have the
+// masters end a living session.
+func TestLockFilesInSharedDirectory(t *testing.T) {
+	r := lockFiles{dir: t.TempDir()}
+	if err := errors.Join(os.Chmod(r.dir, 0o777), os.WriteFile(r.path(lcfs.NewSessionID()), nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	defer r.close(true)
+	if dead := r.registerAndListDead(lcfs.NewSessionID()); len(dead) > 0 {
+		t.Errorf("reported as dead: %x", dead)
 	}
 }

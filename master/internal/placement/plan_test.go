@@ -185,12 +185,13 @@ func TestRest(t *testing.T) {
 }
 
 // TestStaleKeepsItsForm: if the good replicas do not give the chunk, each stale one may hold the
-// only intact copy of a leaf, and a replica of another form would drop it.
+// only intact copy of a leaf, and a replica of another form would drop it. A stale replica on a
+// dead server must not keep the others from being mended.
 func TestStaleKeepsItsForm(t *testing.T) {
-	for _, chunk := range []string{"1! 2! 3", "1! 2! 3!", "w! w! 1", "w! 2! 3!"} {
+	for _, chunk := range []string{"1! 2! 3", "1! 2! 3!", "w! w! 1", "w! 2! 3!", "1! 2! 3 w!"} {
 		for seed := range uint64(20) {
-			m := newModel("xxx", 2, erasure.Code{Data: 2, Parity: 1}, chunk)
-			m.coding = seed%2 == 0
+			m := newModel("xxxx"[:len(strings.Fields(chunk))], 2, erasure.Code{Data: 2, Parity: 1}, chunk)
+			m.coding, m.dead["d"] = seed%2 == 0, true
 			s := Plan(&m.c, m.cluster(), Facts{Seed: seed})
 			if s.Action != Mend || s.Shard != m.c.Replica(s.Server).Shard {
 				t.Fatalf("%s: %+v", chunk, s)

@@ -1,0 +1,18 @@
+package settings
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// TestMistypedConfigPath: with the defaults, the command might work on another cluster.
+func TestMistypedConfigPath(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "lcsf.toml")
+	t.Setenv("LCFS_CONFIG", path)
+	if _, _, err := ReadConfig(&cobra.Command{}); err == nil || !strings.Contains(err.Error(), path) {
+		t.Errorf("got %v, want an error that names the file", err)
+	}
+}
