@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -51,6 +52,29 @@ func testCodingIsReported(t *testing.T) {
 	}
 	newMount(t, w.m).connect(&wire.Hello{})
 	harness.Await(t, "the status to name the old mount", reports("lcfs 0.2 or older runs here:/mnt/test"))
+}
+
+// TestDrainPausesCoding: no conversion competes with a drain, even for a chunk on other servers.
+func TestDrainPausesCoding(t *testing.T) { inVirtualTime(t, testDrainPausesCoding) }
+
+func testDrainPausesCoding(t *testing.T) {
+	w := newCodingCluster(t, 4)
+	id := w.write(codedSize, true)
+	w.awaitForm(id, "0 0")
+	w.add(t.TempDir())
+	w.awaitHealthy(2)
+	during := ""
+	err := w.leader().replicas.DrainServer(t.Context(), "cs-4", false, func(*wire.DrainProgress) error {
+		time.Sleep(time.Second) // until the leader's survey has the drain
+		w.setCoding("on", "0s")
+		time.Sleep(20 * time.Second)
+		during = w.form(id)
+		return lcfs.Interrupted
+	})
+	if during != "0 0" {
+		t.Errorf("during the drain the chunk has the form %q; %v", during, err)
+	}
+	w.awaitForm(id, "1 2 3 4")
 }
 
 // newClusterOnDisks returns a cluster of four chunkservers, each with a disk that a test can

@@ -2,6 +2,7 @@ package master
 
 import (
 	"testing"
+	"time"
 
 	"lcfs/master/internal/placement"
 	"lcfs/pkg/lcfs"
@@ -60,4 +61,27 @@ func testRoomIsGivenOnce(t *testing.T) {
 			t.Fatalf("opened where others have written: %v", d)
 		}
 	}
+}
+
+// TestErasingPromisesRoom: until a chunkserver has erased a deleted chunk, the leader knows that
+// room is coming. Snapshots and refills wait for that room.
+func TestErasingPromisesRoom(t *testing.T) { inVirtualTime(t, testErasingPromisesRoom) }
+
+func testErasingPromisesRoom(t *testing.T) {
+	w := newCheckedCluster(t, 1, 1)
+	id := w.write(1000, true)
+	w.awaitHealthy(1)
+	reached, release := w.servers[0].cfg.Fault.Block("store.erase", 0)
+	w.unlink(id)
+	select {
+	case <-reached:
+	case <-time.After(patience):
+		t.Error("the chunkserver erases nothing")
+	}
+	replicas := w.m.leading.Load().replicas
+	if !replicas.Erasing() {
+		t.Error("the leader expects no room")
+	}
+	release()
+	harness.Await(t, "the end of erasing", func() bool { return !replicas.Erasing() })
 }

@@ -105,6 +105,17 @@ func TestDamagedObjects(t *testing.T) {
 	}
 }
 
+// TestDamagedHashes: the whole check finds all that a sample can, also in the hashes behind an
+// object's bytes.
+func TestDamagedHashes(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	data := w.bucket.files[w.chunk(2).name()].data
+	if data[len(data)-1]++; w.check(true).IsIntact() {
+		t.Error("the whole check misses a wrong hash")
+	}
+}
+
 // TestLargeObject has more leaves than a sample.
 func TestLargeObject(t *testing.T) {
 	w := newWorld(t)

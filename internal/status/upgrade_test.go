@@ -54,3 +54,12 @@ func TestPlanUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// TestUpgradeWithoutHostNames: two machines without a name are not the same, so a newer command on
+// one restarts no server on the other.
+func TestUpgradeWithoutHostNames(t *testing.T) {
+	s := Cluster{Masters: []Master{{ID: "m1", Alive: true, Leader: true, Build: Build{Version: "0.4"}}}}
+	if s.PlanUpgrade(Installation{Version: "0.5"}); s.Upgrade != nil {
+		t.Errorf("the plan is %+v", s.Upgrade)
+	}
+}

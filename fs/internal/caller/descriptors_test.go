@@ -32,15 +32,20 @@ func TestIsFile(t *testing.T) {
 	}
 }
 
-// TestFindDescriptors inspects a thread that waits for a lock, in a program with many descriptors
-// of the file.
+// TestFindDescriptors inspects a thread that waits for a lock, in a program with few or many
+// descriptors of the file. Each descriptor counts once against the limits.
 func TestFindDescriptors(t *testing.T) {
 	if !NewSight().own {
 		t.Skip("this process cannot inspect its own threads")
 	}
+	testFindDescriptors(t, 3)
+	testFindDescriptors(t, 2*MaxDescriptors)
+}
+
+func testFindDescriptors(t *testing.T, count int) {
 	name := t.TempDir() + "/file"
 	var last *os.File
-	for range 2 * MaxDescriptors {
+	for range count - 1 { // and holder
 		f, err := os.Create(name)
 		if err != nil {
 			t.Fatal(err)
@@ -71,8 +76,8 @@ func TestFindDescriptors(t *testing.T) {
 	files.Find(t.Context(), tid)
 	holder.Close()
 	<-thread
-	if len(files.Numbers) != MaxDescriptors || files.Numbers[0] != uint32(fd) {
-		t.Errorf("found %v, want %d descriptors from %d on", files.Numbers, MaxDescriptors, fd)
+	if want := min(count, MaxDescriptors); len(files.Numbers) != want || files.Numbers[0] != uint32(fd) {
+		t.Errorf("found %v, want %d descriptors from %d on", files.Numbers, want, fd)
 	}
 }
 

@@ -84,6 +84,23 @@ func TestReadWhileOthersWrite(t *testing.T) {
 	}
 }
 
+// TestReadFetchesOneWindow: a reader fetches the extents of the window that it reads and no others,
+// whether or not another mount has written there.
+func TestReadFetchesOneWindow(t *testing.T) {
+	w := newWorld(t)
+	writer, reader := w.mount(t, false), w.mount(t, false)
+	ino := writer.createLargeFile(t, 3)
+	reader.chunkOfWindow(t, ino, 0)
+	writer.commitCell(t, ino, lcfs.WindowSize, 100)
+	extents := 0
+	w.Answer = func(_ *wire.Get, r *wire.Rows) { extents += len(r.Extents) }
+	reader.chunkOfWindow(t, ino, 1)
+	reader.chunkOfWindow(t, ino, 2)
+	if extents != 2 {
+		t.Errorf("the reader has fetched %d extents for two windows with one each", extents)
+	}
+}
+
 // TestTwoWritersOfOneFile has two mounts write to one file in turn, each from what it knew before
 // the other's last write. Neither reads the whole list of windows again.
 func TestTwoWritersOfOneFile(t *testing.T) {
