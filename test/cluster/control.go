@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"lcfs/pkg/fault"
+	"lcfs/pkg/lcfs"
 )
 
 // patience is how long Wait waits: far longer than anything takes, so that a loaded machine fails
@@ -336,6 +338,16 @@ func Wait(t testing.TB, what string, done func() error) {
 		time.Sleep(min(20*time.Millisecond+time.Since(began)/6, time.Second))
 	}
 	t.Fatalf("waited %v for %s: %v", patience, what, err)
+}
+
+// ListQuarantined returns the replicas in the quarantine of the disks that match a pattern. It
+// leaves out those without data: a server that is killed while it creates a replica leaves one.
+func ListQuarantined(disks string) []string {
+	found, _ := filepath.Glob(filepath.Join(disks, "quarantine", "*")) // a valid pattern
+	return slices.DeleteFunc(found, func(path string) bool {
+		info, err := os.Stat(path)
+		return strings.HasSuffix(path, "leaves") || err == nil && info.Size() <= lcfs.ChunkHeaderSize
+	})
 }
 
 // Manifest describes everything below dir: the SHA-256 of each file, the target of each symlink,

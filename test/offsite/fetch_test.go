@@ -136,8 +136,10 @@ func TestFetchInterrupted(t *testing.T) {
 	}
 	w.End("mount-1")
 	w.End("mount-2")
-	for _, place := range []string{"chunks/*/*", "tmp/*", "quarantine/*"} {
-		w.awaitFiles(place, 0)
+	w.awaitFiles("chunks/*/*", 0)
+	w.awaitFiles("tmp/*", 0)
+	if found := cluster.ListQuarantined(filepath.Join(w.Dir, "data", "chunkserver-*")); len(found) > 0 {
+		t.Errorf("data is in quarantine: %q", found)
 	}
 }
 

@@ -229,9 +229,6 @@ func (r *rig) deleteEverything() {
 // quarantine. The servers empty their trash after a minute, for which only a soak waits.
 func (r *rig) awaitEmptyDisks() {
 	places := []string{"chunks/*/*", "tmp/*"}
-	if !r.restored {
-		places = append(places, "quarantine/*")
-	}
 	if isSoak() {
 		places = append(places, "trash/*")
 	}
@@ -241,6 +238,9 @@ func (r *rig) awaitEmptyDisks() {
 				s, err := r.readStatus()
 				return errors.Join(err, fmt.Errorf("they have %v, and the status is %+v", found, s))
 			}
+		}
+		if found := cluster.ListQuarantined(r.dataDir("chunkserver-*")); len(found) > 0 && !r.restored {
+			return fmt.Errorf("they have %v", found)
 		}
 		return nil
 	})
