@@ -237,6 +237,23 @@ func testRootAllowance(t *testing.T) {
 	must(t, h.Close())
 }
 
+// TestWriteAfterMove: an open file that has left a full project is free of its quota, although the
+// mount has no current record of the file.
+func TestWriteAfterMove(t *testing.T) { memnet.Run(t, testWriteAfterMove) }
+
+func testWriteAfterMove(t *testing.T) {
+	r, cfg := newTree(t)
+	must(t, errorOfTwo(r.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
+		ProjectChange{Bytes: new(int64(64 << 10))})))
+	h, err := r.Create("p/f")
+	must(t, err)
+	content := bytes.Repeat([]byte("a"), 40<<10)
+	must(t, errors.Join(errorOfTwo(h.Write(content)), h.Sync()))
+	other := openRoot(t, cfg)
+	must(t, errors.Join(other.Rename("p/f", "out"), other.WriteFile("p/g", content, 0o644), other.v.Sync(bg)))
+	must(t, errors.Join(r.v.Files().Write(bg, h.file, int64(len(content)), content), h.Close()))
+}
+
 // TestRootAttributes covers what the comparison with os.Root does not meet.
 func TestRootAttributes(t *testing.T) { memnet.Run(t, testRootAttributes) }
 

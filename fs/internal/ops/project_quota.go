@@ -65,6 +65,11 @@ func (q quotas) claimRoom(ctx context.Context, f File, r lcfs.Range, overdraw bo
 	if ok || err != nil {
 		return c, r.Len, err
 	}
+	// The file may have left the project, and the cache may have lacked its record so far.
+	if _, err := ReadRecord(ctx, q.files.db.ViewBytes, f.Ino); err == nil &&
+		q.files.db.ProjectOfWrite(f.Ino, id) != id {
+		return q.claimRoom(ctx, f, r, overdraw)
+	}
 	// bytes that replace the file's own dirty data need no room either
 	if err = q.files.data.WriteOut(ctx, f.Ino); err == nil {
 		holes, err = q.findHoles(ctx, f, r)
