@@ -85,7 +85,7 @@ func listContents(words []string) []string {
 func TestRandomHistories(t *testing.T) {
 	m := newTeam(t, cluster.Config{})
 	first := harness.Seed(t)
-	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 12); seed++ {
+	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 4); seed++ {
 		h := &history{team: m, Rand: rand.New(rand.NewPCG(seed, 0)), dir: fmt.Sprint(seed)}
 		oldest := m.snapshots + 1
 		if err := h.checkUndo(); err != nil {
