@@ -29,7 +29,7 @@ type currentKeyring struct {
 	old      atomic.Pointer[oldKeyring]   // nil unless the masters' keyring is too old
 	wentBack chan struct{}                // signals that old has an offer
 
-	renewing sync.Mutex      // held while the keyring is replaced; guards the fields below
+	renewing wait.Mutex      // held while the keyring is replaced; guards the fields below
 	seen     keys.Seen       // its last keyring is the current one, once there is one
 	shown    []byte          // the last keyring that the masters sent
 	newKey   func()          // called when data has to be sealed with another key

@@ -64,7 +64,7 @@ func fieldName(typ reflect.Type, i int) string {
 func holdsState(typ reflect.Type) bool {
 	switch typ.String() {
 	case "sync.Mutex", "sync.RWMutex", "sync.WaitGroup", "sync.Once", "sync.Cond", "context.Context", "*slog.Logger",
-		"*fault.Set", "*handover.Memory", "handover.Record", "[]handover.Record":
+		"wait.Mutex", "*fault.Set", "*handover.Memory", "handover.Record", "[]handover.Record":
 		return false
 	}
 	return typ.Kind() != reflect.Func && typ.Kind() != reflect.Chan && typ.Name() != "Config"

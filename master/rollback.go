@@ -6,11 +6,11 @@ import (
 	"crypto/hmac"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -34,7 +34,7 @@ const (
 type rollback struct {
 	*leader
 	before int64                       // time of the last change before this term; 0: unknown
-	mu     sync.Mutex                  // held while an incarnation begins
+	mu     wait.Mutex                  // held while an incarnation begins
 	lost   atomic.Pointer[events.Lost] // nil: this leader knows of no loss
 }
 

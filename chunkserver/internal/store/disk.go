@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -138,7 +139,7 @@ type disk struct {
 	read    atomic.Int64 // .leaves files that loading had to read because the index lacked them
 
 	readers     atomic.Int32 // programs that wait for bytes: see yieldToReaders
-	readingBack sync.Mutex   // held while a replica is read back on request
+	readingBack wait.Mutex   // held while a replica is read back on request
 
 	emptying        sync.Mutex  // held while the trash is emptied
 	making          sync.Mutex  // held until a new directory below chunks is durable

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -34,11 +35,11 @@ type Issuer struct {
 	// chunkservers.
 	TellMasters func()
 
-	enrolling sync.Mutex   // held while tokens and seats change
-	replacing sync.Mutex   // held by ReplaceAuthority
-	issuing   sync.RWMutex // locked while proposeNewAuthority lists the certificates that stay valid
+	enrolling wait.Mutex // held while tokens and seats change
+	replacing sync.Mutex // held by ReplaceAuthority
+	issuing   wait.Mutex // held by Renew, and while proposeNewAuthority lists the valid certificates
 
-	inviting    sync.Mutex // held while invitations are counted, and one is added
+	inviting    wait.Mutex // held while invitations are counted, and one is added
 	invitations mailboxes
 }
 

@@ -13,8 +13,8 @@ import (
 // authority. Otherwise the reply is empty. A repeated call returns another certificate; each one is
 // valid until it expires or its holder is shut out.
 func (i *Issuer) Renew(cert *x509.Certificate, role lcfs.Role, id string, csr []byte) (*wire.RenewReply, error) {
-	i.issuing.RLock()
-	defer i.issuing.RUnlock()
+	i.issuing.Lock()
+	defer i.issuing.Unlock()
 	ca, now := i.Term.Secrets().CA, time.Now()
 	i.Gate.noteShownCert(cert)
 	if !pki.Due(cert, now) && ca.Issued(cert) {

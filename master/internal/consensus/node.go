@@ -44,7 +44,7 @@ type Node struct {
 
 	gate gate
 
-	changing  sync.Mutex // held while the members change
+	changing  wait.Mutex // held while the members change
 	verifying sync.Mutex
 	running   bool         // a goroutine runs checks; guarded by verifying
 	next      *leaderCheck // the check that has not begun yet; guarded by verifying

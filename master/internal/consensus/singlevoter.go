@@ -35,7 +35,7 @@ type singleVoter struct {
 	// raft: no command may overtake a failed one.
 	failed atomic.Uint64
 
-	switching sync.Mutex // held while the path is switched, and while raft catches up
+	switching wait.Mutex // held while the path is switched, and while raft catches up
 	pauses    int        // guarded by switching
 	known     uint64     // raft's last entry; guarded by switching
 

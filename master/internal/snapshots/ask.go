@@ -39,7 +39,8 @@ func (m *Manager) Take(ctx context.Context, scope state.Scope,
 		return nil, nil, err
 	}
 	without = m.Flush(ctx, scope)
-	defer m.takeTurn()()
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	if err := m.checkMayTake(scope, name); err != nil { // other requests have gone on meanwhile
 		return nil, nil, err
 	}

@@ -21,6 +21,6 @@
 //
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
 // term ends. All requests run in their callers' goroutines, and the log orders their commands. The
-// requests for snapshots take turns, so that their limits are exact. No request has the turn while
-// mounts flush.
+// one lock makes the requests for snapshots take turns, so that their limits are exact.
+// Only these requests wait for it, and none holds it while mounts flush.
 package snapshots

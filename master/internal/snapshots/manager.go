@@ -38,7 +38,7 @@ type Manager struct {
 	began time.Time
 	wake  chan struct{} // signals that a snapshot was dropped
 
-	turn chan struct{} // full while a request counts and takes snapshots, or drops a temporary one
+	requests wait.Mutex // held while a request counts and takes snapshots, or drops a temporary one
 
 	refused atomic.Bool             // an allocation has failed for lack of space since the last check
 	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
@@ -53,15 +53,7 @@ type Manager struct {
 
 // New returns a Manager that is not started yet.
 func New(c Config) *Manager {
-	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1),
-		turn: make(chan struct{}, 1)}
-}
-
-// takeTurn waits until no other request counts, takes or drops snapshots. A turn lasts over a
-// proposal, so it is no mutex: virtual time stands still while a goroutine waits for one.
-func (m *Manager) takeTurn() (end func()) {
-	m.turn <- struct{}{}
-	return func() { <-m.turn }
+	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1)}
 }
 
 // Start follows the schedule and frees dropped snapshots until the term ends.

@@ -38,7 +38,8 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 	if err := m.checkVersion(); err != nil {
 		return "", err
 	}
-	defer m.takeTurn()()
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	if err := ctx.Err(); err != nil {
 		return "", lcfs.E(op, lcfs.Unavailable, err)
 	}
@@ -75,7 +76,8 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 // NotFound.
 func (m *Manager) DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error {
 	const op = "drop a temporary snapshot"
-	defer m.takeTurn()()
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	if err := ctx.Err(); err != nil {
 		return lcfs.E(op, lcfs.Unavailable, err)
 	}

@@ -50,7 +50,7 @@ type Term struct {
 	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
-	raising  sync.Mutex                    // held by RaiseVersion
+	raising  wait.Mutex                    // held by RaiseVersion
 	older    atomic.Pointer[lcfs.ServerID] // see OlderMaster
 	hosts    hosts
 	stalls   wait.Stopwatch

@@ -2,6 +2,7 @@ package memnet
 
 import (
 	"net"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,9 @@ import (
 	"lcfs/test/harness"
 )
 
+// hangsAfter is real time, and far more than any test takes on a busy machine.
+const hangsAfter = 10 * time.Minute
+
 // hosts has the Host of each test that Run is running.
 var hosts sync.Map
 
@@ -17,6 +21,11 @@ var hosts sync.Map
 // network of its own. The test and its helpers get that network from Of. The test begins
 // five minutes past a full hour, so that hourly work and tickers meet it alike in every run.
 func Run(t *testing.T, test func(*testing.T)) {
+	name := t.Name()
+	defer time.AfterFunc(hangsAfter, func() {
+		debug.SetTraceback("all")
+		panic(name + " hangs; look for a goroutine in its bubble whose wait is not durable")
+	}).Stop()
 	harness.RunInVirtualTime(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(65 * time.Minute)))
 		hosts.Store(t, NewSteady().NewHost("127.0.0.1"))
