@@ -16,14 +16,16 @@ func TestRecent(t *testing.T) {
 		t.Skip("a tmpfs keeps everything in memory")
 	}
 	h.recent.limit = 4 << 20
-	cached := func(r *Replica) int {
+	// The kernel may reclaim pages at any time. It counts those as evicted, but not the pages that
+	// the store drops.
+	kept := func(r *Replica) int {
 		var st unix.Cachestat_t
 		err := unix.Cachestat(uint(r.writer.Fd()), &unix.CachestatRange{}, &st, 0)
 		if errors.Is(err, unix.ENOSYS) {
 			t.Skip("the kernel does not tell what it has cached")
 		}
 		check(t, err)
-		return int(st.Cache) * pageSize
+		return int(st.Cache+st.Evicted) * pageSize
 	}
 	c, r := h.createReplica(1)
 	small, r2 := h.createReplica(2)
@@ -33,10 +35,10 @@ func TestRecent(t *testing.T) {
 		check(t, c.append(r, 2_000_000))
 		check(t, r.Flush())
 	}
-	if n := cached(r); n < 2_000_000 || n > 5<<20 {
+	if n := kept(r); n < 2_000_000 || n > 5<<20 {
 		t.Errorf("%d bytes of %d are still cached", n, len(c.bytes))
 	}
-	if n := cached(r2); n < 100_000 {
+	if n := kept(r2); n < 100_000 {
 		t.Errorf("only %d bytes of a small chunk are still cached", n)
 	}
 	c.checkStored(t, h.Store, len(c.bytes))
