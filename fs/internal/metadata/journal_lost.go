@@ -158,6 +158,37 @@ type describeReason struct{ data, xattrs bool }
 func (u *lostBatches) describeAndClear() *LostChanges {
 	batches := u.batches
 	u.batches = nil
+	return u.describeBatches(batches, u.keep.LostFiles())
+}
+
+// DescribePending describes all changes that the masters have not confirmed, as if the session
+// ended now, and the given files. The changes stay pending.
+func (v *DB) DescribePending(files []lcfs.Ino) *LostChanges {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	j := v.journal
+	batches := slices.Clone(j.lost.batches)
+	for b := range j.inFlight {
+		if !b.lost {
+			batches = append(batches, b)
+		}
+	}
+	if j.next != nil {
+		last := *j.next
+		last.sent = v.advanceClock()
+		batches = append(batches, &last)
+	}
+	for _, p := range v.promises.list {
+		batches = append(batches, p.asBatch())
+	}
+	all := j.lost.describeBatches(batches, files)
+	all.Ended = true
+	return all
+}
+
+// describeBatches describes the result of the batches, and the files. It overwrites the slice
+// batches, and changes nothing else.
+func (u *lostBatches) describeBatches(batches []*batch, files []lcfs.Ino) *LostChanges {
 	slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.sent, b.sent) })
 	p := &lostTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
 		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
@@ -182,7 +213,7 @@ func (u *lostBatches) describeAndClear() *LostChanges {
 		}
 		p.mergeNameChanges(b)
 	}
-	for _, ino := range u.keep.LostFiles() {
+	for _, ino := range files {
 		p.wanted[ino] = describeReason{true, p.wanted[ino].xattrs}
 	}
 	p.indexNames()

@@ -191,6 +191,11 @@ func (p *Promise) abandon(why, reason error) {
 		j.losses.Add(ino, &lcfs.Error{Op: "link", Kind: lcfs.KindOf(why), Ino: p.Ino, Err: why})
 	}
 	p.end()
+	j.lost.add(p.asBatch(), reason)
+}
+
+// asBatch returns a batch that only describes the promised name. DB.mu is held.
+func (p *Promise) asBatch() *batch {
 	n := p.v.nodes[p.Ino]
 	if n == nil || n.gone { // dropped, because a commit of its bytes was refused
 		n = p.node
@@ -202,7 +207,7 @@ func (p *Promise) abandon(why, reason error) {
 	b.touched = []*Node{&seen}
 	b.names[nameKey{p.Dir, p.Name}] = change[meta.Dentry]{has: true,
 		after: meta.Dentry{Parent: p.Dir, Ino: p.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
-	j.lost.add(b, reason)
+	return b
 }
 
 // awaitAll waits until all promises given so far are over. If one was broken, awaitAll returns its
