@@ -26,9 +26,9 @@ import (
 // the last keyring there, so that the masters cannot go back to an older one. OpenKeyDir also
 // records the masters' addresses, unless cfg names masters.
 //
-// cfg may be empty. Identity, Keys and LastKeyring come from the directory. The defaults of
-// Masters, Host, LookFor and Remains are those of a mount, and that of Name is the program's name.
-// ctx bounds only this call.
+// cfg may be empty. Identity, Keys, LastKeyring and UnsentDir come from the directory. The defaults
+// of Masters, Host, LookFor and Remains are those of a mount, and that of Name is the program's
+// name. ctx bounds only this call.
 //
 // If the key has a passphrase, open it with [keys.ReadFile] and [keys.File.Open], and give it as
 // cfg.Keys. Otherwise the error is [keys.ErrProtected].
@@ -88,7 +88,7 @@ func (c *Config) loadKeyDir(dir string) (err error) {
 		return lcfs.Errorf(op, lcfs.AccessDenied, "%s cannot keep a new certificate or keyring: %w", dir, err).
 			WithRemedy("use a writable copy, in which volume.key may be a symbolic link")
 	}
-	c.LastKeyring = filepath.Join(dir, keydir.KeyringFile)
+	c.LastKeyring, c.UnsentDir = filepath.Join(dir, keydir.KeyringFile), filepath.Join(dir, keydir.UnsentDir)
 	if len(c.Masters) > 0 {
 		return nil
 	}

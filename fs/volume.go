@@ -21,9 +21,11 @@ import (
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/fs/internal/unsent"
 	"lcfs/internal/handover"
 	"lcfs/internal/reach"
 	"lcfs/pkg/client"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -68,6 +70,9 @@ type Config struct {
 	// directory for the times at which tar has read snapshots on this machine. An incremental tar
 	// needs them to find all changes after the volume was opened again. "" = none
 	TarRuns string
+	// directory in which Close leaves the changes that the servers have not taken, sealed. Each
+	// writable volume saves the changes that it finds there in lost+found. "" = they are lost
+	UnsentDir string
 	// Holder lets the mount outlive this process; see Resume. nil = the mount ends with the
 	// process. Mount such a volume only once. Close drops all files that the Holder keeps.
 	Holder  handover.Holder
@@ -121,6 +126,7 @@ type Volume struct {
 	opened   openInodes // through Files
 	calls    *rootCalls
 	salvager *salvage.Salvager
+	unsent   unsentCopy
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 	kernel   atomic.Pointer[fusefs.Server] // nil: not mounted
@@ -253,8 +259,13 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
 	lost, who := losses.NewShared(v.shared), v.cfg.mountingUser()
+	if v.cfg.UnsentDir != "" && !v.cfg.ReadOnly {
+		v.unsent.dir = &unsent.Dir{Path: v.cfg.UnsentDir, Disk: disk.OS{}, Volume: k.VID(), Keys: ring}
+		v.unsent.tried = make(chan struct{})
+	}
 	v.salvager = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
-		Told: v.session.ReportSalvaged, Log: v.cfg.Log})
+		Told: v.session.ReportSalvaged, GaveUp: v.session.ReportLostFiles, Unsent: v.unsent.dir, Log: v.cfg.Log,
+		Fault: v.cfg.Fault})
 	v.rooms = quota.New(v.session)
 	v.db = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
 		Volume: v.cfg.volume(), Keep: v.salvager, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
@@ -318,6 +329,9 @@ func (v *Volume) startGoroutines() {
 	v.running.Go(func() { v.runKeyRenewals(run) })
 	v.running.Go(func() { v.removeExpiredSlots(run) })
 	v.running.Go(func() { v.offerKeyrings(run) })
+	if v.unsent.dir != nil { // not in v.running, as the local disk may hang
+		go v.salvager.SaveUnsent(run, sync.OnceFunc(func() { close(v.unsent.tried) }))
+	}
 	if v.shared != nil {
 		v.running.Go(func() { v.chunks.closeInherited(run) })
 		v.running.Go(func() { v.watchHandoverMemory(run) })
@@ -353,25 +367,34 @@ func (v *Volume) findSubdir(ctx context.Context) (lcfs.Ino, error) {
 	return ino, err
 }
 
-// Close makes all changes durable and ends the session. If ctx ends first, changes that were not
-// durable yet may be lost, and the error says so. Close interrupts the calls of all Roots.
+// Close makes all changes durable and ends the session. If ctx ends first, or the cluster is full,
+// Close leaves the remaining changes in Config.UnsentDir, and its error has an *UnsentError. Close
+// interrupts the calls of all Roots.
 func (v *Volume) Close(ctx context.Context) error {
 	v.endRootCalls(ctx)
-	err := v.ops.Leave(ctx)
-	if err != nil && ctx.Err() != nil {
-		err = lcfs.Errorf("flush", lcfs.Unavailable,
-			"the servers have not taken the last changes in time%s", describeUnsentData(v.unsentKiB()))
-	}
-	if err = errors.Join(err, v.runSalvager(ctx)); err != nil {
+	if err := v.flushOrKeep(ctx); err != nil {
 		return errors.Join(err, v.shutDown(ctx))
 	}
 	// all changes are durable, so do not wait long for masters that may be gone
 	brief, cancel := context.WithTimeout(ctx, farewell)
+	v.unsent.awaitEarlierFiles(brief) // otherwise the next mount saves them again
+	cancel()
+	brief, cancel = context.WithTimeout(ctx, farewell)
 	defer cancel()
 	if err := v.shutDown(brief); err != nil {
 		v.cfg.Log.Warn("the masters have not heard that the session is over; they find out", "err", err)
 	}
 	return nil
+}
+
+// flushAndSalvage sends all changes to the servers, and saves the lost ones in lost+found.
+func (v *Volume) flushAndSalvage(ctx context.Context) error {
+	err := v.ops.Leave(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = lcfs.Errorf("flush", lcfs.Unavailable,
+			"the servers have not taken the last changes in time%s", describeUnsentData(v.unsentKiB()))
+	}
+	return errors.Join(err, v.runSalvager(ctx))
 }
 
 // unsentKiB returns how many KiB of data the servers do not have yet, at most.
@@ -414,7 +437,7 @@ func (v *Volume) Refusal() error { return v.session.EarlyRefusal() }
 // that remains.
 func (v *Volume) runSalvager(ctx context.Context) error {
 	if ctx.Err() != nil {
-		return nil // Close already reports a loss
+		return nil // flushOrKeep finds the changes that remain
 	}
 	done := make(chan error, 1)
 	v.running.Go(func() { done <- v.salvager.Finish(ctx) })
@@ -461,6 +484,7 @@ func (v *Volume) shutDown(ctx context.Context) error {
 // Sync makes all earlier writes durable, including writes through memory mappings. Its error
 // reports the losses since the last call; the lost data is in lost+found by then.
 func (v *Volume) Sync(ctx context.Context) (err error) {
+	defer v.unsent.awaitEarlierFiles(ctx)
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)
 	}

@@ -15,6 +15,7 @@ import (
 const (
 	KeyFile     = "volume.key" // this machine's keys for the volume
 	KeyringFile = "keyring"    // the last keyring that this machine saw
+	UnsentDir   = "unsent"     // changes that mounts have not sent before their end
 	mastersFile = "masters"
 )
 

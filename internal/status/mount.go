@@ -93,6 +93,7 @@ type MountEvents struct {
 	LostChanges map[string]LostChanges // by HOST:PATH: the last time that the mount lost changes
 	// by HOST:PATH: the last time that the mount had no room for stores through a mapping
 	LostPages map[string]int64
+	LostFiles map[string]int64 // by HOST:PATH: the last time that the mount could keep changes nowhere
 }
 
 // LostChanges says that a mount has lost changes, and has saved them in lost+found.

@@ -19,6 +19,7 @@ const (
 const (
 	ValueXattr   uint8 = 1
 	ValueSymlink uint8 = 2
+	ValueUnsent  uint8 = 3 // a piece of a mount's unsent changes, on its own disk
 )
 
 // SealName seals the name of a dentry in directory parent. The same name gives the same bytes in

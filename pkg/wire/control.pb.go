@@ -2031,6 +2031,7 @@ type KeepAlive struct {
 	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`                         // missing: the mount still has its first process
 	LostPages     int64                  `protobuf:"varint,10,opt,name=lost_pages,json=lostPages,proto3" json:"lost_pages,omitempty"`    // when the mount last lost stores through a mapping for lack of room, 0: never
 	OldKeyring    bool                   `protobuf:"varint,11,opt,name=old_keyring,json=oldKeyring,proto3" json:"old_keyring,omitempty"` // the mount refuses the masters' keyring, because it has seen a later one
+	LostFiles     int64                  `protobuf:"varint,12,opt,name=lost_files,json=lostFiles,proto3" json:"lost_files,omitempty"`    // when the mount last lost changes that it could keep nowhere, 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -2149,6 +2150,13 @@ func (x *KeepAlive) GetOldKeyring() bool {
 		return x.OldKeyring
 	}
 	return false
+}
+
+func (x *KeepAlive) GetLostFiles() int64 {
+	if x != nil {
+		return x.LostFiles
+	}
+	return 0
 }
 
 // Takeover says when and why the mount's present process took over from the previous one.
@@ -13192,7 +13200,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"prefetches\x18\v \x01(\bR\n" +
 	"prefetches\x12\x1f\n" +
 	"\vtime_limits\x18\f \x01(\bR\n" +
-	"timeLimits\"\xd2\x02\n" +
+	"timeLimits\"\xf1\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -13207,7 +13215,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"lost_pages\x18\n" +
 	" \x01(\x03R\tlostPages\x12\x1f\n" +
 	"\vold_keyring\x18\v \x01(\bR\n" +
-	"oldKeyring\"t\n" +
+	"oldKeyring\x12\x1d\n" +
+	"\n" +
+	"lost_files\x18\f \x01(\x03R\tlostFiles\"t\n" +
 	"\bTakeover\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +

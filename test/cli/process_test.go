@@ -268,7 +268,7 @@ func TestStopInUse(t *testing.T) {
 }
 
 // TestStopCutOff stops a mount whose data no server takes, while a program uses it. It gives up in
-// the end, and says what is lost.
+// the end, and says what it keeps.
 func TestStopCutOff(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits until the mount gives up")
@@ -296,7 +296,8 @@ func TestStopCutOff(t *testing.T) {
 	must(t, mount.Process.Signal(syscall.SIGTERM))
 	_ = mount.Wait()
 	want := regexp.MustCompile(`\nlcfs: flush ` + point +
-		`: the servers have not taken the last changes in time, up to \d{3} KiB of data among them; changes that were not synced are lost; see the log\n$`)
+		`: the servers have not taken the last changes in time, up to \d{3} KiB of data among them, ` +
+		`so this machine keeps the changes of 1 file; the next mount saves them in lost\+found\n$`)
 	if !want.MatchString(said.String()) || mount.ProcessState.ExitCode() != 1 || isMounted(t, point) {
 		t.Errorf("%v, still mounted: %v; it said %s", mount.ProcessState, isMounted(t, point), said.String())
 	}

@@ -49,7 +49,8 @@ func unmountSays(t *testing.T, c *Cluster, why string) {
 	t.Helper()
 	out, err := c.Command("umount", c.Mounts[0]).CombinedOutput()
 	var exit *exec.ExitError
-	want := regexp.MustCompile(why + `: process \d+ tries until [\d:]+, and then gives these changes up, as it does after 'kill \d+'\n$`)
+	want := regexp.MustCompile(why + `: process \d+ tries until [\d:]+; this machine keeps the changes of 1 file, ` +
+		`and if they do not arrive, the next mount saves them in lost\+found\n$`)
 	if err == nil {
 		t.Skip("this machine is so busy that the file was sent before")
 	}

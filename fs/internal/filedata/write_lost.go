@@ -50,15 +50,27 @@ func (d *Data) SalvageUnmade(inos []lcfs.Ino) {
 	}
 }
 
-// salvageUncommitted passes a copy of the file's uncommitted bytes to Config.Keep. It skips jobs
-// that it has passed before, because their bytes may be older than the dirty bytes passed with
-// them. Call it before dropping bytes that cannot be committed; why is the reason. The caller holds
-// mu.
-func (f *file) salvageUncommitted(why error) {
-	if f.d.cfg.Keep == nil || f.unmade {
-		return
+// CopyUncommitted returns a copy of the uncommitted bytes of all files, except those that
+// Config.Keep has got. The bytes stay pending, and the copies need no DropLost.
+func (d *Data) CopyUncommitted() (copies []*Lost) {
+	files := d.pinAll()
+	defer unpinAll(files)
+	for _, f := range files {
+		f.mu.RLock()
+		if l := f.listUncommitted(); len(l.Parts) > 0 && !f.unmade {
+			l.cloneBytes()
+			copies = append(copies, l)
+		}
+		f.mu.RUnlock()
 	}
-	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Full: LacksRoom(why)}
+	return copies
+}
+
+// listUncommitted returns the file's uncommitted bytes, in their buffers. It skips jobs that
+// Config.Keep has got, because their bytes may be older than the dirty bytes passed with them. The
+// caller holds mu.
+func (f *file) listUncommitted() *Lost {
+	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime}
 	for _, it := range f.dirty.All() {
 		l.Parts = append(l.Parts, Part{it.Off, bytesOf(it)})
 		l.Size += it.Len
@@ -73,19 +85,36 @@ func (f *file) salvageUncommitted(why error) {
 				}
 			}
 		}
+	}
+	slices.SortFunc(l.Parts, func(a, b Part) int { return cmp.Compare(a.Off, b.Off) })
+	return l
+}
+
+func (l *Lost) cloneBytes() {
+	for i, p := range l.Parts {
+		l.Parts[i].Bytes = slices.Clone(p.Bytes)
+	}
+}
+
+// salvageUncommitted passes a copy of the file's uncommitted bytes to Config.Keep. Call it before
+// dropping bytes that cannot be committed; why is the reason. The caller holds mu.
+func (f *file) salvageUncommitted(why error) {
+	if f.d.cfg.Keep == nil || f.unmade {
+		return
+	}
+	l := f.listUncommitted()
+	for j := range f.jobs {
 		j.kept = true
 	}
 	if len(l.Parts) == 0 {
 		return
 	}
+	l.Full = LacksRoom(why)
 	if l.Over = f.d.kept.Add(l.Size) > f.d.mem.Limit(); l.Over {
 		f.d.kept.Add(-l.Size)
 		l.Parts = nil
 	}
-	for i, p := range l.Parts {
-		l.Parts[i].Bytes = slices.Clone(p.Bytes)
-	}
-	slices.SortFunc(l.Parts, func(a, b Part) int { return cmp.Compare(a.Off, b.Off) })
+	l.cloneBytes()
 	l.recordForHandover(f.d.cfg.Shared)
 	f.d.cfg.Keep(l)
 }

@@ -19,6 +19,9 @@
 // The package does not save files without a name, removed files, or bytes that found no space if a
 // program was told so. If the process dies, everything not yet written is lost.
 //
+// A mount that has to end describes its pending changes in the same way (unsent_describe.go), and
+// package unsent keeps them on the local disk. A later mount saves them (unsent_load.go).
+//
 // # Steps
 //
 // Package filedata copies bytes in memory just before it drops them. Package metadata describes
@@ -46,21 +49,21 @@
 //   - lost+found exists and is no directory: the mount uses lost+found.2, and so on.
 //   - Another mount has changed or removed a file: its version stays, and this mount's version is
 //     saved. The saved file shares the old extents, so a large file with few new bytes takes space
-//     only for the new bytes. If the old bytes are gone, the file has zeros there, and missing.txt
-//     says where.
+//     only for the new bytes. If the old bytes are gone, the file has its current bytes or
+//     zeros there, and missing.txt says where.
 //   - A further volume is full: the package reserves no room, and the masters take such commits up
 //     to a ceiling above the quota.
 //   - The disks are full, or the volume is at a ceiling: the data stays in memory, and Run retries
 //     until there is room. The log and Save name the remedy.
-//   - Any other error: Run retries for some minutes, then gives up and logs an error.
+//   - Any other error: Run retries for some minutes, then leaves the changes to package unsent.
 //
 // # Access
 //
 // HOST-TIME belongs to the user who runs the mount, and who has the volume's keys anyway. It is
 // closed to all other users, because it shows names from directories that they may not be allowed
 // to read. lost+found is created in the same way, and gets search permission for everyone if
-// another user's mount has something to save. The log contains no file names, and undone.txt
-// escapes unusual ones.
+// another user's mount has something to save. The log names only files that are lost for good.
+// It and undone.txt escape unusual names.
 //
 // # Goroutines and locks
 //

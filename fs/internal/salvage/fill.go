@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -25,7 +26,7 @@ const (
 	copyTime  = 5 * time.Second // for an extent
 )
 
-func (k *Salvager) fillInodes(ctx context.Context, inodes []*inode) error {
+func (k *Salvager) fillInodes(ctx context.Context, w *incident, inodes []*inode) error {
 	var running sync.WaitGroup
 	errs := make(chan error, len(inodes))
 	places := make(chan struct{}, filling)
@@ -41,9 +42,7 @@ func (k *Salvager) fillInodes(ctx context.Context, inodes []*inode) error {
 				return
 			}
 			r.filled = true
-			for _, l := range r.lost {
-				k.data.DropLost(l)
-			}
+			k.freeSavedInode(w, r)
 		})
 	}
 	running.Wait()
@@ -119,7 +118,7 @@ func (k *Salvager) oldExtents(ctx context.Context, r *inode) (extents []meta.Ext
 		}
 		extents = append(extents, now...)
 	}
-	slices.SortFunc(extents, func(a, b meta.Extent) int { return int(min(1, max(-1, a.Off-b.Off))) })
+	slices.SortFunc(extents, compareOffsets)
 	for _, l := range r.lost {
 		extents = withoutParts(extents, l.Parts)
 	}
@@ -127,10 +126,11 @@ func (k *Salvager) oldExtents(ctx context.Context, r *inode) (extents []meta.Ext
 }
 
 // restoreOldBytes gives an inode its old bytes. It shares extents in chunks that are still in use,
-// and copies the other extents unless they are already erased.
+// and copies the other extents unless they are already erased. Compaction and new keys erase chunks
+// of intact files, too, so the file's current extents then take their place.
 func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta.Extent) error {
 	var shared []meta.Extent
-	var holes []string
+	var erased []lcfs.Range
 	rows := map[lcfs.ChunkID]*wire.ChunkRow{}
 	for _, e := range extents {
 		row, known := rows[e.Chunk]
@@ -148,14 +148,50 @@ func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta
 		if row.GetState() != uint32(meta.ChunkDoomed) && end <= uint64(row.GetLength()) {
 			shared = append(shared, e)
 		} else if len(row.GetReplicas()) == 0 || k.copyExtent(ctx, r, e) != nil {
-			holes = append(holes, fmt.Sprintf("%d-%d", e.Off, e.Range().End()-1))
+			erased = append(erased, e.Range())
 		}
 	}
-	if len(holes) > 0 {
-		r.missing = append(r.missing, "old bytes that others have removed are zeros: "+strings.Join(
-			holes[:min(len(holes), 100)], " "))
+	if len(erased) > 0 {
+		current, err := k.replaceErasedBytes(ctx, r, erased)
+		if err != nil {
+			return err
+		}
+		shared = append(shared, current...)
+		slices.SortFunc(shared, compareOffsets)
 	}
 	return k.shareExtents(ctx, r, shared)
+}
+
+func compareOffsets(a, b meta.Extent) int { return cmp.Compare(a.Off, b.Off) }
+
+// replaceErasedBytes returns the extents that the file has now in ranges whose old chunks are
+// erased, and notes the ranges for missing.txt.
+func (k *Salvager) replaceErasedBytes(ctx context.Context, r *inode, erased []lcfs.Range) (now []meta.Extent, err error) {
+	var spans []string
+	for _, part := range erased {
+		if len(spans) < 100 {
+			spans = append(spans, fmt.Sprintf("%d-%d", part.Off, part.End()-1))
+		}
+		if r.now.V == 0 {
+			continue
+		}
+		_, some, err := ops.ReadExtents(ctx, k.db.View, r.now.Ino, part)
+		if ignoreGone(err) != nil {
+			return nil, err
+		}
+		for _, e := range some {
+			if both := e.Range().Intersect(part); both.Len > 0 {
+				e.Origin = cmp.Or(e.Origin, r.Rec.FID)
+				now = append(now, e.Slice(both))
+			}
+		}
+	}
+	note := "old bytes that others have removed are zeros: "
+	if len(now) > 0 {
+		note = "old bytes that have been moved or replaced are as the file has them now: "
+	}
+	r.missing = append(r.missing, note+strings.Join(spans, " "))
+	return now, nil
 }
 
 // copyExtent saves bytes from a chunk that is about to be erased.

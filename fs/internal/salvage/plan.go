@@ -60,7 +60,7 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 		if is.FID != s.Rec.FID || s.Told == 0 && is.Nlink == 0 { // about to be freed: the masters never got its name
 			is = meta.Inode{}
 		}
-		same, err := k.hasLostBytes(ctx, is, lost)
+		same, err := k.hasLostBytes(ctx, is, s.Rec.Size, lost)
 		if lost == nil && len(s.Windows) > 0 { // it had received extents of another file
 			same, err = k.hasSameExtents(ctx, is, s)
 		}
@@ -115,7 +115,8 @@ func (k *Salvager) readCurrentRecords(ctx context.Context, w *incident) (map[lcf
 
 // hasLostBytes reports whether a file contains all its lost bytes after all: only the masters'
 // answer was lost, or a program has written the bytes again. Unreadable bytes count as different.
-func (k *Salvager) hasLostBytes(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
+// size is the file's size without the lost bytes. A longer file may have lost a truncation.
+func (k *Salvager) hasLostBytes(ctx context.Context, is meta.Inode, size int64, lost []*filedata.Lost) (bool, error) {
 	if len(lost) == 0 {
 		return true, nil
 	}
@@ -123,9 +124,10 @@ func (k *Salvager) hasLostBytes(ctx context.Context, is meta.Inode, lost []*file
 		return false, nil
 	}
 	for _, p := range lost[0].Parts {
-		if p.Off+int64(len(p.Bytes)) > is.Size {
-			return false, nil
-		}
+		size = max(size, p.Range().End())
+	}
+	if size != is.Size {
+		return false, nil
 	}
 	buf := make([]byte, compare)
 	for _, p := range lost[0].Parts {

@@ -11,7 +11,9 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/unsent"
 	"lcfs/internal/wait"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 )
 
@@ -25,7 +27,7 @@ const (
 	maxWaiting   = 100_000         // inodes; once so many wait for room, further incidents have maxTries
 
 	saving   = "keep what was undone"
-	makeRoom = "remove files outside lost+found, raise the quota or add disks; then run 'lcfs sync' before you unmount"
+	makeRoom = "remove files outside lost+found, raise the quota or add disks"
 )
 
 // Config configures a Salvager.
@@ -34,7 +36,10 @@ type Config struct {
 	UID, GID uint32 // the user who runs the mount
 	Losses   *losses.Log
 	Told     func(changes int) // called with the number of changes after they are saved
+	GaveUp   func()            // called after changes are lost for good
+	Unsent   *unsent.Dir       // nil = none
 	Log      *slog.Logger
+	Fault    *fault.Set // point: unsent.saved
 }
 
 // Salvager saves lost changes in lost+found. It is safe for concurrent use.
@@ -58,6 +63,9 @@ type incident struct {
 	at    time.Time                     // by the masters' clock
 	tries int
 	plan  *plan // nil: not compared with the volume yet
+	// inodes that are saved, and whose bytes are freed; guarded by Salvager.mu
+	saved    map[lcfs.Ino]bool
+	fromDisk bool // the bytes are not those of package filedata
 
 	waitsSince time.Time // for room; zero: it has never lacked room
 	nextTry    time.Time // of Run, while it waits
@@ -133,7 +141,8 @@ func (k *Salvager) AddLostChanges(u *metadata.LostChanges) {
 	if len(u.Inodes) == 0 {
 		return
 	}
-	w := &incident{LostChanges: u, lost: map[lcfs.Ino][]*filedata.Lost{}, at: time.Unix(0, k.db.Now()).UTC()}
+	w := &incident{LostChanges: u, lost: map[lcfs.Ino][]*filedata.Lost{}, saved: map[lcfs.Ino]bool{},
+		at: time.Unix(0, k.db.Now()).UTC()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, s := range u.Inodes {
@@ -195,12 +204,10 @@ func (k *Salvager) saveIncidents(ctx context.Context, onlyDue bool) error {
 		return lcfs.Errorf(saving, lcfs.Busy, "more is about to be undone")
 	}
 	k.mu.Lock()
-	incidents := k.incidents
-	k.incidents = nil
+	incidents := slices.Clone(k.incidents)
 	k.mu.Unlock()
 	var failed error
-	var left []*incident
-	waiting := 0 // inodes in left
+	waiting := 0 // inodes of the incidents that stay
 	for _, w := range incidents {
 		var err error
 		if ctx.Err() != nil {
@@ -208,20 +215,36 @@ func (k *Salvager) saveIncidents(ctx context.Context, onlyDue bool) error {
 		} else if onlyDue && time.Now().Before(w.nextTry) {
 			err = lcfs.Busy
 		} else if err = k.saveIncident(ctx, w); err == nil {
+			k.endIncident(w)
 			continue
 		} else if filedata.LacksRoom(err) && waiting < maxWaiting {
 			k.postponeIncident(w, err)
 		} else if w.tries++; w.tries >= maxTries {
-			k.cfg.Log.Error("what was undone could not be kept and is lost", "err", err, "inodes", len(w.Inodes))
-			k.dropLostBytes(w)
+			k.giveUpIncident(ctx, w, err)
 			continue
 		}
-		left, waiting, failed = append(left, w), waiting+len(w.Inodes), cmp.Or(failed, err)
+		waiting, failed = waiting+len(w.Inodes), cmp.Or(failed, err)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.incidents = append(left, k.incidents...)
 	return failed
+}
+
+// giveUpIncident leaves an incident to SaveUnsent and to later mounts, or else reports its loss.
+func (k *Salvager) giveUpIncident(ctx context.Context, w *incident, why error) {
+	defer k.endIncident(w)
+	k.mu.Lock()
+	in := w.copyUnsaved()
+	k.mu.Unlock()
+	if k.cfg.Unsent != nil {
+		if file, err := k.cfg.Unsent.Write(context.WithoutCancel(ctx), []unsent.Incident{in}); err == nil {
+			file.Release()
+			k.reportProblem(file.Path, why, "the mount tries again")
+			return
+		}
+	}
+	k.cfg.Log.Error("what was undone could not be kept and is lost", "err", why, "files", NamePaths(k.listPaths(in)))
+	if k.cfg.GaveUp != nil {
+		k.cfg.GaveUp()
+	}
 }
 
 // postponeIncident lets an incident wait for room. The pauses grow with the wait, because each try
@@ -233,8 +256,10 @@ func (k *Salvager) postponeIncident(w *incident, why error) {
 		k.cfg.Log.Warn("undone changes wait in memory for room in lost+found; "+makeRoom,
 			"err", why, "inodes", len(w.Inodes))
 	}
-	w.nextTry = now.Add(min(now.Sub(w.waitsSince)/4, maxRoomPause))
+	w.nextTry = now.Add(w.pauseForRoom())
 }
+
+func (w *incident) pauseForRoom() time.Duration { return min(time.Since(w.waitsSince)/4, maxRoomPause) }
 
 // Finish is like Save, but tries a few times. A mount calls it when it ends.
 func (k *Salvager) Finish(ctx context.Context) (err error) {
@@ -244,16 +269,33 @@ func (k *Salvager) Finish(ctx context.Context) (err error) {
 		}
 	}
 	if filedata.LacksRoom(err) {
-		return lcfs.Errorf(saving, lcfs.KindOf(err), "undone changes are lost, as there is no space left for lost+found")
+		return lcfs.Errorf(saving, lcfs.KindOf(err), "lost+found has no room for undone changes")
 	}
 	return err
 }
 
-func (k *Salvager) dropLostBytes(w *incident) {
+// endIncident forgets an incident, and frees its bytes.
+func (k *Salvager) endIncident(w *incident) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.incidents = slices.DeleteFunc(k.incidents, func(other *incident) bool { return other == w })
 	for _, list := range w.lost {
 		for _, l := range list {
 			k.data.DropLost(l)
 		}
+	}
+}
+
+// freeSavedInode frees the bytes of an inode that is saved.
+func (k *Salvager) freeSavedInode(w *incident, r *inode) {
+	if w.fromDisk {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	w.saved[r.Rec.Ino] = true
+	for _, l := range r.lost {
+		k.data.DropLost(l)
 	}
 }
 
@@ -282,6 +324,5 @@ func (k *Salvager) saveIncident(ctx context.Context, w *incident) error {
 			k.cfg.Told(len(w.plan.inodes) - 1 + len(w.plan.lines))
 		}
 	}
-	k.dropLostBytes(w)
 	return nil
 }

@@ -132,7 +132,7 @@ func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 	if err := k.createNodes(ctx, p.root, p.root.below); err != nil {
 		return err
 	}
-	if err := k.fillInodes(ctx, p.inodes); err != nil {
+	if err := k.fillInodes(ctx, w, p.inodes); err != nil {
 		return err
 	}
 	if text := p.missingText(); len(text) > 0 {
@@ -142,7 +142,7 @@ func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 		if err := k.createNodes(ctx, p.root, p.root.below[len(p.root.below)-1:]); err != nil {
 			return err
 		}
-		if err := k.fillInodes(ctx, []*inode{p.notes}); err != nil {
+		if err := k.fillInodes(ctx, w, []*inode{p.notes}); err != nil {
 			return err
 		}
 	}

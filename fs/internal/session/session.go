@@ -160,6 +160,7 @@ type Session struct {
 	trip      atomic.Int64  // see RoundTrip
 	grants    atomic.Uint64 // see Grants
 	lostPages atomic.Int64  // the time of the last call of LostPages
+	lostFiles int64         // the time of the last call of ReportLostFiles
 
 	takeoverOf lcfs.SessionID // the session that reports Config.Takeover
 }

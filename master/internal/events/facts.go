@@ -100,7 +100,10 @@ func (f *facts) addClients() {
 		f.addTakeovers()
 	}
 	f.addLostChanges()
-	f.addLostPages()
+	f.addLosses("stores", f.LostPages, "%s lost bytes that programs had stored through memory mappings: "+
+		"a project or the cluster is full, and the mount's log names the files")
+	f.addLosses("changes", f.LostFiles, "%s lost changes that neither the servers nor its own disk could take: "+
+		"the mount's log names the files")
 }
 
 // recordedSubjects returns the recorded subjects of one kind, sorted.
@@ -280,17 +283,16 @@ func (f *facts) addLostChanges() {
 	f.forgetOldSubjects("undone", there)
 }
 
-// addLostPages adds the stores through mappings for which mounts had no room.
-func (f *facts) addLostPages() {
+// addLosses adds an event KIND-lost for the last loss of each mount. format gets the mount's place.
+func (f *facts) addLosses(kind string, times map[string]int64, format string) {
 	there := map[string]bool{}
-	for place, at := range f.LostPages {
-		subject := "stores " + place
+	for place, at := range times {
+		subject := kind + " " + place
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(at, 10),
-			event: newEvent("stores-lost", "", place, "%s lost bytes that programs had stored through memory mappings: "+
-				"a project or the cluster is full, and the mount's log names the files", place)})
+			event: newEvent(kind+"-lost", "", place, format, place)})
 	}
-	f.forgetOldSubjects("stores", there)
+	f.forgetOldSubjects(kind, there)
 }
 
 // forgetOldSubjects ends the subjects of a kind whose value is a time, a month after that time,

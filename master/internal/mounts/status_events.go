@@ -21,9 +21,9 @@ func (vs *Volumes) MountEvents() map[lcfs.VolumeNumber]status.MountEvents {
 	out := map[lcfs.VolumeNumber]status.MountEvents{}
 	for _, all := range vs.list() {
 		all.mu.Lock()
-		if e := &all.events; len(e.Ended)+len(e.LostChanges)+len(e.LostPages) > 0 {
+		if e := &all.events; len(e.Ended)+len(e.LostChanges)+len(e.LostPages)+len(e.LostFiles) > 0 {
 			out[all.number] = status.MountEvents{Ended: maps.Clone(e.Ended), LostChanges: maps.Clone(e.LostChanges),
-				LostPages: maps.Clone(e.LostPages)}
+				LostPages: maps.Clone(e.LostPages), LostFiles: maps.Clone(e.LostFiles)}
 		}
 		all.mu.Unlock()
 	}
@@ -32,7 +32,7 @@ func (vs *Volumes) MountEvents() map[lcfs.VolumeNumber]status.MountEvents {
 
 func newMountEvents() status.MountEvents {
 	return status.MountEvents{Ended: map[string]string{}, LostChanges: map[string]status.LostChanges{},
-		LostPages: map[string]int64{}}
+		LostPages: map[string]int64{}, LostFiles: map[string]int64{}}
 }
 
 // putEvent adds an event. If the map is full, it first drops all earlier events.
@@ -43,12 +43,13 @@ func putEvent[V any](events map[string]V, key string, v V) {
 	events[key] = v
 }
 
-// recordLosses records a new loss of changes or of mapped pages. The mount reports the latest of
+// recordLosses records a new loss of each kind. The mount reports the latest of
 // each in every keep-alive.
 func (t *mountStream) recordLosses(k *wire.KeepAlive) {
 	before := t.told.Load()
 	lostChanges, lostPages := k.Undone != before.GetUndone(), k.LostPages != before.GetLostPages()
-	if !lostChanges && !lostPages {
+	lostFiles := k.LostFiles != before.GetLostFiles()
+	if !lostChanges && !lostPages && !lostFiles {
 		return
 	}
 	var s state.Session
@@ -60,6 +61,9 @@ func (t *mountStream) recordLosses(k *wire.KeepAlive) {
 	}
 	if lostPages {
 		putEvent(t.all.events.LostPages, s.Place(), k.LostPages)
+	}
+	if lostFiles {
+		putEvent(t.all.events.LostFiles, s.Place(), k.LostFiles)
 	}
 }
 

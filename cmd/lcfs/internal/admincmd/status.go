@@ -14,6 +14,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
@@ -22,8 +23,9 @@ import (
 // statusReport is the masters' status with the facts that only this machine knows.
 type statusReport struct {
 	status.Cluster
-	LostFound []string `json:"lost_found"` // see findSalvagedDirs
-	oldAuthor string   // the master that wrote the status, if that master knows no versions
+	LostFound []string        `json:"lost_found"` // see findSalvagedDirs
+	Unsent    []fs.UnsentFile `json:"unsent"`     // on this machine
+	oldAuthor string          // the master that wrote the status, if that master knows no versions
 }
 
 func statusCommand() *cobra.Command {
@@ -55,6 +57,7 @@ cluster's health as one word.`,
 			defer cancel()
 			b, err := a.Status(ctx)
 			if err != nil {
+				printUnsent(cmd.ErrOrStderr(), findUnsent(a.ListKeyDirs()))
 				return cli.Fail("ask for the status", err, "")
 			}
 			var s statusReport
@@ -62,6 +65,7 @@ cluster's health as one word.`,
 				return cli.Fail("read the status", err, cli.Remedies[lcfs.VersionMismatch])
 			}
 			s.addLocalFacts(cmd.Context())
+			s.Unsent = findUnsent(a.ListKeyDirs())
 			if asJSON {
 				err = s.printJSON(cmd.OutOrStdout(), b)
 			} else {
@@ -103,6 +107,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printProjects(w)
 	printKeyRenewal(w, s.KeyRenewal)
 	s.printUpgrade(w)
+	defer printUnsent(w, s.Unsent)
 	return s.printServersAndMounts(w)
 }
 

@@ -28,6 +28,7 @@ func (s *statusReport) printJSON(w io.Writer, fromMasters []byte) error {
 		all.setField("upgrade", s.Upgrade)
 	}
 	all.setField("lost_found", s.LostFound)
+	all.setField("unsent", s.Unsent)
 	return json.NewEncoder(w).Encode(all)
 }
 

@@ -1,14 +1,21 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/fs"
+	"lcfs/internal/keydir"
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 )
 
 // localMount is a mount of the cluster on this machine.
@@ -60,4 +67,29 @@ func findSalvagedDirs(ctx context.Context, mounts []localMount) []string {
 		}
 	}
 	return all
+}
+
+// findUnsent lists the files in which mounts of this machine have left changes.
+func findUnsent(keyDirs []string) []fs.UnsentFile {
+	all := []fs.UnsentFile{}
+	for _, dir := range keyDirs {
+		dir = filepath.Join(dir, keydir.UnsentDir)
+		files, err := fs.ListUnsent(dir)
+		if all = append(all, files...); err != nil {
+			all = append(all, fs.UnsentFile{Path: dir, Problem: cli.Reason(err)})
+		}
+	}
+	return all
+}
+
+func printUnsent(w io.Writer, files []fs.UnsentFile) {
+	for _, f := range files {
+		what := fmt.Sprintf("%s of changes wait on this machine for %s", cli.Size(uint64(f.Size)),
+			units.RoughDuration(time.Since(f.Written)))
+		if f.Written.IsZero() {
+			what = "cannot be read"
+		}
+		fmt.Fprintf(w, "unsent  %s  %s: %s\n", cli.Escape(f.Path), what,
+			cli.Escape(cmp.Or(f.Problem, "a mount that reaches the servers saves them in lost+found")))
+	}
 }

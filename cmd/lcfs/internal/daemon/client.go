@@ -296,13 +296,13 @@ func (c *Client) sendRequest(ctx context.Context, method, name string, q *Reques
 	if err := json.NewDecoder(resp.Body).Decode(&a); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
+	if result != nil && a.Result != nil {
+		err = json.Unmarshal(a.Result, result)
+	}
 	if a.Error != "" {
 		return &lcfs.Error{Op: name, Kind: a.Kind, Err: wire.RemoteError(a.Kind, a.Error)}
 	}
-	if result == nil || a.Result == nil {
-		return nil
-	}
-	return json.Unmarshal(a.Result, result)
+	return err
 }
 
 // WaitIfEnding waits until the process has stopped its servers, if its last mount has ended.

@@ -69,6 +69,7 @@ type Request struct {
 	Again bool `json:"again,omitempty"`
 	// WantsRefusal makes umount answer with an Unmounted, in place of the bare list of copies.
 	WantsRefusal bool `json:"wants_refusal,omitempty"`
+	Force        bool `json:"force,omitempty"` // umount goes on while changes wait for room
 
 	ID     string   `json:"id,omitempty"`     // for replace and warm
 	Binary *Binary  `json:"binary,omitempty"` // for replace
@@ -290,6 +291,9 @@ func writeAnswer(w http.ResponseWriter, result any, err error) {
 	var r reply
 	if err != nil {
 		r.Error, r.Kind = err.Error(), lcfs.KindOf(err)
+		if u, ok := result.(Unmounted); ok {
+			r.Result, _ = json.Marshal(u) // it has only strings and numbers
+		}
 	} else if r.Result, err = json.Marshal(result); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

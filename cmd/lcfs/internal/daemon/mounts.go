@@ -239,6 +239,8 @@ func (m *mount) removeAborted() bool {
 // forceUnmount takes a mount away from the programs that use it.
 func (s *Server) forceUnmount(m *mount) {
 	m.seized.Do(func() {
+		// the write-back of mappings may wait for the servers until the process is killed
+		defer wait.AfterFunc(fs.KeepUnsentAfter, func() { _, _ = m.volume.KeepUnsent(context.Background()) }).Stop()
 		if m.kernel.Seize(seizeLimit) {
 			s.log.Warn("programs still used the mount; they get errors from now on", "mount", m.point)
 		}
@@ -275,63 +277,4 @@ func (s *Server) newestMountAt(point string) (*mount, error) {
 func (m *mount) isAtMountPoint() bool {
 	return slices.ContainsFunc(listPlaces("fuse.lcfs"),
 		func(p place) bool { return p.point == m.point && p.device == m.kernel.Device() })
-}
-
-// unmount returns when everything is flushed, or when the servers have been unreachable for
-// silenceLimit. In that case the process keeps trying.
-//
-// The kernel releases a filesystem only with its last mount. If copies of the mount remain, unmount
-// syncs the volume and returns them. The process goes on serving the copies.
-func (s *Server) unmount(ctx context.Context, q Request) ([]Copy, error) {
-	m, err := s.liveMountAt(q.Mount)
-	if q.Again && (err != nil || !m.isAtMountPoint()) { // the previous worker has unmounted, and then died
-		m, err = s.newestMountAt(q.Mount)
-	}
-	if m == nil {
-		return nil, err
-	}
-	unmounted, synced := make(chan error, 1), make(chan error, 1)
-	if !q.Again || m.isAtMountPoint() {
-		go func() { unmounted <- m.kernel.Unmount() }()
-	}
-	var copies []Copy
-	began := time.Now()
-	answered := began
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-m.gone:
-			return nil, m.err
-		case err := <-unmounted:
-			if err != nil {
-				return nil, err
-			}
-			synced = nil // no copy is left, so the final flush decides
-		case err := <-synced:
-			return copies, err
-		case now := <-tick.C:
-			if copies == nil && synced != nil && now.Sub(began) > copyLimit {
-				if copies = m.copiesLeft(); copies != nil {
-					go func(done chan<- error) { done <- m.volume.Sync(ctx) }(synced)
-				}
-			}
-			if err = m.volume.CutOff(); err == nil {
-				answered = now
-			} else if now.Sub(answered) > silenceLimit {
-				return copies, lcfs.Errorf("unmount", lcfs.Unavailable, "%w: process %d tries until %s, "+
-					"and then gives these changes up, as it does after 'kill %d'", errors.Unwrap(err), os.Getpid(),
-					began.Add(flushLimit).Format("15:04:05"), os.Getpid())
-			}
-		}
-	}
-}
-
-// copiesLeft lists the copies of a mount that has left its own mount point, and nil before that.
-func (m *mount) copiesLeft() []Copy {
-	copies := findCopies(m.kernel.Device())
-	if slices.Contains(copies, Copy{Point: m.point}) {
-		return nil
-	}
-	return copies
 }

@@ -22,7 +22,7 @@ import (
 // explainFailure turns a failure in the process behind mounts into a message with a remedy. The
 // message may go to another command, which has asked that process for a further mount.
 func (s *mountSettings) explainFailure(ctx context.Context, m *membership.Membership, f daemon.Failure) error {
-	const lost = "changes that were not synced are lost; see the log"
+	const lost = "changes that were not synced may be lost; see the log, and 'lcfs status'"
 	switch f.Step {
 	case daemon.Listen:
 		var at *iofs.PathError

@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -17,11 +19,15 @@ import (
 )
 
 func umountCommand() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use: "umount MOUNTPOINT", Short: "Flush all pending changes and unmount",
 		Long: `Unmounts, and returns when the servers have all data that programs have written. If no server accepts
-the data, the command fails within 30 s and says which changes are missing. The process behind the mount then keeps
-trying for five minutes.
+the data, the command fails within 30 s. The process behind the mount then keeps trying for five minutes. It also keeps
+the changes in the state directory, sealed; if they never arrive, the next mount saves them in lost+found.
+
+While changes wait for room on a full cluster, the mount stays. With --force it ends, and the next mount saves them in
+lost+found.
 
 A container or a bind mount may have a copy of the mount. The command names these copies, and the process serves them
 until they are gone.`,
@@ -36,7 +42,8 @@ until they are gone.`,
 			if err != nil {
 				return err
 			}
-			u, err := p.Unmount(cmd.Context(), q.Mount)
+			u, err := p.Unmount(cmd.Context(), q.Mount, force)
+			reportUnsent(cmd.ErrOrStderr(), u.Unsent)
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return cli.Fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
 					"find it with "+cli.QuoteCommand("fuser -vm", args[0]))
@@ -58,6 +65,16 @@ until they are gone.`,
 			}
 			return nil
 		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "unmount even while changes wait for room; this machine then keeps them")
+	return cmd
+}
+
+// reportUnsent lists the files whose changes wait on this machine. Only a terminal gets the names,
+// because other output may go to a log.
+func reportUnsent(w io.Writer, paths []string) {
+	if len(paths) > 0 && term.IsTerminal(int(os.Stderr.Fd())) {
+		fmt.Fprintf(w, "The servers lack the last changes of:\n  %s\n", strings.Join(paths, "\n  ")) // quoted by the process
 	}
 }
 

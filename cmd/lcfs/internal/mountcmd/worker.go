@@ -33,6 +33,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
 	"lcfs/fs"
+	"lcfs/internal/keydir"
 	"lcfs/internal/plainhttp"
 	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
@@ -281,6 +282,7 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	unsent, _ := fs.ListUnsent(filepath.Join(m.Dir, keydir.UnsentDir)) // the volume logs an error
 	if err := s.First(ctx, w.point); err != nil {
 		s.Stop()
 		return nil, cli.Fail("mount at "+w.point, err, "mount again")
@@ -290,6 +292,10 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 		if err := m.SaveMasters(s.Masters()); err != nil {
 			w.log.Warn("the masters' addresses are not saved", "err", err)
 		}
+	}
+	if len(unsent) > 0 {
+		w.say("lcfs: an earlier mount could not send its last changes; a writable mount saves them in lost+found, " +
+			"and 'lcfs status' says where")
 	}
 	if w.Join != "" {
 		w.say("This machine has joined the cluster. From now on mount it with:\n  %s %s",
@@ -390,7 +396,8 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: w.key,
 			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
-			Host: host, Zone: w.Zone, MemoryLimit: w.MemoryLimit / 2, LookFor: cli.Patience,
+			UnsentDir: filepath.Join(m.Dir, keydir.UnsentDir),
+			Host:      host, Zone: w.Zone, MemoryLimit: w.MemoryLimit / 2, LookFor: cli.Patience,
 			Cache:   fs.CacheConfig{Dir: w.cacheDir, Size: w.CacheSize, Helper: makeCacheHelperCommand},
 			Metrics: w.counters, Log: w.log, Fault: w.faults},
 		SaveKeys: func(key *keys.Identity) error {

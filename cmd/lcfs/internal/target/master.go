@@ -159,6 +159,16 @@ func (a *Master) identitiesDir() string {
 	return cmp.Or(a.stateDir, os.Getenv("LCFS_STATE_DIR"), settings.DefaultStateDir())
 }
 
+// ListKeyDirs returns the directories of this machine's memberships, in all clusters and volumes.
+func (a *Master) ListKeyDirs() []string {
+	top, _ := settings.SplitVolumeDir(a.identitiesDir())
+	dirs := settings.ListAllMembershipDirs(top)
+	for _, name := range settings.ListVolumes(top) {
+		dirs = append(dirs, settings.ListAllMembershipDirs(settings.VolumeDir(top, name))...)
+	}
+	return dirs
+}
+
 // CallAnyMaster calls the master on this machine whose data directory was given. If that master
 // does not run, CallAnyMaster calls a master of the cluster that this machine has joined.
 func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, wire.AdminClient) error) error {

@@ -1,0 +1,92 @@
+package salvage
+
+import (
+	"context"
+	"time"
+
+	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/unsent"
+	"lcfs/internal/wait"
+	"lcfs/pkg/wire"
+)
+
+// lookEvery is the pause between two looks for files of unsent changes.
+const lookEvery = time.Minute
+
+// SaveUnsent saves the files of unsent changes that other mounts leave in Config.Unsent, one at a
+// time, until ctx ends. It calls tried once the first files are saved or have to wait.
+func (k *Salvager) SaveUnsent(ctx context.Context, tried func()) {
+	defer tried()
+	dir, failed := k.cfg.Unsent, map[string]bool{} // the next mount tries the failed ones again
+	for {
+		paths, err := dir.ListPaths()
+		if err != nil && !failed[dir.Path] {
+			failed[dir.Path] = true
+			k.cfg.Log.Warn("cannot look for unsent changes of earlier mounts", "err", err)
+		}
+		for _, path := range paths {
+			if failed[path] {
+				continue
+			}
+			if err := k.saveUnsentFile(ctx, path, tried); ctx.Err() != nil {
+				return
+			} else if failed[path] = err != nil; err != nil {
+				k.reportProblem(path, err, "mount again for another try")
+			}
+		}
+		if tried(); wait.Sleep(ctx, lookEvery) != nil {
+			return
+		}
+	}
+}
+
+// saveUnsentFile saves the incidents of a file, and then removes it. It waits for room without a
+// limit, and calls waits before each pause.
+func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()) error {
+	file, incidents, err := k.cfg.Unsent.Claim(path)
+	if file == nil {
+		return err
+	}
+	for _, in := range incidents {
+		if err := k.saveUnsentIncident(ctx, path, in, waits); err != nil {
+			file.Release()
+			return err
+		}
+	}
+	_ = k.cfg.Fault.At("unsent.saved")
+	return file.Remove()
+}
+
+func (k *Salvager) saveUnsentIncident(ctx context.Context, path string, in unsent.Incident, waits func()) error {
+	w := &incident{LostChanges: in.LostChanges, lost: in.Lost, at: in.At, fromDisk: true}
+	for {
+		err := k.saveIncident(ctx, w)
+		pause := min(gatherDelay<<min(w.tries, 10), maxPause)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			return err
+		case !filedata.LacksRoom(err):
+			if w.tries++; w.tries >= maxTries {
+				return err
+			}
+		case w.waitsSince.IsZero():
+			w.waitsSince = time.Now()
+			k.reportProblem(path, err, "the mount tries again: "+makeRoom)
+		default:
+			pause = max(pause, w.pauseForRoom())
+		}
+		if waits(); wait.Sleep(ctx, pause) != nil {
+			return err
+		}
+	}
+}
+
+// reportProblem tells the log and the status why a file of unsent changes is not saved.
+func (k *Salvager) reportProblem(path string, err error, remedy string) {
+	why, own := wire.Explain(err)
+	if own != "" && !filedata.LacksRoom(err) {
+		remedy = own
+	}
+	k.cfg.Log.Warn("unsent changes of an earlier mount are not saved yet; "+remedy, "file", path, "err", err)
+	k.cfg.Unsent.NoteProblem(path, why+"; "+remedy)
+}
