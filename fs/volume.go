@@ -375,11 +375,9 @@ func (v *Volume) Close(ctx context.Context) error {
 	if err := v.flushOrKeep(ctx); err != nil {
 		return errors.Join(err, v.shutDown(ctx))
 	}
+	v.unsent.awaitEarlierFiles(ctx) // otherwise the next mount saves them again
 	// all changes are durable, so do not wait long for masters that may be gone
 	brief, cancel := context.WithTimeout(ctx, farewell)
-	v.unsent.awaitEarlierFiles(brief) // otherwise the next mount saves them again
-	cancel()
-	brief, cancel = context.WithTimeout(ctx, farewell)
 	defer cancel()
 	if err := v.shutDown(brief); err != nil {
 		v.cfg.Log.Warn("the masters have not heard that the session is over; they find out", "err", err)

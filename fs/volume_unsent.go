@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"lcfs/fs/internal/filedata"
@@ -16,17 +17,12 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const (
-	// KeepUnsentAfter is how long Close waits for the servers before it calls KeepUnsent.
-	KeepUnsentAfter = 2 * time.Second
-	// diskPatience is how long KeepUnsent and the end of Close wait for the local disk.
-	diskPatience = 10 * time.Second
-)
+// KeepUnsentAfter is how long Close waits for the servers before it calls KeepUnsent.
+const KeepUnsentAfter = 2 * time.Second
 
 var (
 	errNoUnsentDir       = errors.New("the volume has no directory for unsent changes")
 	errTimeOver    error = lcfs.Errorf("flush", lcfs.Unavailable, "the servers have not taken the last changes in time")
-	errDiskHangs         = errors.New("the disk does not answer")
 )
 
 // UnsentFile describes a file in which a mount has left changes; see Config.UnsentDir.
@@ -43,17 +39,22 @@ type UnsentError struct {
 	Why   error // the reason why the servers lack the changes
 	// Lost is the reason why Config.UnsentDir lacks them, too; nil = the next mount saves them.
 	Lost error
+	// Incomplete names the files of which some bytes are lost, because they found no memory.
+	Incomplete []string
 }
 
 // Error names the files only if they are lost, as the text may go to a log.
 func (e *UnsentError) Error() string {
 	why, _ := wire.Explain(e.Why)
 	files := units.Count(len(e.Paths), "file")
-	if e.Lost == nil {
-		return fmt.Sprintf("%s, so this machine keeps the changes of %s", why, files)
+	if e.Lost != nil {
+		return fmt.Sprintf("%s, and this machine cannot keep them (%v), so the last changes of %s are lost: %s", why,
+			e.Lost, files, salvage.NamePaths(e.Paths))
 	}
-	return fmt.Sprintf("%s, and this machine cannot keep them (%v), so the last changes of %s are lost: %s", why,
-		e.Lost, files, salvage.NamePaths(e.Paths))
+	if len(e.Incomplete) > 0 {
+		files += ", but has lost bytes of " + salvage.NamePaths(e.Incomplete) + " for lack of memory"
+	}
+	return fmt.Sprintf("%s, so this machine keeps the changes of %s", why, files)
 }
 
 // Is lets errors.Is find the errors in Why.
@@ -69,9 +70,12 @@ type unsentCopy struct {
 	settled bool         // Close has decided about the file
 }
 
-// awaitEarlierFiles waits until the first try to save the unsent changes of earlier mounts is over.
+// awaitEarlierFiles waits until the first try to save the unsent changes of earlier mounts is over,
+// but not for long, as the local disk may hang.
 func (u *unsentCopy) awaitEarlierFiles(ctx context.Context) {
 	if u.dir != nil {
+		ctx, cancel := wait.WithTimeout(ctx, unsent.DiskPatience)
+		defer cancel()
 		select {
 		case <-u.tried:
 		case <-ctx.Done():
@@ -79,22 +83,13 @@ func (u *unsentCopy) awaitEarlierFiles(ctx context.Context) {
 	}
 }
 
-// useDisk calls do with the turn, and waits for it for diskPatience at most.
+// useDisk calls do with the turn, through unsent.AwaitDisk.
 func (u *unsentCopy) useDisk(do func() error) error {
-	done := make(chan error, 1)
-	go func() {
+	return unsent.AwaitDisk(func() error {
 		u.turn.Lock()
 		defer u.turn.Unlock()
-		done <- do()
-	}()
-	late, watch := wait.After(diskPatience)
-	defer watch.Stop()
-	select {
-	case err := <-done:
-		return err
-	case <-late:
-		return errDiskHangs
-	}
+		return do()
+	})
 }
 
 // replaceFile writes a new version of the copy. The caller has the turn.
@@ -120,21 +115,22 @@ func (u *unsentCopy) replaceFile(ctx context.Context, changes []unsent.Incident)
 // UnsentError. The volume goes on sending them, and Close removes the copy once they have arrived.
 // Close calls KeepUnsent itself; call it earlier if the process may be killed before that.
 func (v *Volume) KeepUnsent(ctx context.Context) (paths []string, err error) {
-	described := make(chan []string, 1)
-	err = v.unsent.useDisk(func() error {
-		changes, paths := v.salvager.DescribeUnsent()
-		described <- paths
+	left := v.writeUnsent(ctx)
+	return left.Paths, left.Lost
+}
+
+// writeUnsent does the work of KeepUnsent. The result lacks Why.
+func (v *Volume) writeUnsent(ctx context.Context) *UnsentError {
+	describe := sync.OnceValues(v.salvager.DescribeUnsent)
+	err := v.unsent.useDisk(func() error {
+		changes, _ := describe() // with the turn, so that no older version follows
 		if err := v.cfg.Fault.At("unsent.write"); err != nil {
 			return err
 		}
 		return v.unsent.replaceFile(ctx, changes)
 	})
-	select {
-	case paths = <-described:
-	default: // an earlier call still waits for the disk
-		_, paths = v.salvager.DescribeUnsent()
-	}
-	return paths, err
+	changes, paths := describe()
+	return &UnsentError{Paths: paths, Lost: err, Incomplete: v.salvager.ListIncomplete(changes)}
 }
 
 // flushOrKeep flushes all changes of a volume that is closing. It leaves those that the servers do
@@ -150,18 +146,19 @@ func (v *Volume) flushOrKeep(ctx context.Context) error {
 	})
 	err := v.flushAndSalvage(ctx)
 	early.Stop()
-	left := &UnsentError{Why: cmp.Or(err, errTimeOver)}
+	left := &UnsentError{}
 	if err == nil && ctx.Err() == nil {
 		stopWriting()
 	} else {
-		left.Paths, left.Lost = v.KeepUnsent(needed)
+		left = v.writeUnsent(needed)
 	}
+	left.Why = cmp.Or(err, errTimeOver)
 	select {
 	case <-keptEarly: // no program has run since, so that copy has all changes
 		left.Lost = nil
 	default:
 	}
-	v.unsent.settleFile(len(left.Paths) > 0, left.Lost != errDiskHangs)
+	v.unsent.settleFile(len(left.Paths) > 0, left.Lost != unsent.ErrDiskHangs)
 	if len(left.Paths) == 0 {
 		return err
 	}
@@ -187,9 +184,11 @@ func (u *unsentCopy) settleFile(keeps, waits bool) {
 // reportUnsent returns the error of Close, and tells the masters of lost changes.
 func (v *Volume) reportUnsent(left *UnsentError) error {
 	err := &lcfs.Error{Op: "flush", Kind: lcfs.KindOf(left.Why), Err: left}
+	if left.Lost != nil || len(left.Incomplete) > 0 {
+		v.session.ReportLostFiles()
+	}
 	switch {
 	case left.Lost != nil:
-		v.session.ReportLostFiles()
 		return err.WithRemedy("write these files again")
 	case filedata.LacksRoom(left.Why):
 		return err.WithRemedy("make room, and the next mount saves them in lost+found")
@@ -197,15 +196,12 @@ func (v *Volume) reportUnsent(left *UnsentError) error {
 	return err.WithRemedy("the next mount saves them in lost+found")
 }
 
-// CheckRoom flushes the changes, but reports no losses. It fails only if changes stay in memory,
-// because the cluster or the volume has no room for them.
-func (v *Volume) CheckRoom(ctx context.Context) error {
-	if err := errors.Join(v.flush(ctx), v.salvager.Save(ctx)); !errors.Is(err, lcfs.NoSpace) && !errors.Is(err, lcfs.Quota) {
-		return nil
+// FlushUnlessFull flushes the changes, but reports no losses. It returns the paths, as in
+// UnsentError, of the changes that stay in memory because the cluster or the volume has no room.
+func (v *Volume) FlushUnlessFull(ctx context.Context) (waiting []string) {
+	err := errors.Join(v.flush(ctx), v.salvager.Save(ctx))
+	if errors.Is(err, lcfs.NoSpace) || errors.Is(err, lcfs.Quota) {
+		_, waiting = v.salvager.DescribeUnsent()
 	}
-	if _, paths := v.salvager.DescribeUnsent(); len(paths) > 0 {
-		return lcfs.Errorf("flush", lcfs.NoSpace, "changes of %s wait in memory for room: %s",
-			units.Count(len(paths), "file"), salvage.NamePaths(paths))
-	}
-	return nil
+	return waiting
 }

@@ -251,6 +251,18 @@ func TestUnsentIncident(t *testing.T) {
 	})
 }
 
+// changeUntilErased makes a change in the office, and waits until the chunk of a file is erased.
+func (l *laptop) changeUntilErased(file *Info, change func(*Volume) error) {
+	other := openVolume(l, l.office)
+	chunk, err := lcfs.ParseChunkID(file.Chunks[0].ID)
+	must(l, errors.Join(err, change(other), other.Sync(bg)))
+	harness.Await(l, "the end of the old chunk", func() bool {
+		_, err := other.db.Chunk(bg, chunk, true)
+		return lcfs.KindOf(err) == lcfs.NotFound
+	})
+	must(l, other.Close(bg))
+}
+
 // Meanwhile the key changes, and the chunk with the file's other bytes is erased.
 func TestUnsentChangesFindMovedBytes(t *testing.T) {
 	withLaptop(t, map[string]string{"a": "0123456789"}, func(l *laptop) {
@@ -263,16 +275,37 @@ func TestUnsentChangesFindMovedBytes(t *testing.T) {
 		must(l, errors.Join(err, f.Close()))
 		l.shutDownOffline("a")
 
-		other := openVolume(l, l.office)
-		must(l, errors.Join(other.Root(bg).WriteFile("a", []byte("0123456789"), 0), other.Sync(bg), other.Rotate(bg)))
-		time.Sleep(30 * time.Minute)
-		harness.Await(l, "the end of the old chunk", func() bool {
-			_, err := other.db.Chunk(bg, info.Chunks[0].ID, true)
-			return lcfs.KindOf(err) == lcfs.NotFound
+		l.changeUntilErased(info, func(other *Volume) error {
+			return errors.Join(other.Root(bg).WriteFile("a", []byte("0123456789"), 0), other.Rotate(bg))
 		})
-		must(l, other.Close(bg))
 		_, missing := l.wantFiles(map[string]string{"a": "0123456789", "saved/a": "0123xx6789"})
 		if !strings.Contains(missing, "are as the file has them now: 0-3 6-9") {
+			l.Errorf("missing.txt is %q", missing)
+		}
+	})
+}
+
+// The bytes of a lost copy are erased. The file's earlier content must not stand in for them.
+func TestUnsentCopyOfErasedBytes(t *testing.T) {
+	withLaptop(t, map[string]string{"source": "0123456789"}, func(l *laptop) {
+		info, err := l.v.Info(bg, "source")
+		must(l, errors.Join(err, l.shutDown()))
+		l.open() // for another chunk
+		l.save(map[string]string{"target": "abcdefghij"})
+		must(l, l.v.Sync(bg))
+		from, err := l.root.Open("source")
+		must(l, err)
+		to, err := l.root.OpenFile("target", os.O_WRONLY, 0)
+		must(l, err)
+		_, err = l.root.ReadFile("source")
+		must(l, err)
+		l.setCut(true)
+		_, err = l.v.ops.Copy(bg, Source{Ino: from.file.Ino, FID: from.file.FID}, 0, to.file, 0, 10)
+		must(l, errors.Join(err, from.Close(), to.Close()))
+		l.shutDownOffline("target")
+		l.changeUntilErased(info, func(other *Volume) error { return other.Root(bg).Remove("source") })
+		_, missing := l.wantFiles(map[string]string{"target": "abcdefghij", "saved/target": string(make([]byte, 10))})
+		if !strings.Contains(missing, "are zeros: 0-9") {
 			l.Errorf("missing.txt is %q", missing)
 		}
 	})
@@ -309,7 +342,8 @@ func TestUnsentChangesOutliveTheirReader(t *testing.T) {
 		l.save(map[string]string{"a": "new", "d/b": "new"})
 		l.shutDownOffline("a", "d/b")
 		ends := 0
-		for after := time.Duration(0); len(l.listUnsent()) > 0; after, ends = after+after/4+time.Millisecond, ends+1 {
+		for after := time.Duration(0); len(l.listUnsent()) > 0; after += after/4 + 100*time.Microsecond {
+			ends++
 			l.setCut(false)
 			l.v = openVolume(l, l.cfg)
 			time.Sleep(after)

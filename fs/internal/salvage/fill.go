@@ -130,7 +130,7 @@ func (k *Salvager) oldExtents(ctx context.Context, r *inode) (extents []meta.Ext
 // of intact files, too, so the file's current extents then take their place.
 func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta.Extent) error {
 	var shared []meta.Extent
-	var erased []lcfs.Range
+	var moved, removed []lcfs.Range
 	rows := map[lcfs.ChunkID]*wire.ChunkRow{}
 	for _, e := range extents {
 		row, known := rows[e.Chunk]
@@ -141,57 +141,48 @@ func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta
 			}
 			rows[e.Chunk] = row
 		}
-		if e.Origin == (lcfs.FID{}) {
-			e.Origin = r.Rec.FID
-		}
+		// If a lost copy has brought the extent, the file's current bytes are not the same ones.
+		mayHaveMoved := r.now.V > 0 && (e.Origin == lcfs.FID{} || r.now.Mtime == r.Rec.Mtime)
+		e.Origin = cmp.Or(e.Origin, r.Rec.FID)
 		end := uint64(e.Block) + uint64(e.Skip) + uint64(e.Len) + lcfs.BlockOverhead
 		if row.GetState() != uint32(meta.ChunkDoomed) && end <= uint64(row.GetLength()) {
 			shared = append(shared, e)
-		} else if len(row.GetReplicas()) == 0 || k.copyExtent(ctx, r, e) != nil {
-			erased = append(erased, e.Range())
+		} else if len(row.GetReplicas()) > 0 && k.copyExtent(ctx, r, e) == nil {
+			continue
+		} else if mayHaveMoved {
+			moved = append(moved, e.Range())
+		} else {
+			removed = append(removed, e.Range())
 		}
 	}
-	if len(erased) > 0 {
-		current, err := k.replaceErasedBytes(ctx, r, erased)
-		if err != nil {
+	for _, part := range moved {
+		_, now, err := ops.ReadExtents(ctx, k.db.View, r.now.Ino, part)
+		if ignoreGone(err) != nil {
 			return err
 		}
-		shared = append(shared, current...)
-		slices.SortFunc(shared, compareOffsets)
+		for _, e := range now {
+			if both := e.Range().Intersect(part); both.Len > 0 {
+				e.Origin = cmp.Or(e.Origin, r.Rec.FID)
+				shared = append(shared, e.Slice(both))
+			}
+		}
 	}
+	slices.SortFunc(shared, compareOffsets)
+	r.noteRanges("old bytes that others have removed are zeros:", removed)
+	r.noteRanges("old bytes that were moved or replaced are as the file has them now:", moved)
 	return k.shareExtents(ctx, r, shared)
 }
 
 func compareOffsets(a, b meta.Extent) int { return cmp.Compare(a.Off, b.Off) }
 
-// replaceErasedBytes returns the extents that the file has now in ranges whose old chunks are
-// erased, and notes the ranges for missing.txt.
-func (k *Salvager) replaceErasedBytes(ctx context.Context, r *inode, erased []lcfs.Range) (now []meta.Extent, err error) {
-	var spans []string
-	for _, part := range erased {
-		if len(spans) < 100 {
-			spans = append(spans, fmt.Sprintf("%d-%d", part.Off, part.End()-1))
-		}
-		if r.now.V == 0 {
-			continue
-		}
-		_, some, err := ops.ReadExtents(ctx, k.db.View, r.now.Ino, part)
-		if ignoreGone(err) != nil {
-			return nil, err
-		}
-		for _, e := range some {
-			if both := e.Range().Intersect(part); both.Len > 0 {
-				e.Origin = cmp.Or(e.Origin, r.Rec.FID)
-				now = append(now, e.Slice(both))
-			}
-		}
+// noteRanges adds a line with the first ranges of a list to missing.txt, unless the list is empty.
+func (r *inode) noteRanges(line string, list []lcfs.Range) {
+	for _, part := range list[:min(len(list), 100)] {
+		line += fmt.Sprintf(" %d-%d", part.Off, part.End()-1)
 	}
-	note := "old bytes that others have removed are zeros: "
-	if len(now) > 0 {
-		note = "old bytes that have been moved or replaced are as the file has them now: "
+	if len(list) > 0 {
+		r.missing = append(r.missing, line)
 	}
-	r.missing = append(r.missing, note+strings.Join(spans, " "))
-	return now, nil
 }
 
 // copyExtent saves bytes from a chunk that is about to be erased.

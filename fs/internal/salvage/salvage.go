@@ -191,7 +191,8 @@ func (k *Salvager) Save(ctx context.Context) error {
 	return err
 }
 
-// saveIncidents tries each incident once. With onlyDue, it heeds incident.nextTry.
+// saveIncidents tries each incident once. With onlyDue, it heeds incident.nextTry, and gives
+// incidents up; other callers must be able to report them.
 func (k *Salvager) saveIncidents(ctx context.Context, onlyDue bool) error {
 	select {
 	case k.turn <- struct{}{}:
@@ -219,7 +220,7 @@ func (k *Salvager) saveIncidents(ctx context.Context, onlyDue bool) error {
 			continue
 		} else if filedata.LacksRoom(err) && waiting < maxWaiting {
 			k.postponeIncident(w, err)
-		} else if w.tries++; w.tries >= maxTries {
+		} else if w.tries++; onlyDue && w.tries >= maxTries {
 			k.giveUpIncident(ctx, w, err)
 			continue
 		}
@@ -234,12 +235,15 @@ func (k *Salvager) giveUpIncident(ctx context.Context, w *incident, why error) {
 	k.mu.Lock()
 	in := w.copyUnsaved()
 	k.mu.Unlock()
-	if k.cfg.Unsent != nil {
-		if file, err := k.cfg.Unsent.Write(context.WithoutCancel(ctx), []unsent.Incident{in}); err == nil {
-			file.Release()
+	if k.cfg.Unsent != nil && unsent.AwaitDisk(func() error {
+		file, err := k.cfg.Unsent.Write(context.WithoutCancel(ctx), []unsent.Incident{in})
+		if err == nil {
 			k.reportProblem(file.Path, why, "the mount tries again")
-			return
+			file.Release()
 		}
+		return err
+	}) == nil {
+		return
 	}
 	k.cfg.Log.Error("what was undone could not be kept and is lost", "err", why, "files", NamePaths(k.listPaths(in)))
 	if k.cfg.GaveUp != nil {

@@ -98,6 +98,18 @@ func (k *Salvager) listPaths(in unsent.Incident) (paths []string) {
 	return paths
 }
 
+// ListIncomplete returns the paths of the files whose lost bytes have found no memory.
+func (k *Salvager) ListIncomplete(all []unsent.Incident) (paths []string) {
+	for _, in := range all {
+		in.LostChanges = &metadata.LostChanges{Inodes: slices.DeleteFunc(slices.Clone(in.Inodes),
+			func(s metadata.Seen) bool {
+				return !slices.ContainsFunc(in.Lost[s.Rec.Ino], func(l *filedata.Lost) bool { return l.Over })
+			})}
+		paths = append(paths, k.listPaths(in)...)
+	}
+	return paths
+}
+
 // NamePaths joins the first paths of a list for a message.
 func NamePaths(paths []string) string {
 	const most = 20

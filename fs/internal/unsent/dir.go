@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
@@ -21,7 +22,27 @@ const (
 	tmpSuffix     = ".tmp"
 	problemSuffix = ".problem"
 	maxProblem    = 1000 // bytes that List reads of a problem
+
+	// DiskPatience is how long a mount waits for the local disk.
+	DiskPatience = 10 * time.Second
 )
+
+// ErrDiskHangs is the error of AwaitDisk after DiskPatience.
+var ErrDiskHangs = errors.New("the disk does not answer")
+
+// AwaitDisk calls use, and waits for its result for DiskPatience at most.
+func AwaitDisk(use func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- use() }()
+	late, watch := wait.After(DiskPatience)
+	defer watch.Stop()
+	select {
+	case err := <-done:
+		return err
+	case <-late:
+		return ErrDiskHangs
+	}
+}
 
 // Keys is the part of a keys.Ring that a Dir uses.
 type Keys interface {

@@ -25,7 +25,7 @@
 //   - The reader dies. It removes the file only after lost+found has all changes, so the next mount
 //     makes a second copy there. No step needs to happen exactly once.
 //   - The disk is full. Write fails and removes its ID.tmp; the previous version stays.
-//   - The disk hangs. The functions block, so callers run them beside their own deadline.
+//   - The disk hangs. The functions block, so a mount that must end calls them through AwaitDisk.
 //   - A file is damaged, or has a later format, another volume or an unknown key. It stays, and
 //     ID.problem says why. Each piece has its number and the file's ID under the seal, and the last
 //     piece has a mark, so no piece can be dropped, moved or taken from another file.

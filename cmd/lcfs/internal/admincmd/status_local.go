@@ -12,6 +12,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 	"lcfs/internal/keydir"
 	"lcfs/internal/status"
@@ -73,8 +74,12 @@ func findSalvagedDirs(ctx context.Context, mounts []localMount) []string {
 func findUnsent(keyDirs []string) []fs.UnsentFile {
 	all := []fs.UnsentFile{}
 	for _, dir := range keyDirs {
+		_, notReplaced := os.Stat(filepath.Join(dir, settings.ReplacedFile))
 		dir = filepath.Join(dir, keydir.UnsentDir)
 		files, err := fs.ListUnsent(dir)
+		for i := 0; i < len(files) && notReplaced == nil; i++ {
+			files[i].Problem = "a restored cluster has replaced this one; move the file into unsent/ beside that one's key"
+		}
 		if all = append(all, files...); err != nil {
 			all = append(all, fs.UnsentFile{Path: dir, Problem: cli.Reason(err)})
 		}

@@ -18,6 +18,7 @@ import (
 	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // mount is one kernel mount of the volume.
@@ -198,7 +199,7 @@ func (s *Server) awaitEndAndFlush(n int, m *mount) {
 	}
 	ctx, cancel := s.limitLastFlush()
 	defer cancel()
-	m.err = cmp.Or(m.volume.Close(ctx), m.kernel.LostStores())
+	m.err = addLostStores(m.volume.Close(ctx), m.kernel.LostStores())
 	m.shelf.Clear()
 	err := s.explainFailure(ctx, Flush, m.point, m.err)
 	s.applyLifeEvent(func(l *life) {
@@ -208,6 +209,18 @@ func (s *Server) awaitEndAndFlush(n int, m *mount) {
 		l.noteFinished(n)
 	})
 	close(m.gone)
+}
+
+// addLostStores returns one error for a final flush and the write-back of mappings before it. Each
+// may be nil. The news that changes are kept must not hide the lost stores.
+func addLostStores(flush, stores error) error {
+	if flush == nil || stores == nil {
+		return cmp.Or(flush, stores)
+	}
+	lost, _ := wire.Explain(stores)
+	why, remedy := wire.Explain(flush)
+	return lcfs.Errorf("flush", lcfs.KindOf(flush), "%s, and these stores are lost; besides, %s", lost, why).
+		WithRemedy("%s", cmp.Or(remedy, "see the log"))
 }
 
 // limitLastFlush returns a context at whose end a mount gives up its pending changes.

@@ -56,8 +56,9 @@ func (s *Server) answerUnmount(ctx context.Context, q Request) (any, error) {
 		switch {
 		case !errors.Is(err, lcfs.Fenced) && !errors.Is(err, lcfs.KindOf(refusal)):
 		case hasLeft:
-			err = lcfs.E("unmount", lcfs.KindOf(refusal), lcfs.WithRemedy(
-				&fs.UnsentError{Paths: left.Paths, Why: refusal, Lost: left.Lost}, "%s", remedy))
+			refused := *left
+			refused.Why = refusal
+			err = lcfs.E("unmount", lcfs.KindOf(refusal), lcfs.WithRemedy(&refused, "%s", remedy))
 		default: // the flush repeats the refusal for each part
 			err = lcfs.Errorf("unmount", lcfs.KindOf(refusal), "the last changes are lost: %s", u.Refusal).
 				WithRemedy("%s", remedy)
@@ -84,8 +85,10 @@ func (s *Server) unmount(ctx context.Context, q Request) (u Unmounted, err error
 	unmounted, synced := make(chan error, 1), make(chan error, 1)
 	if !q.Again || m.isAtMountPoint() {
 		if !q.Force {
-			if answered, err = m.checkRoom(ctx); err != nil {
-				return u, err
+			if u.Unsent, answered = m.flushFirst(ctx); len(u.Unsent) > 0 {
+				return u, lcfs.Errorf("unmount", lcfs.NoSpace, "changes of %s wait in memory for room",
+					units.Count(len(u.Unsent), "file")).WithRemedy("make room and try again, or run 'lcfs umount --force': " +
+					"then this machine keeps them, and the next mount saves them in lost+found")
 			}
 		}
 		began = time.Now()
@@ -113,51 +116,48 @@ func (s *Server) unmount(ctx context.Context, q Request) (u Unmounted, err error
 			if err = m.volume.CutOff(); err == nil {
 				answered = now
 			} else if now.Sub(answered) > silenceLimit {
-				u.Unsent, err = m.explainSilence(ctx, err, began.Add(flushLimit))
-				return u, err
+				return m.explainSilence(ctx, u, err, began.Add(flushLimit))
 			}
 		}
 	}
 }
 
-// checkRoom flushes a mount before its unmount, and fails if changes wait for room. It does not
-// wait for servers that are cut off, and returns the time at which they last answered.
-func (m *mount) checkRoom(ctx context.Context) (answered time.Time, err error) {
-	const patience = 3 * time.Second // a flush on a full cluster makes no progress either
-	ctx, cancel := context.WithCancel(ctx)
+// flushFirst flushes a mount before its unmount, and returns the paths of the changes that wait for
+// room, and the time at which the servers last answered. It leaves a slow flush to the unmount.
+func (m *mount) flushFirst(ctx context.Context) (waiting []string, answered time.Time) {
+	const patience = 5 * time.Second // with silent servers; a flush on a full cluster looks the same
+	ctx, cancel := context.WithTimeout(ctx, silenceLimit)
 	defer cancel()
-	checked := make(chan error, 1)
-	go func() { checked <- m.volume.CheckRoom(ctx) }()
+	flushed := make(chan []string, 1)
+	go func() { flushed <- m.volume.FlushUnlessFull(ctx) }()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for answered = time.Now(); time.Since(answered) < patience; {
+	for answered = time.Now(); time.Since(answered) < patience && ctx.Err() == nil; {
 		select {
-		case err := <-checked:
-			return time.Now(), lcfs.WithRemedy(err, "make room and try again, or add --force: "+
-				"then this machine keeps them, and the next mount saves them in lost+found")
+		case waiting = <-flushed:
+			return waiting, time.Now()
 		case now := <-tick.C:
 			if m.volume.CutOff() == nil {
 				answered = now
 			}
 		}
 	}
-	return answered, nil
+	return nil, answered
 }
 
-// explainSilence returns the error of an unmount whose servers do not answer, and the paths of the
-// changes that this machine keeps. The process tries to send them until the time end.
-func (m *mount) explainSilence(ctx context.Context, cutOff error, end time.Time) (paths []string, err error) {
-	tries := fmt.Sprintf("process %d tries until %s", os.Getpid(), end.Format(time.TimeOnly))
-	if paths, err = m.volume.KeepUnsent(ctx); err == nil && len(paths) > 0 {
-		return paths, lcfs.Errorf("unmount", lcfs.Unavailable, "%w: %s; this machine keeps the changes of %s, and if "+
-			"they do not arrive, the next mount saves them in lost+found", errors.Unwrap(cutOff), tries,
-			units.Count(len(paths), "file"))
+// explainSilence returns the result of an unmount whose servers do not answer. Without copies of
+// the mount, the process tries to send the changes until the time end.
+func (m *mount) explainSilence(ctx context.Context, u Unmounted, cutOff error, end time.Time) (Unmounted, error) {
+	tries := fmt.Sprintf("tries until %s", end.Format(time.TimeOnly))
+	if u.Copies != nil {
+		tries = "goes on trying while it serves the copies of the mount"
+	} else if paths, err := m.volume.KeepUnsent(ctx); err != nil {
+		tries += fmt.Sprintf(", and then loses these changes, as this machine cannot keep them (%v)", err)
+	} else if u.Unsent = paths; len(paths) > 0 {
+		tries += fmt.Sprintf("; this machine keeps the changes of %s, and if they do not arrive, "+
+			"the next mount saves them in lost+found", units.Count(len(paths), "file"))
 	}
-	if err != nil {
-		tries = fmt.Sprintf("this machine cannot keep them (%v), so %s", err, tries)
-	}
-	return nil, lcfs.Errorf("unmount", lcfs.Unavailable, "%w: %s, and then gives these changes up, as it does after "+
-		"'kill %d'", errors.Unwrap(cutOff), tries, os.Getpid())
+	return u, lcfs.Errorf("unmount", lcfs.Unavailable, "%w: process %d %s", errors.Unwrap(cutOff), os.Getpid(), tries)
 }
 
 // copiesLeft lists the copies of a mount that has left its own mount point, and nil before that.

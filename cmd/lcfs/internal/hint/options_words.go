@@ -88,7 +88,7 @@ var optionAdvice = []struct{ commands, names, advice string }{
 	{"restore-files", "overwrite delete", "leave it out: the old file comes back, and the present one stays beside it"},
 	{"mount", "quota size", aboutQuotas},
 	{"master,chunkserver", "daemon background detach foreground f", "a server stays in the foreground; 'lcfs cluster' sets up services"},
-	{"umount", "f force l lazy z", "leave it out: 'lcfs umount' removes a dead mount, too; 'umount -l' detaches a busy one"},
+	{"umount", "f l lazy z", "leave it out: 'lcfs umount' removes a dead mount, too; 'umount -l' detaches a busy one"},
 	{"drain,server drain", "ignore-daemonsets temporary maintenance timeout grace-period", aboutMaintenance},
 	{"events", "tail n last lines limit", "use --since 2h or --follow, or pipe the output to tail"},
 	{"events", "errors level severity type kind grep filter server node host machine until",

@@ -15,6 +15,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/fs"
+	"lcfs/internal/keydir"
 	"lcfs/pkg/lcfs"
 )
 
@@ -55,6 +57,9 @@ until they are gone.`,
 				return cli.Fail("unmount "+args[0], err, "")
 			}
 			var ended string
+			if files, _ := fs.ListUnsent(filepath.Join(p.IdentityDir, keydir.UnsentDir)); len(files) > 0 {
+				ended = "unsent changes wait on this machine: see 'lcfs status'"
+			}
 			if u.Refusal != "" {
 				ended = "the masters had ended the mount (" + cli.EscapeMessage(u.Refusal) + ")"
 			}

@@ -20,6 +20,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	volume "lcfs/fs"
+	"lcfs/internal/keydir"
 	"lcfs/master"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
@@ -156,6 +157,9 @@ func (d *departure) confirmPlan(context.Context) error {
 	}
 	for _, dir := range d.keyDirs {
 		printList(cmd, "The key in "+dir+" is moved aside.")
+		if files, _ := volume.ListUnsent(filepath.Join(dir, keydir.UnsentDir)); len(files) > 0 {
+			printList(cmd, "Unsent changes go with that key and never reach the volume, unless you mount it first.")
+		}
 		if hasRootKey(dir) {
 			printList(cmd, "That key made the volume. No other key lets machines in.")
 		}
