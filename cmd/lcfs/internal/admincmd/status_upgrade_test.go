@@ -18,7 +18,7 @@ func TestStatusOfOldLeader(t *testing.T) {
 			`,"version":"","needs_restart":false}],"upgrade":{"version":"0.4+git20270101.000000.abc",` +
 			`"source":"this command","restarts":[{"host":"b","names":["m2"],"command":"systemctl restart lcfs-master"},` +
 			`{"host":"a","names":["m1"],` +
-			`"command":"systemctl restart lcfs-master"}]},"lost_found":[]}` + "\n"
+			`"command":"systemctl restart lcfs-master"}]},"lost_found":[],"unsent":null}` + "\n"
 	)
 	s := statusReport{LostFound: []string{}}
 	if err := json.Unmarshal([]byte(answer), &s); err != nil {
