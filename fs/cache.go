@@ -11,6 +11,7 @@ import (
 	"lcfs/fs/internal/diskcache"
 	"lcfs/internal/ownaddr"
 	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -56,6 +57,8 @@ type CacheStatus struct {
 type cacheSwitch struct {
 	cfg     diskcache.Config
 	current atomic.Pointer[diskcache.Cache] // nil = off
+	listed  chan struct{}                   // closed once a list of servers has come, or none is needed
+	endWait func()                          // closes listed
 
 	mu      sync.Mutex
 	started *diskcache.Cache // stays when the cache is turned off
@@ -65,13 +68,19 @@ type cacheSwitch struct {
 func newCacheSwitch(cfg *Config, servers *client.Data) *cacheSwitch {
 	const defaultMemory, least, most = 256 << 20, 2 << 20, 32 << 20
 	c := cfg.Cache
-	return &cacheSwitch{decided: c.Dir == "", cfg: diskcache.Config{Dir: c.Dir, Size: c.Size, Helper: c.Helper,
+	s := &cacheSwitch{listed: make(chan struct{}), cfg: diskcache.Config{Dir: c.Dir, Size: c.Size, Helper: c.Helper,
 		Memory: min(max(cmp.Or(cfg.MemoryLimit, defaultMemory)/16, least), most), Line: servers.Line, Log: cfg.Log}}
+	s.endWait = sync.OnceFunc(func() { close(s.listed) })
+	if s.decided = c.Dir == ""; s.decided {
+		s.endWait()
+	}
+	return s
 }
 
 // noteServers turns the cache on with the first list of chunkservers. Without a given size, it
 // turns the cache off for good when one of them is local.
 func (s *cacheSwitch) noteServers(list *wire.Servers) {
+	defer s.endWait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.decided {
@@ -97,6 +106,20 @@ func (s *cacheSwitch) noteServers(list *wire.Servers) {
 	}
 }
 
+// awaitCache returns the cache. It waits for the first list of chunkservers, which a process that
+// has taken a mount over gets only from the leader. Kind Unsupported if the cache is off.
+func (s *cacheSwitch) awaitCache(ctx context.Context) (*diskcache.Cache, error) {
+	select {
+	case <-s.listed:
+	case <-ctx.Done():
+		return nil, lcfs.E("warm", lcfs.Interrupted, ctx.Err())
+	}
+	if c := s.current.Load(); c != nil {
+		return c, nil
+	}
+	return nil, lcfs.Errorf("warm", lcfs.Unsupported, "the disk cache is off: %s", s.explainOff())
+}
+
 // explainOff says why the cache is off.
 func (s *cacheSwitch) explainOff() string {
 	s.mu.Lock()
@@ -111,6 +134,7 @@ func (s *cacheSwitch) explainOff() string {
 }
 
 func (s *cacheSwitch) close() {
+	defer s.endWait()
 	s.mu.Lock()
 	c := s.started
 	s.started, s.decided = nil, true

@@ -2,10 +2,12 @@ package fs
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"lcfs/fs/internal/diskcache"
 	"lcfs/pkg/client"
@@ -120,5 +122,29 @@ func TestDiskCacheDefault(t *testing.T) {
 		if on := s.current.Load() != nil; on != (i == 0) {
 			t.Errorf("after list %d, the cache is on: %v", i, on)
 		}
+	}
+}
+
+// TestWarmAwaitsServers calls Warm before the leader has listed the chunkservers, as after a
+// takeover.
+func TestWarmAwaitsServers(t *testing.T) { memnet.Run(t, testWarmAwaitsServers) }
+
+func testWarmAwaitsServers(t *testing.T) {
+	cfg := newCachedConfig(t, t.TempDir())
+	v := openVolume(t, cfg)
+	defer func() { must(t, v.Close(bg)) }()
+	must(t, v.Root(bg).WriteFile("file", []byte("text"), 0o644))
+	must(t, v.Sync(bg))
+	resumed := &Volume{inspector: v.inspector, ops: v.ops, db: v.db, cache: newCacheSwitch(&cfg, v.servers)}
+	defer resumed.cache.close()
+
+	brief, cancel := context.WithTimeout(bg, time.Second)
+	defer cancel()
+	if _, err := resumed.Warm(brief, []string{""}, nil); lcfs.KindOf(err) != lcfs.Interrupted {
+		t.Errorf("without a list: %v", err)
+	}
+	time.AfterFunc(time.Second, func() { resumed.cache.noteServers(&wire.Servers{}) })
+	if r, err := resumed.Warm(bg, []string{""}, nil); err != nil || r.Files != 1 {
+		t.Errorf("with a late list: %+v, %v", r, err)
 	}
 }

@@ -42,13 +42,14 @@ func (v *Volume) Warm(ctx context.Context, paths []string, progress func(WarmRep
 	if err := persistWhatFits(ctx, v.ops); err != nil {
 		return WarmReport{}, err
 	}
-	w := &warmer{v: v, cache: v.cache.current.Load(), progress: progress,
+	cache, err := v.cache.awaitCache(ctx)
+	if err != nil {
+		return WarmReport{}, err
+	}
+	w := &warmer{v: v, cache: cache, progress: progress,
 		reader: chunkio.NewReader(chunkio.Config{Keys: v.keys, BlockSize: v.params.BlockSize}),
 		slots:  make(chan struct{}, max(v.cache.cfg.Memory/(2*warmRequest), 4))}
-	if w.cache == nil {
-		return WarmReport{}, lcfs.Errorf("warm", lcfs.Unsupported, "the disk cache is off: %s", v.cache.explainOff())
-	}
-	err := w.measureFiles(ctx, paths)
+	err = w.measureFiles(ctx, paths)
 	if err == nil {
 		err = w.fetchFiles(ctx, paths)
 	}
