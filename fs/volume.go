@@ -280,7 +280,7 @@ func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.db, BlockSize: p.BlockSize, Written: written,
-			Fragmented: fragmented, SessionID: v.session.ID},
+			Fragmented: fragmented},
 			v.snapshots},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,

@@ -34,6 +34,7 @@ const (
 	Open     Kind = 23 // metadata: what the mount knows of an open inode beside its handles
 	Lost     Kind = 24 // filedata: lost bytes of a file that are not in lost+found yet
 	LostPart Kind = 25 // filedata: a range of these bytes
+	History  Kind = 26 // filedata: the versions of a File with pages from a mapping; 0.4 ignores it
 )
 
 // The words of a slot's head.

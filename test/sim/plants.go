@@ -54,6 +54,8 @@ var elsewhere = map[string][2]string{
 	"a linked file gets its name before its bytes":        {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"later changes overtake a promised name":              {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"a mount keeps its leases when its session ends":      {"fs/internal/ops", "TestLeasesEndWithTheirSession"},
+	// The simulation has no mappings.
+	"a takeover forgets the versions of a file whose stores wait": {"fs/internal/ops", "TestWaitingStoresKeepHistory"},
 	// The sleeping session ends when it comes back, so programs see nothing wrong.
 	"the lease on the volume is given while others have leases": {"master/internal/sessions", "TestNotAloneBesideLeases"},
 	// The simulation finds it too, but not always.
@@ -223,6 +225,8 @@ var plants = []plant{
 	{"a linked file gets its name before its bytes", "fs/internal/ops/name_link.go",
 		"err := v.data.Flush(v.running, p.Ino)",
 		"var err error; if !PLANTED { err = v.data.Flush(v.running, p.Ino) }"},
+	{"a takeover forgets the versions of a file whose stores wait", "fs/internal/filedata/inherit.go",
+		"d.inheritHistories(files)", "if !PLANTED { d.inheritHistories(files) }"},
 	{"later changes overtake a promised name", "fs/internal/metadata/journal_promise.go",
 		"if !tx.writes || tx.unseen ||", "if PLANTED || !tx.writes || tx.unseen ||"},
 	{"what a broken chunk still had to write is forgotten", "fs/internal/chunkio/commit.go",

@@ -30,9 +30,9 @@ type FileUpdate struct {
 	// them that the update covers. The update takes effect only if the file still has exactly these
 	// extents there, and is skipped otherwise. It changes neither size nor times.
 	Instead []meta.Extent
-	// Overtaken is set for bytes that have waited. It gets the time at which another mount last
-	// changed the content, and the update is skipped if it returns true. It must not block.
-	Overtaken func(changed int64) bool
+	// Overtaken is set for bytes that have waited. It reports whether another mount has changed the
+	// content since, as far as the mount has read the file's record. The update is skipped then.
+	Overtaken func() bool
 }
 
 // Committer commits file updates and chunk lengths to the volume's metadata.

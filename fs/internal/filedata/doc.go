@@ -15,7 +15,8 @@
 // A job that fails loses the file's uncommitted bytes (write_lost.go). The exception is a file with
 // pages from a mapping, on a full cluster: its bytes become dirty again, while all such files
 // together have at most three quarters of the memory for dirty data (write_mapped.go). They are
-// lost after all if another mount changes the file meanwhile.
+// lost after all if another mount changes the file's content meanwhile. To tell that, the file
+// learns of each new version of its record (NoteVersion), whatever the metadata cache forgets.
 //
 // # Reading
 //

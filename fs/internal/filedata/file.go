@@ -44,6 +44,7 @@ type file struct {
 	failed  time.Time // when bytes last found no room
 	// when the dirty bytes first found no room, in nanoseconds since 1970; 0: they have not waited
 	waitsSince int64
+	history    contentHistory // while the file is mapped
 
 	record handover.Record // see inherit.go
 }

@@ -180,6 +180,7 @@ func (d *Data) unpin(f *file) {
 	f.pins--
 	if f.pins == 0 && f.isClean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
+		f.history.record.Drop()
 		f.record.Drop()
 		f.setWaitingBytes(0)
 	}

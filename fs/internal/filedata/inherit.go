@@ -30,6 +30,36 @@ const (
 	partLen
 )
 
+// The words of a handover.History.
+const (
+	historyOf = iota // the order of the File
+	historyVersion
+	historyMtime
+	historyChanged
+)
+
+// recordHistory records file.history. The caller holds mu.
+func (f *file) recordHistory() {
+	h := &f.history
+	h.record.Replace(f.d.cfg.Shared.Put(handover.History, nil, f.record.Order(), h.v, uint64(h.mtime),
+		uint64(h.changed)))
+}
+
+// inheritHistories gives the files their histories. files has them by the order of their records.
+// A process of 0.4 leaves no history, or an old one. More versions then count as changes.
+func (d *Data) inheritHistories(files map[uint64]*file) {
+	for _, r := range d.cfg.Shared.Inherited(handover.History) { // oldest first
+		f := files[r.Word(historyOf)]
+		if f == nil {
+			r.Drop()
+			continue
+		}
+		f.history.record.Drop()
+		f.history = contentHistory{r.Word(historyVersion), int64(r.Word(historyMtime)),
+			int64(r.Word(historyChanged)), r}
+	}
+}
+
 // newBuffer returns an empty buffer for size bytes from offset off of the file on.
 func (f *file) newBuffer(off int64, size int) *buffer {
 	shared := f.d.cfg.Shared
@@ -121,6 +151,7 @@ func (d *Data) Inherit() error {
 		copy(f.fid[:], r.Body())
 		files[r.Order()] = f
 	}
+	d.inheritHistories(files)
 	cuts := map[uint64][]handover.Record{}
 	for _, r := range shared.Inherited(handover.Cut) {
 		cuts[r.Word(partOf)] = append(cuts[r.Word(partOf)], r)

@@ -137,7 +137,7 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 		proto.Runs = j.Runs
 		j.Job = proto
 		if f.waitsSince != 0 {
-			j.requireUnchangedSince(f.waitsSince)
+			f.requireUnchangedSince(j, f.waitsSince)
 		}
 		f.submitJob(j)
 	}

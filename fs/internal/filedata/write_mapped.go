@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
 )
@@ -23,7 +24,7 @@ var errOvertaken = lcfs.Errorf("commit", lcfs.IO, "another mount has changed the
 const restAfter = time.Second
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. Until the file
-// is clean again, its bytes wait in memory if the cluster is full.
+// is clean again, its bytes wait in memory if the cluster is full. Call NoteVersion afterwards.
 func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
@@ -96,12 +97,42 @@ func (f *file) recordWaiting() {
 // earlierTime returns the earlier of two times; 0 stands for none.
 func earlierTime(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
+// contentHistory tells other mounts' changes of a file's content from all other new versions, such
+// as those of chmod, rename and compaction. A change of the content shows in the mtime. The history
+// lies beside the waiting bytes, because it must last as long as they do.
+type contentHistory struct {
+	v       uint64 // the latest version that the masters are known to have; 0: none is known
+	mtime   int64  // of that version
+	changed int64  // ctime of the last version in which another mount may have changed the content
+
+	record handover.Record
+}
+
+// NoteVersion tells d of a version that the masters have of a file. own is false if another mount
+// may have made it. Without an earlier version to compare, such a version counts as a change of the
+// content. The caller must report each version on which this mount builds a change, and the result.
+func (d *Data) NoteVersion(ino lcfs.Ino, v uint64, mtime, ctime int64, own bool) {
+	withLockedFile(d, ino, func(f *file) {
+		h := &f.history
+		if !f.mapped || v <= h.v {
+			return
+		}
+		if !own && (h.v == 0 || mtime != h.mtime) {
+			h.changed = max(h.changed, ctime)
+		}
+		h.v, h.mtime = v, mtime
+		f.recordHistory()
+	})
+}
+
 // requireUnchangedSince makes the commit of a job depend on no other mount having changed the file
 // after since.
-func (j *job) requireUnchangedSince(since int64) {
+func (f *file) requireUnchangedSince(j *job, since int64) {
 	j.waitsSince = since
-	j.Overtaken = func(changed int64) bool {
-		if changed > since {
+	j.Overtaken = func() bool {
+		f.mu.RLock()
+		defer f.mu.RUnlock()
+		if f.history.changed > since {
 			j.overtaken.Store(true)
 		}
 		return j.overtaken.Load()

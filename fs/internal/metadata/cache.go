@@ -18,8 +18,9 @@ type cache struct {
 	ring        *keys.Ring
 	root        lcfs.FID
 	rootIno     lcfs.Ino
-	observeTime func(change int64) // receives the ctime of each record that is read
-	restart     func(why error)    // ends the session; see refuseContradiction
+	observeTime func(change int64)  // receives the ctime of each record that is read
+	restart     func(why error)     // ends the session; see refuseContradiction
+	noteVersion func(Version, bool) // see WatchVersions
 	limits
 
 	mu           sync.Mutex
@@ -28,8 +29,6 @@ type cache struct {
 	opens        openInodes
 	leases       leases
 	savedWindows map[lcfs.Ino]*knownWindows // windows of files whose records must be fetched again
-	// the histories of the nodes that refusals have dropped
-	dropped map[lcfs.Ino]contentHistory
 	// nodes whose last name is gone, after the masters have applied that change; see evictIdleNodes
 	removed   []*Node
 	forgotten forgottenNodes
@@ -45,7 +44,7 @@ func newCache(cfg Config, saw func(int64), restart func(error)) *cache {
 	return &cache{ring: cfg.Ring, root: cfg.Root, rootIno: cfg.Volume.Root(), limits: newLimits(cfg), observeTime: saw,
 		restart: restart, nodes: map[lcfs.Ino]*Node{},
 		opens:        openInodes{},
-		dropped:      map[lcfs.Ino]contentHistory{},
+		noteVersion:  func(Version, bool) {},
 		savedWindows: map[lcfs.Ino]*knownWindows{},
 		leases:       leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
 }
@@ -60,7 +59,6 @@ type Node struct {
 	checked  uint64     // the record was current at some moment after this one
 	grants   uint64     // the record was current after the leader had sent this many grants
 	kept     uint64     // names has all changes that this mount has made since this moment
-	content  contentHistory
 	names    map[string]entry
 	entries  int          // number of cached names that exist
 	complete bool         // names has every name
@@ -264,6 +262,9 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 		return &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
 	c.observeTime(rec.Ctime)
+	if rec.IsFile() {
+		c.noteVersion(versionOf(&rec), false)
+	}
 	if o != nil {
 		o.fid = rec.FID
 	}
@@ -275,7 +276,7 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
 	delete(c.savedWindows, rec.Ino)
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		grants: grants, content: c.contentHistoryAfter(n, &rec), wide: n.isLargeDir(), vast: n.vast}
+		grants: grants, wide: n.isLargeDir(), vast: n.vast}
 	n.setRecord(rec)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false

@@ -5,47 +5,44 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// maxDropped bounds cache.dropped and cache.forgotten. A record usually comes back with the refusal
-// that drops it.
+// maxDropped bounds cache.forgotten. A record usually comes back with the refusal that drops it.
 const maxDropped = 1024
 
-// contentHistory tells other mounts' changes of a file's content from all other new versions, such
-// as those of chmod, rename and compaction. A change of the content shows in the mtime.
-type contentHistory struct {
-	known   bool
-	mtime   int64          // of the last version that the masters are known to have
-	changed int64          // ctime of the last version that was read with another mtime
-	by      lcfs.SessionID // the author of that version
+// Version is the part of a file's record that shows a change of its content.
+type Version struct {
+	Ino          lcfs.Ino
+	V            uint64
+	Mtime, Ctime int64
 }
 
-// ForeignChange returns the ctime at which another session than own last changed the content of a
-// file, or 0. If the mount had not seen the file before, any change counts.
-func (n *Node) ForeignChange(own lcfs.SessionID) int64 {
-	if n.content.by == own {
-		return 0
+func versionOf(rec *meta.Inode) Version { return Version{rec.Ino, rec.V, rec.Mtime, rec.Ctime} }
+
+// WatchVersions makes the DB call note with each version of a file that it reads, and each that the
+// masters accept from it. own is false if another mount may have made the version. A version may
+// come late, or twice. note runs with DB.mu held, before any Tx can use the version. Call
+// WatchVersions before any other use of v.
+func (v *DB) WatchVersions(note func(version Version, own bool)) { v.noteVersion = note }
+
+// ReportVersion passes the cached version of a file to the function of WatchVersions, as the one
+// that the mount's writes build on. It returns false if the file is not cached.
+func (v *DB) ReportVersion(ino lcfs.Ino) (cached bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n := v.nodes[ino]
+	if n != nil && !n.gone && n.batch == nil { // otherwise the masters' answer reports it
+		v.noteVersion(versionOf(&n.Rec), true)
 	}
-	return n.content.changed
+	return n != nil
 }
 
-// contentHistoryAfter returns the history of n after the mount has read the new version rec.
-func (c *cache) contentHistoryAfter(n *Node, rec *meta.Inode) contentHistory {
-	h := n.content
-	if !h.known {
-		h = c.dropped[rec.Ino]
+// keepVersions keeps the versions of a command's files until the answer. Their nodes may have later
+// changes by then.
+func (b *batch) keepVersions(c *meta.Commit) {
+	for i := range c.Inodes {
+		if rec := &c.Inodes[i]; rec.IsFile() {
+			b.versions = append(b.versions, versionOf(rec))
+		}
 	}
-	delete(c.dropped, rec.Ino)
-	if h.known && h.mtime == rec.Mtime {
-		return h
-	}
-	return contentHistory{known: true, mtime: rec.Mtime, changed: rec.Ctime, by: rec.SID}
-}
-
-// saveContentHistory keeps the history of a node that a refusal drops.
-func (c *cache) saveContentHistory(n *Node) {
-	if len(c.dropped) >= maxDropped {
-		clear(c.dropped)
-	}
-	c.dropped[n.Rec.Ino] = n.content
 }
 
 // forgottenNodes has the moments at which refusals dropped nodes. An answer to an earlier request

@@ -208,6 +208,7 @@ func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, er
 		for _, rec := range c.Inodes {
 			b.touched = append(b.touched, &Node{Rec: rec})
 		}
+		b.keepVersions(c)
 	}
 	b.held, cmd.Body = cmd.Held, &wire.Command_Commit{Commit: rows}
 	return b, cmd, nil

@@ -95,6 +95,10 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 			_ = j.cache.installInodes(r.Rows, b.sent, nil)
 		}
 		j.cache.forgotten.noteDropped(b.touched, j.cache.advanceClock())
+	} else {
+		for _, version := range b.versions {
+			j.cache.noteVersion(version, true)
+		}
 	}
 	for _, n := range b.touched {
 		if n.batch == b {
@@ -103,9 +107,6 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 			if n.Rec.Nlink == 0 {
 				j.cache.removed = append(j.cache.removed, n)
 			}
-		}
-		if err == nil {
-			n.content.known, n.content.mtime = true, n.Rec.Mtime
 		}
 		n.noteBatchAnswer(b, err, j.cache.clock)
 		j.evictNames(n)
@@ -153,7 +154,6 @@ func (j *journal) dropRefusedNodes(b *batch, why error) {
 			if b.alone && lcfs.KindOf(why) == lcfs.Conflict {
 				j.cache.saveWindows(n, b)
 			}
-			j.cache.saveContentHistory(n)
 			delete(j.cache.nodes, n.Rec.Ino)
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
 				j.cache.leases.end(n.Rec.Ino)

@@ -46,7 +46,8 @@ type batch struct {
 	windows int // number of window records
 	size    int // at least the bytes of the rows in names, extents and xattrs
 
-	crossing []*Node // see Cross
+	crossing []*Node   // see Cross
+	versions []Version // of the files in the command
 
 	held []uint64      // inodes that the command declares open
 	sent uint64        // moment of sending
@@ -178,6 +179,7 @@ func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.
 		c.Inodes = append(c.Inodes, rec)
 	}
 	b.held = cmd.Held
+	b.keepVersions(c)
 	b.addRowsToCommit(c, skipped)
 	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.maxCommandBytes()))}
 	return cmd

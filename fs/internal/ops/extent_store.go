@@ -21,7 +21,6 @@ type ExtentStore struct {
 	BlockSize  int
 	Written    *WriteTimes
 	Fragmented Fragmented
-	SessionID  func() lcfs.SessionID // needed only for updates with Overtaken
 }
 
 var (
@@ -136,7 +135,7 @@ func (s ExtentStore) planChanges(tx *metadata.Tx,
 				Err: errors.New("the session in which this was written has ended")}
 		}
 		n, err := tx.Inode(c.Ino)
-		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (inoIfUnused(tx, n) != 0 || s.isOvertaken(&c, n)) {
+		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (inoIfUnused(tx, n) != 0 || isOvertaken(&c)) {
 			continue
 		}
 		if err != nil {
@@ -192,9 +191,7 @@ func (s ExtentStore) planChanges(tx *metadata.Tx,
 	return plan, nil, nil
 }
 
-func (s ExtentStore) isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool {
-	return c.Overtaken != nil && c.Overtaken(n.ForeignChange(s.SessionID()))
-}
+func isOvertaken(c *filedata.FileUpdate) bool { return c.Overtaken != nil && c.Overtaken() }
 
 func splitExtent(e meta.Extent, at int64) (head, tail meta.Extent) {
 	return e.Slice(lcfs.Range{Off: e.Off, Len: at - e.Off}), e.Slice(lcfs.Range{Off: at, Len: e.Range().End() - at})

@@ -195,7 +195,7 @@ func (o *openFiles) claimAndWrite(ctx context.Context, f File, off int64, p []by
 	case fits < int64(least):
 		return 0, metadata.ProjectFullError(claim.Project)
 	case !f.Append && preparesMapping(off, p):
-		return len(p), o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.db.Now())
+		return len(p), o.writeMapped(ctx, f, off, p)
 	case !f.Append:
 		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.db.Now())
 	}

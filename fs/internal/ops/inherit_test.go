@@ -18,6 +18,7 @@ import (
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/ops/opstest"
+	"lcfs/fs/internal/salvage"
 	"lcfs/internal/handover"
 	"lcfs/internal/handover/handovertest"
 	"lcfs/pkg/lcfs"
@@ -33,6 +34,7 @@ type process struct {
 	vol    *ops.Volume
 	names  *metadata.DB
 	data   *filedata.Data
+	keeper *salvage.Salvager
 	memory handovertest.Memory
 	stop   func()
 
@@ -56,16 +58,24 @@ func (p *process) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done f
 	p.Submit(build, done)
 }
 
-func (w *world) startProcess(t *testing.T, conn *fakemaster.Conn, memory handovertest.Memory) *process {
+func (w *world) startProcess(t *testing.T, conn *fakemaster.Conn, memory handovertest.Memory,
+	change ...func(*metadata.Config)) *process {
 	p, lost, log := &process{Conn: conn, memory: memory}, losses.New(), slog.New(slog.DiscardHandler)
-	p.names = metadata.New(metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory,
-		Log: log}, p)
+	p.keeper = salvage.New(salvage.Config{Host: "host", Losses: lost, Log: log})
+	cfg := metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory, Keep: p.keeper, Log: log}
+	for _, f := range change {
+		f(&cfg)
+	}
+	p.names = metadata.New(cfg, p)
 	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
-	p.data = filedata.New(filedata.Config{Losses: lost,
+	p.data = filedata.New(filedata.Config{Losses: lost, Shared: memory.Memory, Keep: p.keeper.AddLostBytes,
+		Now:    conn.Now,
 		Meta:   ops.ExtentStore{Names: p.names, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented},
 		Chunks: chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster}, Keys: w.cluster.Keys}})
 	p.vol = ops.New(p.names, p.data, master{w.locker}, written, fragmented, lost, log)
 	ops.ShareLocks(p.vol, memory.Memory)
+	p.keeper.Connect(p.names, p.data)
+	must(t, p.data.Inherit())
 	_, err := p.names.Inherit(func(cmd *wire.Command, done func(*wire.Result, error)) {
 		p.Submit(func(lcfs.SessionID, uint64) *wire.Command { return cmd }, done)
 	})

@@ -151,7 +151,17 @@ func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) er
 		return err
 	}
 	v.space.written.Store(true)
-	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim.Project), f.Ino, f.FID, off, p, v.db.Now())
+	return v.writeMapped(v.quotas.withReplicas(ctx, claim.Project), f, off, p)
+}
+
+// writeMapped takes bytes that may wait for room, and notes the version of the file that they
+// build on.
+func (o *openFiles) writeMapped(ctx context.Context, f File, off int64, p []byte) error {
+	err := o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.db.Now())
+	if err == nil && !o.db.ReportVersion(f.Ino) {
+		_, _ = ReadRecord(ctx, o.db.Peek, f.Ino) // after an error, any later version overtakes the bytes
+	}
+	return err
 }
 
 // preparesMapping reports whether a write is a single zero behind the start of a file. SQLite and

@@ -46,6 +46,7 @@ type Volume struct {
 func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragmented Fragmented, lost *losses.Log,
 	log *slog.Logger) *Volume {
 	written.data = d
+	n.WatchVersions(func(v metadata.Version, own bool) { d.NoteVersion(v.Ino, v.V, v.Mtime, v.Ctime, own) })
 	in := &inodes{db: n, data: d}
 	space := &freeSpace{master: m}
 	space.written.Store(true)
