@@ -242,7 +242,7 @@ func (d *Data) inheritLost() {
 	}
 	for _, head := range d.cfg.Shared.Inherited(handover.Lost) {
 		l := &Lost{Ino: lcfs.Ino(head.Word(lostIno)), Mtime: int64(head.Word(lostMtime)),
-			Full: head.Word(lostFull) != 0, Over: head.Word(lostOver) != 0,
+			Full: head.Word(lostFull) != 0, Over: head.Word(lostOver) != 0, Inherited: true,
 			records: append([]handover.Record{head}, parts[head.Order()]...)}
 		copy(l.FID[:], head.Body())
 		delete(parts, head.Order())

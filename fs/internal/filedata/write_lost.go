@@ -22,7 +22,8 @@ type Lost struct {
 	Full  bool   // lost for lack of space or quota
 	// Over means that Parts is empty, although Size bytes were lost: all Lost values together may
 	// hold only as much memory as dirty data may.
-	Over bool
+	Over      bool
+	Inherited bool // an earlier process has lost the bytes, and its description of the file is gone
 
 	records []handover.Record // see inherit.go
 }

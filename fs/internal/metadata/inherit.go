@@ -144,15 +144,13 @@ func (ls *leases) inheritFromRecords(at uint64) {
 	}
 }
 
-// adoptInheritedBatch makes a batch part of the inheritance. If the masters refuse the batch, its
-// inodes get a loss, but the LossHandler gets nothing: the cache has no names to describe it
-// with.
+// adoptInheritedBatch makes a batch part of the inheritance.
 func (j *journal) adoptInheritedBatch(b *batch) {
 	in := &j.inherited
 	if in.left++; in.settled == nil {
 		in.settled = make(chan struct{})
 	}
-	b.inherited, b.lost = true, true
+	b.inherited = true
 	for _, n := range b.touched {
 		// The masters cannot tell the directory of an inode that they do not have yet.
 		j.cache.opens.addInheritedHandle(n.Rec.Ino, n.Rec.FID).dir = n.Rec.Home()
@@ -205,9 +203,7 @@ func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, er
 		return nil, nil, errRecord
 	}
 	if err == nil { // otherwise the masters refuse the commit, as they would have before
-		for _, rec := range c.Inodes {
-			b.touched = append(b.touched, &Node{Rec: rec})
-		}
+		b.addRowsOfCommit(j.cache, c)
 		b.keepVersions(c)
 	}
 	b.held, cmd.Body = cmd.Held, &wire.Command_Commit{Commit: rows}
@@ -260,6 +256,7 @@ func (j *journal) readNode(r *fields.Reader) (n *Node, err error) {
 	const windowSize = 4 + 4 + 8 + 32
 	n = &Node{}
 	n.setRecord(readRow(r, meta.ParseInode))
+	n.told = n.Rec.V
 	r.Fixed(n.sums.Rows[:])
 	r.Fixed(n.sums.Xattrs[:])
 	windows := r.Count(windowSize)
@@ -284,7 +281,7 @@ func (v *DB) inheritPromises() []*Promise {
 	for _, r := range shared.Inherited(handover.Promise) {
 		p := &Promise{v: v, Dir: lcfs.Ino(r.Word(promiseDir)), Ino: lcfs.Ino(r.Word(promiseIno)),
 			Name: string(r.Body()), At: int64(r.Word(promiseTime)), record: r, nlink: 1}
-		p.node = &Node{Rec: meta.Inode{Ino: p.Ino, Mode: meta.TypeFile}}
+		p.node = &Node{Rec: meta.Inode{Ino: p.Ino, Mode: meta.TypeFile}} // without a FID
 		v.promises.add(p)
 		v.opens.addInheritedHandle(p.Ino, lcfs.FID{})
 		shared.Note(r.Word(promiseRequest)).Made(p.Ino)

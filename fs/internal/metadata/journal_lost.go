@@ -33,7 +33,7 @@ type LostChanges struct {
 
 // Seen is an inode as programs saw it.
 type Seen struct {
-	Rec meta.Inode // only Ino is set if the inode was not cached
+	Rec meta.Inode // has no FID, and only Ino for certain, if the inode was not cached
 	// the masters had this version or a later one; 0: they never had the inode, or only without a
 	// name
 	Told   uint64
@@ -45,7 +45,9 @@ type Seen struct {
 	// received extents of another file, or that the masters knew without a name.
 	Windows map[uint32][]meta.Extent
 	Listed  bool // Windows and Unread together list all windows
-	Unread  []uint32
+	// Unread lists windows that were not loaded. If Windows has such a window, too, it has only the
+	// extents that lost changes have put there, and these changes may have removed others.
+	Unread []uint32
 }
 
 // Place is a name in a directory. Path is relative to the root directory; it is empty if the
@@ -143,6 +145,8 @@ type lostTree struct {
 	old     map[lcfs.Ino]Place          // former names of directories
 	dirs    map[string]meta.Inode
 	paths   map[lcfs.Ino]string
+
+	inherited map[lcfs.Ino]*inheritedInode
 }
 
 // nameChange holds a name's entry before and after all lost changes. Ino 0 means that the name
@@ -192,13 +196,17 @@ func (u *lostBatches) describeBatches(batches []*batch, files []lcfs.Ino) *LostC
 	slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.sent, b.sent) })
 	p := &lostTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
 		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
-		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{u.cache.rootIno: ""}}
+		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{u.cache.rootIno: ""},
+		inherited: map[lcfs.Ino]*inheritedInode{}}
 	for _, b := range batches {
 		for _, n := range b.touched {
 			p.touched[n.Rec.Ino] = n
 			if !b.alone {
 				p.wanted[n.Rec.Ino] = describeReason{}
 			}
+		}
+		if b.inherited {
+			p.mergeInheritedBatch(b)
 		}
 	}
 	batches = slices.DeleteFunc(batches, func(b *batch) bool { return b.alone })
@@ -374,16 +382,18 @@ func (p *lostTree) describeInode(ino lcfs.Ino) Seen {
 			s.Xattrs[name] = x.value
 		}
 	}
-	if s.SetXattrs = p.wanted[ino].xattrs; !p.wanted[ino].data && s.Told == n.told {
-		return s
-	}
-	s.Windows = map[uint32][]meta.Extent{}
-	for i, w := range n.windows.of {
-		if w.loaded {
-			s.Windows[i] = slices.Collect(w.rows.all())
-		} else {
-			s.Unread = append(s.Unread, i)
+	if s.SetXattrs = p.wanted[ino].xattrs; p.wanted[ino].data || s.Told != n.told {
+		s.Windows = map[uint32][]meta.Extent{}
+		for i, w := range n.windows.of {
+			if w.loaded {
+				s.Windows[i] = slices.Collect(w.rows.all())
+			} else {
+				s.Unread = append(s.Unread, i)
+			}
 		}
+	}
+	if in := p.inherited[ino]; in != nil && n == &in.node {
+		in.describeRows(p.cache, &s)
 	}
 	return s
 }

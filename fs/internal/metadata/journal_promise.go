@@ -204,7 +204,7 @@ func (p *Promise) asBatch() *batch {
 	seen.Rec.Nlink = p.nlink
 	b := newBatch()
 	b.sent = math.MaxUint64 // sorts last: seen includes all other changes
-	b.touched = []*Node{&seen}
+	b.touched, b.inherited = []*Node{&seen}, n.Rec.FID == lcfs.FID{}
 	b.names[nameKey{p.Dir, p.Name}] = change[meta.Dentry]{has: true,
 		after: meta.Dentry{Parent: p.Dir, Ino: p.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
 	return b

@@ -45,6 +45,8 @@
 //     earlier work. Every change waits for the masters, so the saved copy cannot be lost itself.
 //     The data stays in memory until it is durable.
 //   - The process dies: HOST-TIME.unfinished remains, with the files written so far.
+//   - Neither the cache nor the volume has the record of a file, as after a takeover: its lost
+//     bytes become a private file, without-a-known-name-INODE.
 //   - Two mounts save at once: each has its own directory.
 //   - lost+found exists and is no directory: the mount uses lost+found.2, and so on.
 //   - Another mount has changed or removed a file: its version stays, and this mount's version is

@@ -223,28 +223,43 @@ func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []met
 		}
 		return err
 	})
+	guessed := false
 	for j := range parts.Len() {
 		part := parts.At(j)
 		i := uint32(part.Off / lcfs.WindowSize)
-		if _, read := r.Windows[i]; err != nil || read || r.Listed && !slices.Contains(r.Unread, i) {
+		changed, read := r.Windows[i]
+		if err != nil || (read || r.Listed) && !slices.Contains(r.Unread, i) {
 			continue
 		}
 		var some []meta.Extent
 		_, some, err = ops.ReadExtents(ctx, k.db.View, r.now.Ino, part)
-		extents = append(extents, some...)
+		for _, e := range withoutParts(some, changed) {
+			if within := e.Range().Intersect(part); within.Len > 0 { // a lost truncation may have cut it
+				extents, guessed = append(extents, e.Slice(within)), guessed || read
+			}
+		}
+	}
+	if guessed {
+		r.missing = append(r.missing, "old bytes may show where programs had made holes")
 	}
 	return extents, ignoreGone(err)
 }
 
+// ranged is a pointer to a part of a file, or to an extent.
+type ranged[T any] interface {
+	*T
+	Range() lcfs.Range
+}
+
 // withoutParts removes the ranges of parts from extents.
-func withoutParts(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) {
+func withoutParts[T any, P ranged[T]](extents []meta.Extent, parts []T) (rest []meta.Extent) {
 	for _, e := range extents {
-		for len(parts) > 0 && parts[0].Range().End() <= e.Off {
+		for len(parts) > 0 && P(&parts[0]).Range().End() <= e.Off {
 			parts = parts[1:]
 		}
 		left := e.Range()
-		for _, p := range parts {
-			r := p.Range()
+		for i := range parts {
+			r := P(&parts[i]).Range()
 			if left.Len <= 0 || r.Off >= left.End() {
 				break
 			}

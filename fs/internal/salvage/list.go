@@ -49,12 +49,19 @@ func (k *Salvager) pathsOfPlaces(ctx context.Context, p *plan, places []metadata
 	return list, nil
 }
 
-// pathOfDir returns the current path of a directory.
+// pathOfDir returns the path of a directory: the current one, except for names that were lost.
 func (k *Salvager) pathOfDir(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
 	if at, ok := p.dirs[dir]; ok {
 		return at, nil
 	}
 	p.dirs[dir] = dirPath{} // also ends the recursion if the parents form a cycle
+	if seen, ok := p.seenDirs[dir]; ok {
+		paths, err := k.pathsOfPlaces(ctx, p, []metadata.Place{seen})
+		if err == nil {
+			p.dirs[dir] = dirPath{path: paths[0], known: true}
+		}
+		return p.dirs[dir], err
+	}
 	rec, err := ops.ReadRecord(ctx, k.db.View, dir)
 	if err != nil || !rec.IsDir() {
 		return dirPath{}, ignoreGone(err)

@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -31,6 +32,8 @@ type plan struct {
 	notes  *inode               // missing.txt
 	tried  map[lcfs.FID]bool    // FIDs of directories that earlier tries may have created
 	dirs   map[lcfs.Ino]dirPath // current paths of directories; see Salvager.pathOfDir
+	// the names that programs saw of the incident's directories, which the volume may lack
+	seenDirs map[lcfs.Ino]metadata.Place
 }
 
 // inode is an inode to recreate in lost+found.
@@ -47,15 +50,19 @@ type inode struct {
 
 // makePlan compares an incident with the current volume, and returns the plan.
 func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
-	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{k.db.RootIno(): {known: true}}}
+	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{k.db.RootIno(): {known: true}},
+		seenDirs: map[lcfs.Ino]metadata.Place{}}
 	now, err := k.readCurrentRecords(ctx, w)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range w.Inodes {
+		if s.Rec.IsDir() && len(s.Names) > 0 {
+			p.seenDirs[s.Rec.Ino] = s.Names[0]
+		}
 		lost, is := w.lost[s.Rec.Ino], now[s.Rec.Ino]
-		if s.Rec.FID == (lcfs.FID{}) { // the record was not cached
-			s.Rec = is
+		if s.Rec.FID == (lcfs.FID{}) {
+			s.Rec = k.guessRecord(w, s, is)
 		}
 		if is.FID != s.Rec.FID || s.Told == 0 && is.Nlink == 0 { // about to be freed: the masters never got its name
 			is = meta.Inode{}
@@ -89,6 +96,31 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 		return p, nil
 	}
 	return p, k.buildTree(ctx, w, p)
+}
+
+// guessRecord returns a record for an inode whose own was not cached. is is the current record. The
+// result has no link if the inode is not to be saved.
+func (k *Salvager) guessRecord(w *incident, s metadata.Seen, is meta.Inode) meta.Inode {
+	lost := w.lost[s.Rec.Ino]
+	if len(lost) == 0 {
+		return is
+	}
+	last := lost[len(lost)-1]
+	if is.FID != last.FID {
+		// Within a session and a process, the file is gone because a program has removed it.
+		if !w.Ended && !last.Inherited && len(s.Names) == 0 {
+			return meta.Inode{}
+		}
+		rec := k.cfg.privateRecord(w, meta.TypeFile)
+		rec.Ino, rec.FID, rec.Nlink, rec.Mode = s.Rec.Ino, last.FID, 1, rec.Mode&^0o100
+		rec.Mtime = cmp.Or(last.Mtime, rec.Mtime)
+		return rec
+	}
+	if is.Mtime > last.Mtime {
+		is.SID = lcfs.SessionID{} // programs may not have seen this version; see uncachedExtents
+	}
+	is.Nlink = max(is.Nlink, uint32(len(s.Names))) // a promised name
+	return is
 }
 
 // readCurrentRecords reads the current records of an incident's inodes. The result omits inodes

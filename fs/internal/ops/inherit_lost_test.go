@@ -1,0 +1,206 @@
+package ops_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/internal/handover/handovertest"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/test/harness"
+)
+
+// startAlone returns a process with the lease on the whole volume, and the directory top/dir.
+func startAlone(t *testing.T) (w *world, p *process, dir lcfs.Ino) {
+	w = newWorld(t).withData(t)
+	conn := w.Connect(false)
+	t.Cleanup(conn.Close)
+	p = w.startProcess(t, conn, handovertest.New(t))
+	m := p.asMount()
+	m.grantVolumeLease()
+	return w, p, m.create(t, m.create(t, root, "top", meta.TypeDir|0o755), "dir", meta.TypeDir|0o755)
+}
+
+// cutOff flushes the process, and lets no later command leave it.
+func (p *process) cutOff(t *testing.T) {
+	must(t, p.vol.SyncAll(bg))
+	p.withNamesLocked(func() { p.dying = true })
+}
+
+// buildCommand turns the pending changes of a process that is cut off into a command.
+func (p *process) buildCommand() {
+	over, cancel := context.WithCancel(bg)
+	cancel()
+	_ = p.names.Flush(over)
+}
+
+// replaceOffline returns the next process, whose commands get no answer.
+func (p *process) replaceOffline(t *testing.T, w *world) *process {
+	memory := p.kill(t)
+	p.Hold()
+	next := w.startProcess(t, p.Conn, memory)
+	t.Cleanup(next.data.Close)
+	return next
+}
+
+// wantSaved compares the files in lost+found, and returns undone.txt.
+func (p *process) wantSaved(t *testing.T, w *world, want map[string]string) (list string) {
+	t.Helper()
+	must(t, p.keeper.Save(bg))
+	files, list := w.readLostFound(t)
+	maps.DeleteFunc(files, func(_, what string) bool { return strings.HasPrefix(what, "40700 ") }) // of unknown mode
+	if !maps.Equal(files, want) {
+		t.Errorf("kept:\n%s\nwant:\n%s\n%s", formatLines(files), formatLines(want), list)
+	}
+	return list
+}
+
+// TestSalvageInherited replaces a process that is cut off, and ends the session. Some of the lost
+// changes are in commands, and the others in none yet.
+func TestSalvageInherited(t *testing.T) {
+	for name, built := range map[string]bool{"in commands": true, "in no command": false} {
+		t.Run(name, inVirtualTime(func(t *testing.T) { testSalvageInherited(t, built) }))
+	}
+}
+
+func testSalvageInherited(t *testing.T, built bool) {
+	w, p, dir := startAlone(t)
+	m, old := p.asMount(), map[string]lcfs.Ino{}
+	for _, name := range []string{"edited", "rewritten", "cut", "punched", "copied over", "moved", "removed"} {
+		old[name] = m.create(t, dir, name, meta.TypeFile|0o640)
+		m.write(t, old[name], 0, "0123456789")
+	}
+	p.cutOff(t)
+	step := func(_ any, err error) {
+		if must(t, err); built {
+			p.buildCommand()
+		}
+	}
+	sub := m.create(t, dir, "sub", meta.TypeDir|0o750)
+	made := m.create(t, sub, "first name", meta.TypeFile|0o604)
+	m.write(t, made, 0, "new text")
+	step(m.Symlink(bg, sub, "link", "new", ops.Caller{UID: 7}))
+	step(nil, m.Rename(bg, sub, "first name", sub, "new", 0))
+	m.write(t, old["edited"], 3, "xyz")
+	step(m.SetAttr(bg, old["rewritten"], ops.Change{Size: new(int64(0))}))
+	m.write(t, old["rewritten"], 2, "ab")
+	step(m.SetAttr(bg, old["cut"], ops.Change{Size: new(int64(4))}))
+	m.write(t, old["cut"], 6, "c")
+	step(nil, m.Allocate(bg, old["punched"], ops.AllocatePunchHole|ops.AllocateKeepSize, lcfs.Range{Off: 2, Len: 2}))
+	m.write(t, old["punched"], 0, "p")
+	from := ops.Source{Ino: old["moved"], FID: m.attr(t, old["moved"]).FID}
+	step(m.Copy(bg, from, 5, m.openFile(t, old["copied over"]), 0, 5))
+	step(m.Copy(bg, from, 0, m.openFile(t, m.create(t, dir, "copy", meta.TypeFile|0o644)), 0, 10))
+	step(nil, m.Rename(bg, dir, "moved", sub, "there", 0))
+	m.write(t, old["removed"], 0, "unwanted")
+	step(nil, m.Unlink(bg, dir, "removed"))
+
+	p = p.replaceOffline(t, w).replaceOffline(t, w)
+	pending := p.names.DescribePending([]lcfs.Ino{made}).Inodes
+	if i := slices.IndexFunc(pending, func(s metadata.Seen) bool { return s.Rec.Ino == made }); i < 0 ||
+		pending[i].Rec.Mode != meta.TypeFile|0o604 || len(pending[i].Names) != 1 || pending[i].Names[0].Name != "new" {
+		t.Errorf("the description of the pending changes lacks the new file: %+v", pending)
+	}
+	p.asMount().endSession()
+	list := p.wantSaved(t, w, map[string]string{
+		"top/dir/sub":         "40750 0 ",
+		"top/dir/sub/new":     "100604 0 new text",
+		"top/dir/sub/link":    "120777 7 new",
+		"top/dir/edited":      "100640 0 012xyz6789",
+		"top/dir/rewritten":   "100640 0 \x00\x00ab",
+		"top/dir/cut":         "100640 0 0123\x00\x00c",
+		"top/dir/copied over": "100640 0 5678956789",
+		"top/dir/punched":     "100640 0 p123456789",
+		"missing.txt":         "100600 0 top/dir/punched: old bytes may show where programs had made holes\n",
+		"top/dir/copy":        "100644 0 0123456789",
+	})
+	for _, line := range []string{"moved    top/dir/moved is there again; it had gone to top/dir/sub/there",
+		"removed  top/dir/removed is there again"} {
+		if !strings.Contains(list, line+"\n") {
+			t.Errorf("undone.txt lacks %q:\n%s", line, list)
+		}
+	}
+}
+
+// TestSalvageInheritedRefused has the masters refuse an inherited change, within the session.
+func TestSalvageInheritedRefused(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		w, p, dir := startAlone(t)
+		p.cutOff(t)
+		p.asMount().write(t, p.asMount().create(t, dir, "new", meta.TypeFile|0o644), 0, "text")
+		p = p.replaceOffline(t, w)
+		pass := w.Refuse
+		w.Refuse = func(*meta.Commit) lcfs.Kind { return lcfs.Quota }
+		p.Resume()
+		w.Refuse = pass
+		p.wantSaved(t, w, map[string]string{"top/dir/new": "100644 0 text"})
+	})
+}
+
+// TestSalvageInheritedPromise loses a new file whose only name is promised.
+func TestSalvageInheritedPromise(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		w, p, dir := startAlone(t)
+		p.cutOff(t)
+		_, f, err := p.vol.Tmpfile(bg, dir, meta.TypeFile|0o640, ops.Caller{}, false)
+		must(t, err)
+		must(t, p.vol.Write(bg, f, 0, []byte("text")))
+		must(t, p.names.ChangeUnseen(bg, func(tx *metadata.Tx) error { // as Link, which would begin a flush
+			above, _, err := tx.Resolve(dir, "new")
+			if err != nil {
+				return err
+			}
+			n, err := tx.Inode(f.Ino)
+			if err == nil {
+				tx.PromiseName(above, "new", n).Completes(nil, tx.Now(n))
+			}
+			return err
+		}))
+		p = p.replaceOffline(t, w)
+		p.asMount().endSession()
+		p.wantSaved(t, w, map[string]string{"top/dir/new": "100640 0 text"})
+	})
+}
+
+// TestSalvageWithoutRecord loses bytes of files that neither the cache nor the volume has.
+func TestSalvageWithoutRecord(t *testing.T) {
+	for name, lose := range map[string]func(t *testing.T, w *world, p *process, dir lcfs.Ino) (*process, lcfs.Ino){
+		"the process ends before it has saved a new file": func(t *testing.T, w *world, p *process,
+			dir lcfs.Ino) (*process, lcfs.Ino) {
+			p.cutOff(t)
+			ino := p.asMount().create(t, dir, "f", meta.TypeFile|0o644)
+			p.asMount().write(t, ino, 0, "text")
+			p.asMount().endSession()
+			p = p.replaceOffline(t, w)
+			p.Resume()
+			return p, ino
+		},
+		"another mount removes the file": func(t *testing.T, w *world, p *process, dir lcfs.Ino) (*process, lcfs.Ino) {
+			ino := p.asMount().create(t, dir, "f", meta.TypeFile|0o644)
+			p.cutOff(t)
+			p.asMount().write(t, ino, 0, "text")
+			p = p.replaceOffline(t, w)
+			must(t, w.mount(t, false).Unlink(bg, dir, "f"))
+			synctest.Wait()
+			p.asMount().endSession()
+			return p, ino
+		},
+	} {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
+			w, p, dir := startAlone(t)
+			p, ino := lose(t, w, p, dir)
+			must(t, p.keeper.Save(bg))
+			files, _ := w.readLostFound(t)
+			if got := files[fmt.Sprint("without-a-known-name-", ino)]; got != "100600 0 text" {
+				t.Errorf("lost+found has %q", files)
+			}
+		}))
+	}
+}
