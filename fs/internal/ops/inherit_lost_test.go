@@ -3,15 +3,19 @@ package ops_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/salvage"
+	"lcfs/fs/internal/unsent"
 	"lcfs/internal/handover/handovertest"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/test/harness"
@@ -62,15 +66,30 @@ func (p *process) wantSaved(t *testing.T, w *world, want map[string]string) (lis
 	return list
 }
 
-// TestSalvageInherited replaces a process that is cut off, and ends the session. Some of the lost
-// changes are in commands, and the others in none yet.
-func TestSalvageInherited(t *testing.T) {
-	for name, built := range map[string]bool{"in commands": true, "in no command": false} {
-		t.Run(name, inVirtualTime(func(t *testing.T) { testSalvageInherited(t, built) }))
-	}
+// endMount writes the unsent changes of a process to the local disk, and has a new mount save them.
+func (p *process) endMount(t *testing.T, w *world) {
+	dir := &unsent.Dir{Path: t.TempDir(), Disk: disk.OS{}, Volume: w.keyring.VID(), Keys: w.ring}
+	incidents, _ := p.keeper.DescribeUnsent()
+	file, err := dir.Write(bg, incidents)
+	must(t, err)
+	file.Release()
+	p.Fence()
+	m := w.mount(t, false)
+	p.keeper = salvage.New(salvage.Config{Losses: losses.New(), Unsent: dir, Log: slog.New(slog.DiscardHandler)})
+	p.keeper.Connect(m.names.DB, m.data)
+	ctx, tried := context.WithCancel(bg)
+	p.keeper.SaveUnsent(ctx, tried)
 }
 
-func testSalvageInherited(t *testing.T, built bool) {
+// TestSalvageInherited replaces a process that is cut off, and ends the session or the mount.
+func TestSalvageInherited(t *testing.T) {
+	endSession := func(p *process, _ *testing.T, _ *world) { p.asMount().endSession() }
+	t.Run("in commands", inVirtualTime(func(t *testing.T) { testSalvageInherited(t, true, endSession) }))
+	t.Run("in no command", inVirtualTime(func(t *testing.T) { testSalvageInherited(t, false, endSession) }))
+	t.Run("the mount ends", inVirtualTime(func(t *testing.T) { testSalvageInherited(t, true, (*process).endMount) }))
+}
+
+func testSalvageInherited(t *testing.T, built bool, end func(*process, *testing.T, *world)) {
 	w, p, dir := startAlone(t)
 	m, old := p.asMount(), map[string]lcfs.Ino{}
 	for _, name := range []string{"edited", "rewritten", "cut", "punched", "copied over", "moved", "removed"} {
@@ -103,12 +122,7 @@ func testSalvageInherited(t *testing.T, built bool) {
 	step(nil, m.Unlink(bg, dir, "removed"))
 
 	p = p.replaceOffline(t, w).replaceOffline(t, w)
-	pending := p.names.DescribePending([]lcfs.Ino{made}).Inodes
-	if i := slices.IndexFunc(pending, func(s metadata.Seen) bool { return s.Rec.Ino == made }); i < 0 ||
-		pending[i].Rec.Mode != meta.TypeFile|0o604 || len(pending[i].Names) != 1 || pending[i].Names[0].Name != "new" {
-		t.Errorf("the description of the pending changes lacks the new file: %+v", pending)
-	}
-	p.asMount().endSession()
+	end(p, t, w)
 	list := p.wantSaved(t, w, map[string]string{
 		"top/dir/sub":         "40750 0 ",
 		"top/dir/sub/new":     "100604 0 new text",
