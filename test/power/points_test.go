@@ -65,6 +65,10 @@ var csiPoints = []string{"csi.drafted", "csi.copied", "csi.filled", "csi.publish
 // undoPoints are passed by 'lcfs undo'; test/undo kills that command there.
 var undoPoints = []string{"undo.drafted", "undo.stepped"}
 
+// unsentPoints are passed by mounts that end without their servers, and by the next ones; see
+// TestUnsentChanges.
+var unsentPoints = []string{"unsent.write", "unsent.saved"}
+
 // pointsToTry is how many points a test tries: all for a long one.
 func pointsToTry() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
@@ -97,7 +101,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints, unsentPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}
