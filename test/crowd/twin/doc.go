@@ -14,8 +14,9 @@
 //
 // Other steps change the state in which a call finds its object (states.go). They remove or replace
 // what the twin holds, wait for the mount's batch or for the masters to free an inode, make the
-// kernel evict its pages, names and inodes, and continue in another mount. The tests of test/crowd
-// add projects and takeovers.
+// kernel evict its pages, names and inodes, and continue in another mount. One step has another
+// mount change the permissions of an open file and take its name (permissions.go). The tests of
+// test/crowd add projects and takeovers.
 //
 // The seed decides all calls, as the twin chooses from what it finds on ext4. The first difference
 // ends the run, and the error has the seed and the last calls.

@@ -12,6 +12,11 @@ import (
 
 // The steps of this file work on any object, in any state and by any way.
 
+// onAnyObject returns a step that chooses the object for a call.
+func onAnyObject(call func(*twin, target)) func(*twin) {
+	return func(t *twin) { call(t, t.chooseObject()) }
+}
+
 func (t *twin) stat() {
 	x := t.chooseObject()
 	t.compareResults(fmt.Sprint("stat ", x), func(s *side) (any, error) {
@@ -26,8 +31,8 @@ func (t *twin) stat() {
 // docs/reference/semantics.md.
 var modes = []uint32{0o777, 0o777, 0o666, 0o755, 0o644, 0o700, 0o444, 0o1777, 0o2777, 0o4777, 0o6775}
 
-func (t *twin) chmod() {
-	x, mode := t.chooseObject(), pickOne(t, modes...)
+func (t *twin) chmod(x target) {
+	mode := pickOne(t, modes...)
 	t.compareErrors(fmt.Sprintf("chmod %v %o", x, mode), func(s *side) error {
 		if x.way == byDescriptor {
 			return unix.Fchmod(s.fds[x.slot], mode)
@@ -37,8 +42,8 @@ func (t *twin) chmod() {
 	})
 }
 
-func (t *twin) chown() {
-	x, user, group := t.chooseObject(), pickOne(t, -1, 0, alice, bob), pickOne(t, -1, 0, alice, bob)
+func (t *twin) chown(x target) {
+	user, group := pickOne(t, -1, 0, alice, bob), pickOne(t, -1, 0, alice, bob)
 	if user == -1 && group == -1 { // keeps the set-ID bits; see docs/reference/semantics.md
 		return
 	}
@@ -62,8 +67,8 @@ func (t *twin) setTimes() {
 	})
 }
 
-func (t *twin) access() {
-	x, mode := t.chooseObject(), t.Uint32N(8)
+func (t *twin) access(x target) {
+	mode := t.Uint32N(8)
 	t.compareErrors(fmt.Sprint("access ", x, " ", mode), func(s *side) error {
 		dir, path, flags := s.dirPathAndFlags(x)
 		return unix.Faccessat2(dir, path, mode, flags|unix.AT_EACCESS)
@@ -93,9 +98,9 @@ func (s *side) setXattr(x target, name string, value []byte, flags int) error {
 }
 
 // setACL sets a list that lets the group execute, for the reason given at modes.
-func (t *twin) setACL() {
+func (t *twin) setACL(x target) {
 	const owner, user, group, mask, others, noID = 1, 2, 4, 16, 32, 1<<32 - 1
-	x, name := t.chooseObject(), pickOne(t, accessACL, accessACL, defaultACL)
+	name := pickOne(t, accessACL, accessACL, defaultACL)
 	entries := [][3]uint32{{owner, 7, noID}, {user, t.Uint32N(8), alice}, {group, t.Uint32N(8) | 1, noID},
 		{mask, t.Uint32N(8) | 1, noID}, {others, t.Uint32N(8), noID}}
 	if t.oneIn(4) { // the mode can say as much
@@ -118,8 +123,7 @@ func (t *twin) removeXattr() {
 	})
 }
 
-func (t *twin) readXattrs() {
-	x := t.chooseObject()
+func (t *twin) readXattrs(x target) {
 	t.statIfChangedElsewhere(x) // the kernel keeps access control lists; see docs/reference/semantics.md
 	t.compareResults(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
 }
@@ -143,8 +147,8 @@ func (s *side) describeXattrs(x target) (string, error) {
 	return strings.Join(all, " "), nil
 }
 
-func (t *twin) truncate() {
-	x, size := t.chooseObject(), pickOne(t, 0, t.chooseSize(), t.chooseSize())
+func (t *twin) truncate(x target) {
+	size := pickOne(t, 0, t.chooseSize(), t.chooseSize())
 	t.compareErrors(fmt.Sprint("truncate ", x, " ", size), func(s *side) error {
 		if x.way == byDescriptor {
 			return unix.Ftruncate(s.fds[x.slot], size)

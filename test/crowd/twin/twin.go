@@ -42,9 +42,10 @@ type step struct {
 
 var steps = []step{
 	// objects.go
-	{60, (*twin).stat}, {20, (*twin).chmod}, {12, (*twin).chown}, {30, (*twin).setTimes}, {8, (*twin).access},
-	{14, (*twin).setXattr}, {6, (*twin).removeXattr}, {10, (*twin).readXattrs}, {8, (*twin).setACL},
-	{20, (*twin).truncate}, {5, (*twin).readLink}, {15, (*twin).list},
+	{60, (*twin).stat}, {20, onAnyObject((*twin).chmod)}, {12, onAnyObject((*twin).chown)}, {30, (*twin).setTimes},
+	{8, onAnyObject((*twin).access)}, {14, (*twin).setXattr}, {6, (*twin).removeXattr},
+	{10, onAnyObject((*twin).readXattrs)}, {8, onAnyObject((*twin).setACL)}, {20, onAnyObject((*twin).truncate)},
+	{5, (*twin).readLink}, {15, (*twin).list},
 	// names.go
 	{28, (*twin).makeDirectory}, {14, (*twin).makeNode}, {8, (*twin).makeSymlink}, {22, (*twin).link},
 	{25, (*twin).remove}, {35, (*twin).rename}, {18, (*twin).removeHeld},
@@ -59,6 +60,8 @@ var steps = []step{
 	{14, (*twin).mapFile}, {25, (*twin).storeToMapping}, {20, (*twin).loadFromMapping}, {4, (*twin).unmapAny},
 	// states.go
 	{3, (*twin).pause}, {5, (*twin).dropKernelCaches}, {25, (*twin).changeMount}, {3, (*twin).compareTrees},
+	// permissions.go
+	{16, (*twin).changePermissionsElsewhere},
 }
 
 // Run makes random calls in the volume and in the local directory. It returns an error at the first
