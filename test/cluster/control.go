@@ -291,7 +291,10 @@ type Status struct {
 	Recopies struct {
 		VerifiedBytes int64 `json:"verified_bytes_total"`
 	}
-	Sessions  []struct{ ID, Mount, State string }
+	Sessions []struct {
+		ID, Mount, State string
+		VolumeLease      bool `json:"volume_lease"`
+	}
 	LostFound []string `json:"lost_found"`
 }
 

@@ -29,7 +29,7 @@ func TestPromises(t *testing.T) {
 		{"rewinddir", promiseRewind},
 		{"mmap", promiseMmap}, {"locks", promiseLocks}, {"end after a cut", promiseEnd},
 		{"removed directory", promiseRemoved}, {"moved directory", promiseMoved},
-		{"moved beside others", promiseMovedBeside},
+		{"moved beside others", promiseMovedBeside}, {"replaced", promiseReplaced},
 	} {
 		t.Run(line.name, func(t *testing.T) {
 			here := filepath.Join(c.Mounts[0], line.name)

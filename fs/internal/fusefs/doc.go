@@ -8,7 +8,8 @@
 // forgets them. Requests about these nodes have a table of their own (snapshot.go). The name
 // "latest" leads different programs to different snapshots (snapshot_latest.go). An inode that
 // loses its last name stays until its FORGET, because programs may use it without a handle
-// (kernelcache_removed.go).
+// (kernelcache_removed.go). A request may also change an inode that another mount has replaced
+// since the lookup (ops.ChangeEvenIfReplaced).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/internals/adr/0006). The kernel may cache metadata only as long as the mount trusts its

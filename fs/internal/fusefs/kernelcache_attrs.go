@@ -80,6 +80,18 @@ func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 	return a.Trust
 }
 
+// entryAttrTimeout is attrTimeout for an answer that gives the kernel a name.
+//
+// The kernel drops an inode's access control lists when it asks for the attributes, or checks a
+// name that it knows. It keeps them when it gets the attributes with a new name (fuse_iget), and
+// would use outdated lists until these attributes expire. So they expire at once.
+func (r *request) entryAttrTimeout(a *ops.Attr) time.Duration {
+	if ops.MayHaveChangedACL(a) && !snapshotfs.IsNode(a.Ino) {
+		return 0
+	}
+	return r.attrTimeout(a)
+}
+
 // noteChange is called between a change and its answer, with the inodes whose attributes the kernel
 // only marks as expired.
 func (r *request) noteChange(dir bool, inos ...lcfs.Ino) {

@@ -90,7 +90,11 @@ func (fs *filesystem) setattr(r *request) error {
 	c.Atime = timeToSet(in, fuse.FATTR_ATIME, fuse.FATTR_ATIME_NOW, in.Atime, in.Atimensec)
 	c.Mtime = timeToSet(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
 	c.DropPrivileges = in.Valid&fuse.FATTR_KILL_SUIDGID != 0
-	a, err := fs.vol.SetAttr(r.call, r.ino(), c)
+	var a ops.Attr
+	err := ops.ChangeEvenIfReplaced(r.call, fs.vol, r.ino(), func() (err error) {
+		a, err = fs.vol.SetAttr(r.call, r.ino(), c)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -163,19 +167,23 @@ func (fs *filesystem) setxattr(r *request) error {
 	}
 	// not nil: a nil value removes the attribute
 	value := r.conn.owners.StoredXattr(name, append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...))
-	if r.conn.longSetxattr && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0 {
-		return r.noteXattrChange(fs.vol.SetACL(r.call, r.ino(), name, value, true))
-	}
-	return r.noteXattrChange(fs.vol.SetXattr(r.call, r.ino(), name, value, in.Flags))
+	return fs.changeXattr(r, func() error {
+		if r.conn.longSetxattr && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0 {
+			return fs.vol.SetACL(r.call, r.ino(), name, value, true)
+		}
+		return fs.vol.SetXattr(r.call, r.ino(), name, value, in.Flags)
+	})
 }
 
 func (fs *filesystem) removexattr(r *request) error {
-	return r.noteXattrChange(fs.vol.SetXattr(r.call, r.ino(), nameAfter[fuse.InHeader](r), nil, 0))
+	name := nameAfter[fuse.InHeader](r)
+	return fs.changeXattr(r, func() error { return fs.vol.SetXattr(r.call, r.ino(), name, nil, 0) })
 }
 
-// noteXattrChange is called after a change of extended attributes, which also changes the inode's
-// other attributes.
-func (r *request) noteXattrChange(err error) error {
+// changeXattr runs a change of extended attributes, which also changes the inode's other
+// attributes.
+func (fs *filesystem) changeXattr(r *request, change func() error) error {
+	err := ops.ChangeEvenIfReplaced(r.call, fs.vol, r.ino(), change)
 	if err == nil {
 		r.noteChange(false)
 		r.noteChange(true, r.ino())
@@ -229,6 +237,6 @@ func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
 		out.Generation = 0 // the generation that the kernel gave the root when it mounted
 	}
 	out.SetEntryTimeout(a.Trust)
-	out.SetAttrTimeout(r.attrTimeout(a))
+	out.SetAttrTimeout(r.entryAttrTimeout(a))
 	r.fillAttr(a, &out.Attr)
 }

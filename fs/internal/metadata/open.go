@@ -127,7 +127,8 @@ func (v *DB) recheckOpens(ctx context.Context) {
 }
 
 // Open counts a handle on an inode. If no lease covers the inode, Open tells the masters, so that
-// they keep the inode after its last name is removed. Kind Stale if the last name is already gone.
+// they keep the inode after its last name is removed. Kind Stale if the last name is already gone,
+// and no mount has a handle.
 func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	v.mu.Lock()
 	if v.opens.kernelHold(ino).isRemovalRefused() {
@@ -137,7 +138,8 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	leased, tx := false, &Tx{v: v}
 	if n := v.nodes[ino]; n != nil && !n.gone {
 		o.dir = n.Rec.Home()
-		leased = v.leases.hasAnyLease(n) && tx.isCurrent(n)
+		// only the masters know whether another mount keeps an inode without a name
+		leased = v.leases.hasAnyLease(n) && tx.isCurrent(n) && (n.Rec.Nlink > 0 || o.firm || n.batch != nil)
 	}
 	if leased || o.told && o.firm {
 		defer v.mu.Unlock()

@@ -26,6 +26,11 @@ func aclFlag(name string) uint32 {
 	return metadata.FlagDefaultACL
 }
 
+// MayHaveChangedACL is false if an inode's access control lists have never changed.
+func MayHaveChangedACL(a *Attr) bool {
+	return a.Flags&(metadata.FlagACL|metadata.FlagDefaultACL) != 0 && a.Ctime != a.Btime
+}
+
 // Tags of entries, in their order in a list.
 const (
 	aclUserObj  = 0x01

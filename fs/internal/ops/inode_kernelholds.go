@@ -16,9 +16,11 @@ func ForKernel(ctx context.Context) context.Context {
 	return context.WithValue(ctx, kernelKey{}, true)
 }
 
+func isForKernel(ctx context.Context) bool { return ctx.Value(kernelKey{}) != nil }
+
 // holdForKernel keeps n as ForKernel says.
 func holdForKernel(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
-	if ctx.Value(kernelKey{}) != nil {
+	if isForKernel(ctx) {
 		tx.HoldForKernel(n, shares.PartyOf(ctx).User)
 	}
 }
@@ -44,4 +46,18 @@ func ReviewKernelHolds(v *Volume, uses func(ino lcfs.Ino, file bool) bool) {
 // EndKernelHolds releases all inodes that the volume keeps for a mount that has ended.
 func EndKernelHolds(v *Volume) {
 	v.db.ReviewKernelHolds(true, func(ino lcfs.Ino, _ bool) { ReleaseForKernel(v, ino) })
+}
+
+// ChangeEvenIfReplaced runs a change of an inode that the kernel has looked up. Another mount may
+// have replaced the inode since, and the kernel would repeat the call only once. That mount keeps
+// the inode for a while (replacedFiles), but a change also needs a handle in this mount.
+func ChangeEvenIfReplaced(ctx context.Context, v *Volume, ino lcfs.Ino, change func() error) error {
+	if err := change(); lcfs.KindOf(err) != lcfs.Stale {
+		return err
+	}
+	if err := v.db.Open(ctx, ino); err != nil {
+		return err
+	}
+	defer v.releaseHandle(ino)
+	return change()
 }

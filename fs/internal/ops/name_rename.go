@@ -17,8 +17,9 @@ const (
 	RenameWhiteout  = 4
 )
 
-// replacedFiles holds the files that a rename has replaced. They stay open for a second or two: a
-// program may have looked the name up before the rename, and must find the old file or the new one.
+// replacedFiles holds the inodes that a rename has replaced. They stay open for a second or two: a
+// program may have looked the name up before the rename, and must find the old inode or the new
+// one.
 type replacedFiles struct {
 	mu       sync.Mutex
 	old, new []func() // each releases a file; guarded by mu
@@ -53,34 +54,30 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {
 		return err
 	}
-	var gone, replaced lcfs.Ino
+	var replaced lcfs.Ino
 	var project lcfs.ProjectID
 	r := &renaming{from: from, name: name, to: to, newName: newName, flags: flags}
 	change := func(tx *metadata.Tx) error {
-		gone, replaced = 0, 0
+		replaced = 0
 		n, old, err := r.move(tx)
 		if err != nil {
 			return err
 		}
-		if completeRequest(ctx, tx, n); old == nil {
+		if completeRequest(ctx, tx, n); old == nil || old.Rec.Nlink > 0 {
 			return nil
 		}
-		// The masters may refuse a rename across a border. A last close must not drop the old
-		// file's data before they have answered.
-		if gone = inoIfUnused(tx, old); old.Rec.IsFile() && (gone != 0 || r.across && old.Rec.Nlink == 0) {
-			gone, replaced, project = 0, old.Rec.Ino, old.Rec.Project()
+		// In a mount, other programs may close the old file at any moment. And the masters may
+		// refuse a rename across a border: a last close must not drop the data before their answer.
+		if inoIfUnused(tx, old) != 0 || isForKernel(ctx) || r.across {
+			replaced, project = old.Rec.Ino, old.Rec.Project()
 			tx.Hold(old)
 		}
 		holdForKernel(ctx, tx, old)
-		gone = inoIfUnused(tx, old)
 		return nil
 	}
 	err := v.db.Change(ctx, change)
 	if lcfs.KindOf(err) == lcfs.CrossDomain {
 		err = v.renameAcrossProjects(ctx, r, change)
-	}
-	if err == nil && gone != 0 {
-		v.data.Forget(gone)
 	}
 	if err == nil && replaced != 0 {
 		released := v.quotas.expectRoom(project)
