@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
@@ -330,9 +331,12 @@ func (h *Handle) releaseInode(unflushed bool) {
 			return // Volume.Close flushes
 		}
 	}
-	if h.isDir {
+	switch {
+	case h.isDir:
 		v.ops.CloseDir(h.node.id)
-	} else {
+	case h.writes():
 		v.ops.Release(h.node.id)
+	default:
+		ops.ReleaseReader(v.ops, h.node.id)
 	}
 }

@@ -230,7 +230,12 @@ func measureSmallFiles(r *run) error {
 	if err := r.dropCaches(); err != nil {
 		return err
 	}
-	return r.measureRow("read files of 4 KiB, cold", "files/s", func() (float64, error) {
+	if err := r.measureRow("read files of 4 KiB, cold", "files/s", func() (float64, error) {
 		return repeatWithinLimit(made, func(i int) error { _, err := os.ReadFile(path(i)); return err })
+	}); err != nil {
+		return err
+	}
+	return r.measureRow("rewrite files of 4 KiB in place", "files/s", func() (float64, error) {
+		return repeatWithinLimit(made, func(i int) error { return os.WriteFile(path(i), b, 0o644) })
 	})
 }

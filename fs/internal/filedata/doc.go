@@ -5,9 +5,10 @@
 //
 // Write copies bytes into the file's buffers and records them in an interval map, the dirty ranges
 // (file.go). Sequential writes are flushed at once, in pieces of 4 MiB. Other dirty bytes are
-// flushed after 5 s, under memory pressure, or by Flush (write.go, write_flush.go). A flush moves
-// the bytes to a second map, file.flushing, where they never change, and hands them to package
-// chunkio as jobs. When a job is committed, its bytes are in the file's extents and leave that map.
+// flushed after 5 s, under memory pressure, or by Flush (write.go, write_flush.go). FlushSoon
+// cuts the 5 s to 20 ms (write_soon.go). A flush moves the bytes to a second map, file.flushing,
+// where they never change, and hands them to package chunkio as jobs. When a job is committed, its
+// bytes are in the file's extents and leave that map.
 //
 // The jobs in flight for one file never overlap, so they may be committed in any order. Bytes that
 // a program overwrites meanwhile stay dirty until their older version is committed.

@@ -42,6 +42,7 @@ type Data struct {
 	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
 	block   int64        // plaintext in a full block
 	kick    chan struct{}
+	soonDue chan struct{} // signals that the files in soon have waited for soonAfter
 
 	loads      slots        // requests that reads wait for
 	prefetches slots        // other requests
@@ -55,7 +56,8 @@ type Data struct {
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	files map[lcfs.Ino]*file // files that are pinned, dirty or being flushed; guarded by mu
+	files map[lcfs.Ino]*file    // files that are pinned, dirty or being flushed; guarded by mu
+	soon  map[lcfs.Ino]struct{} // see FlushSoon; guarded by mu
 }
 
 // New returns a Data. It flushes old dirty data only while Run runs.
@@ -94,6 +96,8 @@ func New(cfg Config) *Data {
 		block:  int64(cfg.Chunks.BlockSize),
 		kick:   make(chan struct{}, 1),
 		files:  map[lcfs.Ino]*file{},
+
+		soonDue: make(chan struct{}, 1),
 	}
 	for d.piece > cfg.MemoryLimit/32 {
 		d.piece /= 2
@@ -113,6 +117,7 @@ func (d *Data) Run(ctx context.Context) error {
 	second := wait.NewTicker(time.Second)
 	defer second.Stop()
 	hurried := d.cfg.Now()
+	d.flushOld(maxAge) // inherited bytes, for which the previous process may have called FlushSoon
 	for {
 		select {
 		case <-ctx.Done():
@@ -120,6 +125,8 @@ func (d *Data) Run(ctx context.Context) error {
 		case <-d.kick:
 			d.flushOld(0)
 			d.writer.CommitSoon()
+		case <-d.soonDue:
+			d.flushDue()
 		case <-second.C:
 			d.writer.SyncRedo()
 			d.flushOld(maxAge)

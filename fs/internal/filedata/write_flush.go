@@ -136,12 +136,7 @@ func (d *Data) awaitJobs(ctx context.Context, jobs []*job) error {
 		ctx.Done() // tells package fusefs that this request blocks, as Attend may
 		d.writer.Attend()
 	}
-	for _, j := range jobs {
-		if j.Later {
-			d.writer.CommitSoon()
-			break
-		}
-	}
+	d.hurryJobs(jobs)
 	for _, j := range jobs {
 		select {
 		case <-j.done:
@@ -150,6 +145,13 @@ func (d *Data) awaitJobs(ctx context.Context, jobs []*job) error {
 		}
 	}
 	return nil
+}
+
+// hurryJobs keeps the commits of jobs from waiting for further jobs.
+func (d *Data) hurryJobs(jobs []*job) {
+	if slices.ContainsFunc(jobs, func(j *job) bool { return j.Later }) {
+		d.writer.CommitSoon()
+	}
 }
 
 // PendingAttrs returns the effect of uncommitted data on a file's attributes: its minimum size, and

@@ -238,8 +238,11 @@ func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 	f.handles.resizes.release(ino, fh)
 	err := f.locks.owners.removeAll(r.call, fh)
 	f.vol.Mapped(r.call, ino)
-	h.record.Drop()
-	f.vol.Release(ino)
+	if h.record.Drop(); h.reads {
+		ops.ReleaseReader(f.vol, ino)
+	} else {
+		f.vol.Release(ino)
+	}
 	return err
 }
 

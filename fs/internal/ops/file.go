@@ -48,6 +48,8 @@ type openFiles struct {
 	space   *freeSpace
 	quotas  quotas
 	appends appendTracker
+
+	truncated truncatedFiles
 }
 
 // Open opens a regular file. Every Open needs a Release. appends stands for O_APPEND.
@@ -95,10 +97,21 @@ func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
 	}
 }
 
-// Release closes a file that Open, CreateFile or Tmpfile has opened.
+// Release closes a file that Open, CreateFile or Tmpfile has opened. If the file was truncated,
+// its new bytes begin to leave.
 func (o *openFiles) Release(ino lcfs.Ino) {
+	if o.truncated.has(ino) {
+		o.data.FlushSoon(ino)
+	}
 	o.losses.Close(ino)
 	o.releaseHandle(ino)
+}
+
+// ReleaseReader is Release for a handle that cannot write. It sends no bytes, or a program that
+// polls a log would cut the log into small extents.
+func ReleaseReader(v *Volume, ino lcfs.Ino) {
+	v.losses.Close(ino)
+	v.releaseHandle(ino)
 }
 
 // releaseHandle releases one handle of an inode. A file without names is gone with its last handle.

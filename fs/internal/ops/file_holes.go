@@ -29,6 +29,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if err := v.db.AwaitPromise(ctx, ino); err != nil {
 		return err
 	}
+	before, _, _ := v.data.PendingAttrs(ino) // the size that programs have seen
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
 		return err
 	}
@@ -59,12 +60,16 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 			if to > rec.Size {
 				rec.Flags |= metadata.FlagHoles
 			}
+			before = max(before, rec.Size)
 			rec.Size, rec.Mtime, rec.Ctime = to, now, now
 			return nil
 		})
 		if err != nil {
 			return err
 		}
+	}
+	if size < before {
+		v.truncated.add(ino)
 	}
 	return nil
 }

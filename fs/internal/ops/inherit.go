@@ -44,6 +44,7 @@ func Settled(v *Volume) <-chan struct{} { return v.db.TakeoverSettled() }
 func Reopen(v *Volume, f *File) {
 	v.db.Reopen(f.Ino, f.FID)
 	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
+	v.truncated.add(f.Ino) // no record says whether it was
 }
 
 // ReopenDir opens a directory that the previous process had open. It needs a CloseDir.

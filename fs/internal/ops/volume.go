@@ -81,6 +81,7 @@ func (v *Volume) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		v.returnIdleLeases()
+		v.truncated.removeClosed(v.losses)
 		for _, release := range v.replaced.takeDue() {
 			release()
 		}
