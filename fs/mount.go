@@ -26,6 +26,8 @@ type MountOptions struct {
 	// options of mount(8) for which KernelOption is true; Config.ReadOnly adds "ro"
 	Kernel []string `json:"kernel,omitempty"`
 	Debug  bool     `json:"debug,omitempty"` // log each request
+	// keeps sync(2) and syncfs(2) from the mount, also where the kernel could pass them on
+	NoSyncfs bool `json:"no_syncfs,omitempty"`
 }
 
 // Mount calls MountWith with only the options Others and Debug.
@@ -52,6 +54,7 @@ func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
 	return fusefs.Config{Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options,
 		Debug: o.Debug, Tally: &v.tally, CutOff: func() bool { return v.session.Trust() < -cutOffAfter },
 		MemoryLimit: v.cfg.MemoryLimit / 4, Owners: v.cfg.ownerMap(), Top: v.top,
+		NoSyncfs: o.NoSyncfs, Trust: v.session.Trust,
 		WaitsForServers: func() bool { return v.session.Trust() <= 0 || v.data.IsBusy() },
 		Log:             v.cfg.Log, Holder: v.cfg.Holder, Shared: v.shared, Fault: v.cfg.Fault}
 }

@@ -69,6 +69,9 @@ var undoPoints = []string{"undo.drafted", "undo.stepped"}
 // TestUnsentChanges.
 var unsentPoints = []string{"unsent.write", "unsent.saved"}
 
+// kernelPoints choose the type of a mount; see TestSyncfs in package fs.
+var kernelPoints = []string{"fuse.block"}
+
 // pointsToTry is how many points a test tries: all for a long one.
 func pointsToTry() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
@@ -101,7 +104,8 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints, unsentPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints, unsentPoints,
+		kernelPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

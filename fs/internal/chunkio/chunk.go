@@ -379,6 +379,7 @@ func (c *chunk) sendSealed() *failure {
 	if err != nil {
 		return &failure{writing, err}
 	}
+	c.w.noteAppend()
 	return nil
 }
 

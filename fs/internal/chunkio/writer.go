@@ -86,6 +86,7 @@ type Writer struct {
 	avoid    map[string]time.Time // servers that failed; guarded by mu
 	failures int                  // chunks given up since the last commit; guarded by mu
 	full     time.Time            // since when there has been no room; guarded by mu
+	progress uint64               // see Progress; guarded by mu
 }
 
 // NewWriter returns a Writer. It opens chunks and starts goroutines only when jobs need them; Close
@@ -318,11 +319,29 @@ func (w *Writer) forEachChunk(f func(*chunk)) {
 	}
 }
 
+// Progress returns a number that grows with each committed job. On a slow line a commit is rare, so
+// appends count too, except after a failure: these may repeat for ever.
+func (w *Writer) Progress() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.progress
+}
+
+// noteAppend is called after each append.
+func (w *Writer) noteAppend() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.failures == 0 {
+		w.progress++
+	}
+}
+
 // noteCommit is called after each commit.
 func (w *Writer) noteCommit(c *chunk, jobs int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failures, w.full = 0, time.Time{}
+	w.progress += uint64(jobs)
 	c.jobs -= jobs
 	c.lastCommit = time.Now()
 }

@@ -84,6 +84,9 @@ func (d *Data) LoseDirty(err error) {
 	}
 }
 
+// Progress returns a number that grows while the servers take written data.
+func (d *Data) Progress() uint64 { return d.writer.Progress() }
+
 // UseNewKey makes the writer seal all later jobs with the newest key.
 func (d *Data) UseNewKey() { d.writer.UseNewKey() }
 

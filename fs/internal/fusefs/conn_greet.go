@@ -34,9 +34,12 @@ const wantedCaps2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
 // allowIdmap allows idmapped mounts, since Linux 6.12. Requests then lack the program's uid.
 const allowIdmap = fuse.CAP_ALLOW_IDMAP >> 32
 
-// answerInit answers the first request, in which the kernel says what it can do. others says
-// whether other users have access; an idmapped mount is of no use without them.
-func (c *conn) answerInit(others bool) error {
+// hasSyncfs is FUSE_HAS_SYNCFS, which makes the kernel pass on sync(2) and syncfs(2). Kernels after
+// Linux 7.3 may offer it, to a process with CAP_SYS_ADMIN in the first user namespace.
+const hasSyncfs = 1 << 43 >> 32
+
+// answerInit answers the first request, in which the kernel says what it can do.
+func (c *conn) answerInit(cfg Config) error {
 	r := c.getRequest()
 	defer c.putRequest(r)
 	if !c.readRequest(r) {
@@ -55,8 +58,11 @@ func (c *conn) answerInit(others bool) error {
 		TimeGran: 1}
 	if in.Flags&fuse.CAP_INIT_EXT != 0 {
 		out.Flags, out.Flags2 = out.Flags|fuse.CAP_INIT_EXT, in.Flags2&wantedCaps2
-		if others {
+		if cfg.AllowOther { // an idmapped mount is of no use without other users
 			out.Flags2 |= in.Flags2 & allowIdmap
+		}
+		if !cfg.NoSyncfs {
+			out.Flags2 |= in.Flags2 & hasSyncfs
 		}
 	}
 	if out.Flags&fuse.CAP_INIT_EXT != 0 && hasDefaultTimeout() {

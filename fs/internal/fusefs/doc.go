@@ -73,7 +73,8 @@
 //
 // Requests wait for the masters without a time limit. Requests about the mount point itself stop
 // waiting once no master has answered for long (cutoff.go), because they come from programs that
-// only list what is mounted.
+// only list what is mounted. SYNCFS gives up, too, because every sync(2) on the machine waits for
+// it (ops.SyncFS).
 //
 // # Other users
 //

@@ -3,6 +3,7 @@ package fusefs
 import (
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
@@ -23,6 +24,7 @@ type filesystem struct {
 	fault  *fault.Set
 	latest latestPins
 	cutOff cutOff
+	trust  func() time.Duration // as in Config
 
 	dirSync bool // see runDurably
 
@@ -35,7 +37,7 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	h := newHandles(dev, cfg.Shared)
 	l := newFileLocks(t.live, h)
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
-		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
+		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
 		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h)},
 		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces()}, fileLocks: l}
 }
@@ -90,6 +92,7 @@ var operations = [...]operation{
 	45: {"rename", tally.Rename, (*filesystem).rename2},
 	46: {"lseek", tally.Stat, (*filesystem).lseek},
 	47: {"copy_file_range", tally.Write, (*filesystem).copyRange},
+	50: {"syncfs", tally.Sync, (*filesystem).syncfs},
 	51: {"tmpfile", tally.Create, (*filesystem).tmpfile},
 	52: {"statx", tally.Stat, (*filesystem).statx},
 }

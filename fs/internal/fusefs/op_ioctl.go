@@ -7,11 +7,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
 // syncAll is the ioctl(2) that syncs the whole mount; it is _IO('l',1). Programs may use it on any
-// open file or directory in the mount. It replaces sync(2), which the kernel does not pass on.
+// open file or directory in the mount. It replaces sync(2), which most kernels do not pass on.
 const syncAll = 'l'<<8 | 1
 
 // ioctl handles syncAll for every user of the mount, including users who did not mount it and so
@@ -28,6 +29,9 @@ func (fs *filesystem) ioctl(r *request) error {
 	resultOf[fuse.IoctlOut](r)
 	return nil
 }
+
+// syncfs handles sync(2) and syncfs(2). The kernel has written back all dirty mappings before.
+func (fs *filesystem) syncfs(r *request) error { return ops.SyncFS(r.call, fs.vol, fs.trust) }
 
 // Sync makes all changes durable in the mount that contains path. Kind Unsupported: path is in no
 // lcfs mount, or the mount runs an older release.

@@ -114,6 +114,9 @@ func (l *Log) Add(ino lcfs.Ino, err error) {
 	s.losses, s.latest = s.losses+1, err
 }
 
+// Count returns a number that grows with each loss.
+func (l *Log) Count() uint64 { return l.last.Load() }
+
 // Forget drops the loss of a deleted inode.
 func (l *Log) Forget(ino lcfs.Ino) {
 	l.mu.Lock()

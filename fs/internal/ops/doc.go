@@ -11,7 +11,7 @@
 // and sizes.
 //
 // Package salvage shares the functions Move, Touch, ReadRecord, ReadExtents and Span. They are not
-// methods, because package fs exports every method of Volume.
+// methods, because package fs exports every method of Volume. The same holds for SyncFS.
 //
 // The masters decide about locks. If programs often lock a file that no other mount locks,
 // heldLocks gets a lease and decides locally (lock_lease.go). Package locks has the rules.

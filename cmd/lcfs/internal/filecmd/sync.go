@@ -18,8 +18,10 @@ func syncCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "sync [PATH]", Short: "Make all data written to a mount durable",
 		Long: `Makes all data durable that programs have written to the mount that contains PATH, including writes
-through memory mappings (mmap). PATH defaults to the working directory. The kernel does not pass sync(1) on to
-filesystems like this one; fsync(2) of a file works as usual.`,
+through memory mappings (mmap). PATH defaults to the working directory.
+
+sync(1) and syncfs(2) reach only root's mounts, and only on a kernel with FUSE_HAS_SYNCFS, which Linux 7.3 lacks.
+Elsewhere they succeed without any effect. fsync(2) of a file works as usual.`,
 		Example: "  lcfs sync /mnt/data", Args: cli.ArgsBetween(0, 1, "at most one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := append(args, ".")[0]

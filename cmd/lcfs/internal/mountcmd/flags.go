@@ -48,6 +48,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.Show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")
 	f.Var(idMapValue{&o.Show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
 	f.Var(idMapValue{&o.Show.MapGroups}, "map-group", "like --map-user, for a group")
+	f.BoolVar(&o.Show.NoSyncfs, "no-syncfs", false, "sync(1) never waits for this mount, and makes none of its data durable")
 	f.DurationVar(&o.Wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
 	f.BoolVar(&o.Show.Debug, "debug-fuse", false, "log each request of the kernel")
 	f.StringVar(&o.Metrics, "metrics", "", "HOST:PORT to serve /metrics of this mount at, for Prometheus")
