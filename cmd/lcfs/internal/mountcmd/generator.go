@@ -24,13 +24,22 @@ func RunGenerator(newRoot func() *cobra.Command, args []string) error {
 	return writeDropIns(newRoot, args[0])
 }
 
-// writeDropIns writes a drop-in into dir for the mount unit of each line of lcfs.
+// writeDropIns writes a drop-in into dir for the mount unit of each line of lcfs, and for the
+// services that mount. An ending mount may write its unsent changes to the state directory.
 func writeDropIns(newRoot func() *cobra.Command, dir string) (err error) {
+	write := func(unit, source string, m systemd.Mount) {
+		dropIns := filepath.Join(dir, unit+".d")
+		err = errors.Join(err, os.MkdirAll(dropIns, 0o755), os.WriteFile(filepath.Join(dropIns, "lcfs.conf"),
+			[]byte("# Made by "+GeneratorName+" from "+source+"\n"+m.DropIn()), 0o644))
+	}
 	for _, line := range settings.ReadFstab() {
 		m := systemd.Mount{Point: line.Point, Dirs: settings.DirsOfMount(newRoot(), line), Network: line.Network()}
-		dropIns := filepath.Join(dir, m.Unit()+".d")
-		err = errors.Join(err, os.MkdirAll(dropIns, 0o755), os.WriteFile(filepath.Join(dropIns, "lcfs.conf"),
-			[]byte("# Made by "+GeneratorName+" from /etc/fstab\n"+m.DropIn()), 0o644))
+		write(m.Unit(), "/etc/fstab", m)
+	}
+	// not the data directory: a cluster's mount must start while a server's disk is away
+	stateDir := settings.DirsOfMount(newRoot(), systemd.Line{})[:1]
+	for _, service := range []string{"lcfs@.service", "lcfs-s3-mount.service"} {
+		write(service, "the setting state-dir", systemd.Mount{Dirs: stateDir})
 	}
 	return err
 }

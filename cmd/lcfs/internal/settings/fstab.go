@@ -21,7 +21,8 @@ func ReadFstab() []systemd.Line {
 }
 
 // DirsOfMount returns the directories that the mount of a line will use, with the present settings.
-// It changes the flags of root, which must be a new tree of commands.
+// The state directory comes first. DirsOfMount changes the flags of root, which must be a new tree
+// of commands.
 func DirsOfMount(root *cobra.Command, line systemd.Line) []string {
 	cmd, _, _ := root.Find([]string{"mount"})
 	// The mount itself reports wrong options and settings; until then the defaults are good enough.

@@ -8,8 +8,8 @@
 // A mount unit is a network mount if it has the option _netdev. A local mount must never be ordered
 // after the network or a server: these start after local-fs.target, so the order would be a cycle.
 //
-// Mount.Scope orders the process, and Mount.DropIn orders the mount unit of a line in /etc/fstab.
-// Start and Stop handle a server's service for 'lcfs cluster'.
+// Mount.Scope orders the process, and Mount.DropIn orders the mount unit of a line in /etc/fstab,
+// or a service that mounts. Start and Stop handle a server's service for 'lcfs cluster'.
 //
 // The package uses systemd's commands and files only, because no D-Bus runs early in the boot. It
 // has no goroutines and no state.

@@ -21,7 +21,7 @@ const servers = "lcfs-master.service lcfs-chunkserver.service"
 // Unit returns the name of the mount unit.
 func (m Mount) Unit() string { return escapePath(m.Point) + ".mount" }
 
-// DropIn returns the text of a drop-in that makes the mount unit wait for its disks and servers.
+// DropIn returns the text of a drop-in that makes a mount's unit wait for its disks and servers.
 func (m Mount) DropIn() string {
 	text := "[Unit]\nRequiresMountsFor=" + strings.ReplaceAll(quoteWords(withSymlinkTargets(m.Dirs)...), "%", "%%") + "\n"
 	if m.Network {
