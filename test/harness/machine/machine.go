@@ -32,6 +32,7 @@ type Machine struct {
 	// ExpectsLoss is set by a test that makes a mount here lose changes or begin a new session.
 	ExpectsLoss bool
 
+	port  string          // its network device
 	frame int             // the process that keeps its files and its network
 	pid   int             // of its systemd
 	off   <-chan struct{} // closed when that systemd has ended
@@ -133,6 +134,14 @@ func (m *Machine) CutPower(t testing.TB) {
 	<-m.off
 }
 
+// CutNetwork takes the machine off the network until join is called, also across a reboot. The
+// first machine has the switch, so it takes all others with it.
+func (m *Machine) CutNetwork(t testing.TB) (join func()) {
+	t.Helper()
+	m.runIP(t, "link", "set", "dev", m.port, "down")
+	return func() { m.runIP(t, "link", "set", "dev", m.port, "up") }
+}
+
 func machineIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
 // connectMachines makes a network. The first machine has the switch, so that nothing of this shows
@@ -140,17 +149,18 @@ func machineIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 func connectMachines(t testing.TB, all []*Machine) {
 	t.Helper()
 	for i, m := range all {
-		port := "switch"
+		m.port = "switch"
 		if i == 0 {
-			m.runIP(t, "link", "add", "name", port, "type", "bridge")
+			m.runIP(t, "link", "add", "name", m.port, "type", "bridge")
 		} else {
-			port = "eth0"
-			all[0].runIP(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", port, "netns", fmt.Sprint(m.frame))
+			m.port = "eth0"
+			all[0].runIP(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", m.port, "netns",
+				fmt.Sprint(m.frame))
 			all[0].runIP(t, "link", "set", "dev", m.Name, "master", "switch", "up")
 		}
 		m.runIP(t, "link", "set", "dev", "lo", "up")
-		m.runIP(t, "address", "add", machineIP(i)+"/24", "dev", port)
-		m.runIP(t, "link", "set", "dev", port, "up")
+		m.runIP(t, "address", "add", machineIP(i)+"/24", "dev", m.port)
+		m.runIP(t, "link", "set", "dev", m.port, "up")
 	}
 }
 
