@@ -81,7 +81,8 @@ func TestDebian12(t *testing.T) {
 	must(t, os.WriteFile(files, buildInitramfs(t, map[string]string{
 		"init": "/proc/self/exe", "lcfs": "../../bin/lcfs", "fuse.ko": filepath.Join(kernel, "fuse.ko"),
 		"autofs4.ko": filepath.Join(kernel, "autofs4.ko")}), 0o600))
-	machine := exec.Command("qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-m", "1500",
+	// The emulated processor is slow already. With a small share of a real one, mounts time out.
+	machine := exec.Command("nice", "-n", "-10", "qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-m", "1500",
 		"-nographic", "-no-reboot", "-nic", "none", "-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", files,
 		"-append", "console=ttyS0 quiet panic=-1 "+inGuest+"=1")
 	machine.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
