@@ -184,6 +184,9 @@ func (u *unsentCopy) settleFile(keeps, waits bool) {
 // reportUnsent returns the error of Close, and tells the masters of lost changes.
 func (v *Volume) reportUnsent(left *UnsentError) error {
 	err := &lcfs.Error{Op: "flush", Kind: lcfs.KindOf(left.Why), Err: left}
+	if filedata.LacksRoom(left.Why) { // its text may say that the changes wait in memory
+		left.Why = lcfs.Errorf("flush", err.Kind, "the volume has no room for the last changes")
+	}
 	if left.Lost != nil || len(left.Incomplete) > 0 {
 		v.session.ReportLostFiles()
 	}
