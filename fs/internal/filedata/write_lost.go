@@ -24,6 +24,7 @@ type Lost struct {
 	// hold only as much memory as dirty data may.
 	Over      bool
 	Inherited bool // an earlier process has lost the bytes, and its description of the file is gone
+	Overtaken bool // another mount has changed the file's content while the bytes waited for room
 
 	records []handover.Record // see inherit.go
 }
@@ -110,7 +111,7 @@ func (f *file) salvageUncommitted(why error) {
 	if len(l.Parts) == 0 {
 		return
 	}
-	l.Full = LacksRoom(why)
+	l.Full, l.Overtaken = LacksRoom(why), why == error(errOvertaken)
 	if l.Over = f.d.kept.Add(l.Size) > f.d.mem.Limit(); l.Over {
 		f.d.kept.Add(-l.Size)
 		l.Parts = nil

@@ -2,7 +2,7 @@ package ops_test
 
 import (
 	"fmt"
-	"maps"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -155,7 +155,10 @@ func TestWaitingStoresKeepHistory(t *testing.T) {
 				want, wantSaved = "their content", 1
 			}
 			saved, _ := s.w.readLostFound(t)
-			maps.DeleteFunc(saved, func(name, _ string) bool { return name == "missing.txt" })
+			if c.overtaken && !strings.Contains(saved["missing.txt"], "as others have it now") {
+				t.Errorf("missing.txt does not tell of the other mount's bytes: %q", saved)
+			}
+			delete(saved, "missing.txt")
 			if got := string(s.other.read(t, s.other.openFile(t, s.ino))); got != want || len(saved) != wantSaved {
 				t.Errorf("the file has %q, want %q; lost+found has %q", got, want, saved)
 			}

@@ -24,6 +24,8 @@ const (
 	shareRows = 1000 // extents that one command shares
 	copyBytes = 4 << 20
 	copyTime  = 5 * time.Second // for an extent
+
+	restIsTheirs = "what was not written here is as others have it now" // a line of missing.txt
 )
 
 func (k *Salvager) fillInodes(ctx context.Context, w *incident, inodes []*inode) error {
@@ -64,6 +66,9 @@ func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 		}
 	}
 	for _, l := range r.lost {
+		if l.Overtaken && !slices.Contains(r.missing, restIsTheirs) {
+			r.missing = append(r.missing, restIsTheirs)
+		}
 		if l.Over {
 			r.missing = append(r.missing,
 				fmt.Sprintf("%d bytes that were written are lost, as there was no memory to keep them", l.Size))
@@ -212,7 +217,7 @@ func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []met
 		return nil, nil
 	}
 	if r.now.V > r.Told && r.now.SID != r.Rec.SID {
-		r.missing = append(r.missing, "what was not written here is as others have it now")
+		r.missing = append(r.missing, restIsTheirs)
 	}
 	size := r.Rec.Size
 	var parts metadata.Parts
