@@ -1,5 +1,15 @@
 package together
 
+import (
+	"os"
+	"regexp"
+	"slices"
+)
+
+// actionsVariable may hold a regular expression. The administrator then takes only the actions with
+// a matching name.
+const actionsVariable = "LCFS_TEST_ACTIONS"
+
 // An action is one thing that the administrator does, while the programs work. It begins and ends
 // with all servers running. It records its effects in the model, and ends the test if a command
 // fails.
@@ -48,6 +58,8 @@ var actions = []action{
 	{"change a volume", 2, false, (*rig).changeVolume},
 	{"replace a volume", 4, false, (*rig).replaceVolume},
 	{"fill the disks", 1, true, (*rig).fillDisks},
+	{"store through mappings on full disks", 2, true, inAnyVolume((*rig).storeOnFullDisks)},
+	{"end a mount that is cut off", 3, true, inAnyVolume((*rig).endCutOffMount)},
 
 	{"check the health", 2, false, inAnyVolume((*rig).sampleHealth)},
 	{"scrub", 1, false, (*rig).scrub},
@@ -85,6 +97,12 @@ func (r *rig) planActions() (plan []action) {
 	r.Rand.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	if isSoak() { // the first restore may have come too early to meet much
 		plan = append(plan, action{name: "restore the masters at last", take: (*rig).restoreMasters})
+	}
+	chosen, err := regexp.Compile(os.Getenv(actionsVariable))
+	r.Must(err)
+	plan = slices.DeleteFunc(plan, func(a action) bool { return !chosen.MatchString(a.name) })
+	if len(plan) == 0 {
+		r.Fatalf("%s matches no action; only scripts/soak takes the slow ones", actionsVariable)
 	}
 	return plan
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -75,11 +76,17 @@ func (r *rig) call(method string, args Args) (Sum, error) {
 	}
 }
 
+func (r *rig) mustCall(method string, args Args) {
+	_, err := r.call(method, args)
+	r.Must(err)
+}
+
 // Args has the arguments of all methods of Calls.
 type Args struct {
 	Path, To string
 	Offset   int
 	Data     []byte
+	Flags    int // of open, for Save
 }
 
 // Sum is the SHA-256 of a file, as in cluster.Manifest.
@@ -118,6 +125,36 @@ func (*Calls) Append(a Args, _ *Sum) error {
 	}
 	_, err = f.Write(a.Data)
 	return errors.Join(err, f.Close())
+}
+
+// Save writes to a file, and closes it without a sync.
+func (*Calls) Save(a Args, _ *Sum) error {
+	f, err := os.OpenFile(a.Path, os.O_WRONLY|a.Flags, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(a.Data, int64(a.Offset))
+	return errors.Join(err, f.Close())
+}
+
+// Store writes through a mapping of a file, which may be new. Like a linker, it closes the file
+// first, and so gets no error from the stores.
+func (*Calls) Store(a Args, _ *Sum) error {
+	f, err := os.OpenFile(a.Path, os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	end := a.Offset + len(a.Data)
+	size, err := f.Seek(0, io.SeekEnd)
+	if err == nil && size < int64(end) {
+		err = f.Truncate(int64(end))
+	}
+	pages, mapErr := syscall.Mmap(int(f.Fd()), 0, end, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	if err := errors.Join(err, mapErr, f.Close()); err != nil {
+		return err
+	}
+	copy(pages[a.Offset:], a.Data)
+	return syscall.Munmap(pages)
 }
 
 // Copy makes a file that shares its bytes with another, by copy_file_range.

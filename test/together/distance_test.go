@@ -17,6 +17,9 @@ import (
 // site is the network of the test and the servers.
 var site *line.Namespace
 
+// farProgram lies in the directory of the servers' data.
+const farProgram = "far-lcfs"
+
 var farShape = line.Shape{RoundTrip: 6 * time.Millisecond, Rate: 1e9}
 
 // makeFarMachine returns, by the names of the far mounts, a program that runs lcfs behind the line.
@@ -37,7 +40,7 @@ func (r *rig) makeFarMachine(t *testing.T, data string) map[string]string {
 		}
 	})
 	r.line.SetShape(farShape)
-	program := filepath.Join(data, "far-lcfs")
+	program := filepath.Join(data, farProgram)
 	lcfs, err := filepath.Abs("../../bin/lcfs")
 	if err := errors.Join(err, os.WriteFile(program, fmt.Appendf(nil, `#!/bin/sh
 LCFS_CACHE_SIZE=256M LCFS_CACHE_DIR=%q exec nsenter --net=%s %q "$@"

@@ -17,6 +17,10 @@
 // are in volume_test.go, servers_test.go, machine_test.go and restore_test.go. Only an action of
 // offsite_test.go loses more, right after an offsite copy.
 //
+// In a soak, an invited laptop has a further mount for two actions (unsent_test.go). Its stores
+// through mappings wait on full disks, and it ends while it is cut off. Only these actions may put
+// files into lost+found; they check each of them, and remove it.
+//
 // The test checks four things:
 //
 //   - Every file and snapshot matches the model: while the programs work, after a restore, and at
@@ -33,5 +37,5 @@
 // By default the administrator takes each action once, except for the slow ones. scripts/soak
 // together takes them all, and starts a new cluster for each seed. A failure prints the seed and
 // the actions so far. The seed decides the actions, but not what the programs do meanwhile, so a
-// failing seed may need several runs.
+// failing seed may need several runs. LCFS_TEST_ACTIONS=REGEXP chooses actions by their names.
 package together

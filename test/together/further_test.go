@@ -53,13 +53,17 @@ func (r *rig) withVolume(args ...string) []string {
 	return append(args, "--volume", r.volume)
 }
 
+// keyDirs returns a pattern for the volume's directory in a state directory.
+func (r *rig) keyDirs(state string) string {
+	if r.volume != "" {
+		state = filepath.Join(state, "volumes", r.volume)
+	}
+	return state + "/*"
+}
+
 // keyFile returns the key that has made the volume.
 func (r *rig) keyFile() string {
-	dir := filepath.Join(r.Dir, "state")
-	if r.volume != "" {
-		dir = filepath.Join(dir, "volumes", r.volume)
-	}
-	found, err := filepath.Glob(dir + "/*/volume.key")
+	found, err := filepath.Glob(r.keyDirs(filepath.Join(r.Dir, "state")) + "/volume.key")
 	r.Must(err)
 	return found[0]
 }
@@ -157,9 +161,7 @@ func (r *rig) fillDisks() {
 	point, content := r.createVolume(passingVolume), r.randomBytes(8<<20)
 	r.settle(func() {
 		r.closeChunks()
-		var disk syscall.Statfs_t
-		r.Must(syscall.Statfs(r.disk, &disk))
-		r.resizeDisk(fmt.Sprint(int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize) + 1<<30))
+		r.Must(r.leaveFree(1 << 30))
 		defer r.resizeDisk(diskSize)
 		checkProtected := r.beginProtection()
 		var err error
@@ -187,6 +189,16 @@ func (r *rig) fillDisks() {
 
 func (r *rig) resizeDisk(size string) {
 	r.Must(syscall.Mount("", r.disk, "", syscall.MS_REMOUNT, "size="+size))
+}
+
+// leaveFree resizes the disk so that it has so many free bytes.
+func (r *rig) leaveFree(free int64) error {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(r.disk, &disk); err != nil {
+		return err
+	}
+	size := int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize) + free
+	return syscall.Mount("", r.disk, "", syscall.MS_REMOUNT, fmt.Sprint("size=", size))
 }
 
 func writeSynced(path string, content []byte) error {

@@ -105,7 +105,10 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
 	far := r.makeFarMachine(t, data)
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
-		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far})
+		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far, Apart: isSoak()})
+	if isSoak() {
+		r.makeLaptopGroup()
+	}
 	r.Mounts = r.Cluster.Mounts
 	var watching sync.WaitGroup
 	watching.Go(func() { r.watchStalls(t.Context()) })
@@ -148,6 +151,9 @@ func (r *rig) printNotes() {
 	again := fmt.Sprintf("scripts/test --seed %d ./test/together", r.seed)
 	if isSoak() {
 		again = fmt.Sprint("scripts/soak together --seed ", r.seed)
+	}
+	if chosen := os.Getenv(actionsVariable); chosen != "" {
+		again = fmt.Sprintf("%s=%q %s", actionsVariable, chosen, again)
 	}
 	r.Logf("the actions of %s:\n%s", again, strings.ReplaceAll(strings.Join(r.notes, "\n"), r.Dir+"/", ""))
 }
