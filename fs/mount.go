@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/fusefs"
+	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -17,7 +18,10 @@ import (
 const cutOffAfter = 12 * time.Second
 
 // Mount is a volume that is mounted on a directory.
-type Mount struct{ srv *fusefs.Server }
+type Mount struct {
+	srv *fusefs.Server
+	ops *ops.Volume
+}
 
 // MountOptions say how a volume is mounted. Processes of different releases exchange them as JSON.
 type MountOptions struct {
@@ -43,7 +47,7 @@ func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
 	}
 	v.kernel.Store(srv)
 	v.cfg.Metrics.noteMounted(v)
-	return &Mount{srv}, nil
+	return &Mount{srv, v.ops}, nil
 }
 
 func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
@@ -103,6 +107,7 @@ func (m *Mount) Seize(patience time.Duration) (used bool) {
 		}
 	case <-grace.Done():
 	}
+	defer wait.AfterFunc(patience/4, func() { ops.HurryStores(m.ops) }).Stop()
 	_ = m.srv.Detach() // fails if the mount has gone meanwhile
 	m.srv.Refuse(m.srv.WriteBack(ctx) == nil)
 	return true

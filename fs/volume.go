@@ -482,11 +482,12 @@ func (v *Volume) shutDown(ctx context.Context) error {
 // Sync makes all earlier writes durable, including writes through memory mappings. Its error
 // reports the losses since the last call; the lost data is in lost+found by then.
 func (v *Volume) Sync(ctx context.Context) (err error) {
-	defer v.unsent.awaitEarlierFiles(ctx)
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)
 	}
-	return errors.Join(err, v.ops.SyncAll(ctx), v.salvager.Save(ctx))
+	err = errors.Join(err, v.ops.SyncAll(ctx), v.salvager.Save(ctx))
+	v.unsent.awaitEarlierFiles(ctx)
+	return errors.Join(err, v.salvager.HurryUnsent(ctx))
 }
 
 // flush does the work of Sync before a snapshot. It leaves losses unreported, so that the next Sync

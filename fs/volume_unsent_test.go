@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/harness"
@@ -181,6 +182,37 @@ func TestUnsentChangesOutliveVolume(t *testing.T) {
 	})
 }
 
+// A program changes a file without changing its size, and then writes bytes that it has already.
+// Or it copies over a file that another machine then removes.
+func TestUnsentChangesOfExtents(t *testing.T) {
+	before := map[string]string{"source": "head new!", "copied": "head old!", "emptied": "head old!", "gone": "head old!"}
+	withLaptop(t, before, func(l *laptop) {
+		l.setCut(true)
+		from, err := l.root.Open("source")
+		must(l, err)
+		for _, name := range []string{"copied", "emptied", "gone"} {
+			to, err := l.root.OpenFile(name, os.O_WRONLY, 0)
+			if must(l, err); name == "emptied" {
+				err = errors.Join(to.Truncate(0), to.Truncate(9))
+			} else {
+				_, err = l.v.ops.Copy(bg, Source{Ino: from.file.Ino, FID: from.file.FID}, 0, to.file, 0, 9)
+			}
+			if must(l, err); name != "gone" {
+				_, err = to.WriteAt([]byte("head"), 0)
+			}
+			must(l, errors.Join(err, to.Close()))
+		}
+		l.shutDownOffline("copied", "emptied", "gone")
+		other := openVolume(l, l.office)
+		must(l, errors.Join(other.Root(bg).Remove("gone"), other.Close(bg)))
+		want := maps.Clone(before)
+		delete(want, "gone")
+		maps.Copy(want, map[string]string{"saved/copied": "head new!", "saved/emptied": "head\x00\x00\x00\x00\x00",
+			"saved/gone": "head new!"})
+		l.wantFiles(want)
+	})
+}
+
 // The process may be killed at any time, so the copy is there early. It goes when the changes
 // arrive, and no other mount takes it meanwhile.
 func TestUnsentChangesArriveLate(t *testing.T) {
@@ -200,6 +232,43 @@ func TestUnsentChangesArriveLate(t *testing.T) {
 			l.Error("the copy stays")
 		}
 		l.wantFiles(map[string]string{"a": "new"})
+	})
+}
+
+// The kernel writes a mapping back while the mount is cut off. The pages wait for room in their
+// project, and then for memory, until the mount has to end.
+func TestUnsentStores(t *testing.T) {
+	withLaptop(t, nil, func(l *laptop) {
+		must(l, errorOfTwo(l.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
+			ProjectChange{Bytes: new(int64(1 << 30))})))
+		l.save(map[string]string{"p/map": "old"})
+		must(l, l.shutDown())
+		l.cfg.MemoryLimit = 16 << 20
+		l.open()
+		f, err := l.root.OpenFile("p/map", os.O_RDWR, 0)
+		must(l, err)
+		large, err := l.root.Create("large")
+		must(l, errors.Join(err, l.v.Sync(bg)))
+		l.setCut(true)
+		brief, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		for off := int64(0); err == nil; off += 1 << 20 { // until the memory is full
+			err = l.v.ops.Write(brief, large.file, off, make([]byte, 1<<20))
+		}
+		written := make(chan error, 1)
+		go func() { written <- ops.WriteMapped(bg, l.v.ops, f.file, 0, []byte("new")) }()
+		if time.Sleep(time.Second); len(written) > 0 {
+			l.Error("the pages do not wait")
+		}
+		ops.HurryStores(l.v.ops)
+		harness.Await(l, "the write-back", func() bool { return len(written) > 0 })
+		must(l, <-written)
+		l.shutDownOffline("large", "p/map")
+		l.open()
+		if got := l.readFiles()["saved/p/map"]; got != "new" {
+			l.Errorf("lost+found has %q", got)
+		}
+		must(l, l.shutDown())
 	})
 }
 

@@ -48,6 +48,8 @@ func TestUnmountOnFullCluster(t *testing.T) {
 
 	r.Up(t)
 	r.wantUnsent(1, "room")
+	r.wantFailure([]string{"sync", r.Mounts[0]}, "unsent changes of an earlier mount wait for room")
+	r.Must(os.RemoveAll(filepath.Join(r.Mounts[0], "lost+found"))) // with the unfinished directory
 	r.Must(unix.Mount("", disk, "", unix.MS_REMOUNT, "size=900m"))
 	r.wantUnsent(0, "")
 	saved, _ := filepath.Glob(filepath.Join(r.Mounts[0], "lost+found", "*", r.dir, "*")) // the pattern is right

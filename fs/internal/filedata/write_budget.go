@@ -16,13 +16,20 @@ type budget struct {
 	freed chan struct{} // closed when memory is freed; nil without waiters; guarded by mu
 }
 
+type overdraftKey struct{}
+
+// WithOverdraft returns a context with which writes may exceed the budget by half.
+func WithOverdraft(ctx context.Context) context.Context {
+	return context.WithValue(ctx, overdraftKey{}, true)
+}
+
 // awaitRoom blocks until a party is within its share, and calls pressure while it is not. The
 // caller may then exceed the share by one write of n bytes. Waiting writers all wake at once, so
 // after a wait the bytes are counted here, and the caller adds only the difference.
 func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressure func()) (counted int64, err error) {
 	for ; ; counted = int64(n) {
 		b.mu.Lock()
-		if b.Fits(who, 0) {
+		if b.Fits(who, 0) || ctx.Value(overdraftKey{}) != nil && b.Used() < b.Limit()/2*3 {
 			b.Add(who, counted)
 			b.mu.Unlock()
 			return counted, nil

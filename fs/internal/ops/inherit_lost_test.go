@@ -2,6 +2,7 @@ package ops_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -217,4 +218,29 @@ func TestSalvageWithoutRecord(t *testing.T) {
 			}
 		}))
 	}
+}
+
+// TestSalvageInheritedNames loses the name of a synced file that had none, and a move into a new
+// directory. The end of the session frees the file, so lost+found has to admit the gap.
+func TestSalvageInheritedNames(t *testing.T) {
+	inVirtualTime(func(t *testing.T) {
+		w, p, dir := startAlone(t)
+		m := p.asMount()
+		old := m.create(t, dir, "old", meta.TypeFile|0o640)
+		unnamed, _, err := m.Tmpfile(bg, dir, meta.TypeFile|0o640, ops.Caller{}, false)
+		must(t, err)
+		m.write(t, unnamed.Ino, 0, "synced")
+		p.cutOff(t)
+		_, err = m.Link(bg, unnamed.Ino, dir, "linked")
+		must(t, err)
+		sub := m.create(t, dir, "sub", meta.TypeDir|0o750)
+		_, err = m.SetAttr(bg, old, ops.Change{Mode: new(uint32(0o600))})
+		must(t, errors.Join(err, m.Rename(bg, dir, "old", sub, "old", 0)))
+		m.write(t, m.create(t, sub, "new", meta.TypeFile|0o640), 0, "new")
+		p = p.replaceOffline(t, w)
+		p.endMount(t, w)
+		p.wantSaved(t, w, map[string]string{"top/dir/sub": "40750 0 ", "top/dir/sub/new": "100640 0 new",
+			"top/dir/linked": "100640 0 \x00\x00\x00\x00\x00\x00", "missing.txt": "100600 0 top/dir/linked: only what " +
+				"was written is here: others have removed the file with its old bytes\n"})
+	})(t)
 }

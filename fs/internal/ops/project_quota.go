@@ -133,11 +133,8 @@ func totalSize(holes []lcfs.Range) (size lcfs.Amount) {
 	return size
 }
 
-// WriteMapped is like Write, for pages that a program has changed through a mapping. The program
-// takes these bytes for accepted, and the kernel does not send them again. So they may overdraw the
-// quotas, and wait in memory on a full cluster. WriteMapped reports no earlier loss, and a refusal
-// counts as a loss of the file.
-func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
+// claimAndWriteMapped does the work of WriteMapped, and may wait for room and for memory.
+func (v *Volume) claimAndWriteMapped(ctx context.Context, f File, off int64, p []byte) error {
 	r := lcfs.Range{Off: off, Len: int64(len(p))}
 	claim, fits, err := v.quotas.claimRoom(ctx, f, r, true)
 	defer claim.EndWrite(f.Ino)

@@ -39,6 +39,9 @@ type Volume struct {
 	replaced replacedFiles
 	running  context.Context // ends with Run
 	stop     context.CancelFunc
+
+	storesMayWait context.Context // ends with HurryStores
+	hurryStores   context.CancelFunc
 }
 
 // New joins the parts of a volume. The caller starts Run in a goroutine. d must use an ExtentStore
@@ -54,6 +57,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragme
 	joiner := &defragmenter{db: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
 	files.quotas = quotas{files: files, defragmenter: joiner, rooms: n.Rooms()}
 	running, stop := context.WithCancel(context.Background())
+	mayWait, hurry := context.WithCancel(context.Background())
 	return &Volume{
 		inodes:       in,
 		xattrs:       &xattrs{xattrReader{db: n}},
@@ -61,6 +65,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragme
 		heldLocks:    newHeldLocks(m, files),
 		defragmenter: joiner,
 		db:           n, data: d, master: m, losses: lost, space: space, running: running, stop: stop,
+		storesMayWait: mayWait, hurryStores: hurry,
 	}
 }
 

@@ -56,7 +56,8 @@ func (k *Salvager) fillInodes(ctx context.Context, w *incident, inodes []*inode)
 // meanwhile is no error.
 func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 	r.missing = nil
-	if len(r.lost) > 0 || len(r.Windows) > 0 {
+	unknown := r.Rec.IsFile() && r.Rec.Size > 0 && (!r.Listed || len(r.Unread) > 0) // as after a takeover
+	if len(r.lost) > 0 || len(r.Windows) > 0 || unknown {
 		old, err := k.oldExtents(ctx, r)
 		if err != nil {
 			return err
@@ -212,8 +213,9 @@ func (k *Salvager) copyExtent(ctx context.Context, r *inode, e meta.Extent) erro
 // uncachedExtents returns the file's current extents in the windows that package metadata had not
 // cached.
 func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
+	const gone = "only what was written is here: others have removed the file with its old bytes"
 	if r.now.V == 0 {
-		r.missing = append(r.missing, "only what was written is here: others have removed the file with its old bytes")
+		r.missing = append(r.missing, gone)
 		return nil, nil
 	}
 	if r.now.V > r.Told && r.now.SID != r.Rec.SID {
@@ -246,6 +248,9 @@ func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []met
 	}
 	if guessed {
 		r.missing = append(r.missing, "old bytes may show where programs had made holes")
+	}
+	if err != nil && ignoreGone(err) == nil {
+		r.missing = append(r.missing, gone)
 	}
 	return extents, ignoreGone(err)
 }

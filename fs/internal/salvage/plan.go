@@ -60,6 +60,8 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 		if s.Rec.IsDir() && len(s.Names) > 0 {
 			p.seenDirs[s.Rec.Ino] = s.Names[0]
 		}
+	}
+	for _, s := range w.Inodes {
 		lost, is := w.lost[s.Rec.Ino], now[s.Rec.Ino]
 		if s.Rec.FID == (lcfs.FID{}) {
 			s.Rec = k.guessRecord(w, s, is)
@@ -68,13 +70,14 @@ func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 			is = meta.Inode{}
 		}
 		same, err := k.hasLostBytes(ctx, is, s.Rec.Size, lost)
-		if lost == nil && len(s.Windows) > 0 { // it had received extents of another file
-			same, err = k.hasSameExtents(ctx, is, s)
+		hasData := lost != nil || len(s.Windows) > 0 // the latter: it had received extents of another file
+		if same && hasData {
+			same, err = k.hasSameExtents(ctx, is, s, lost)
 		}
 		switch {
 		case err != nil:
 			return nil, err
-		case s.Rec.Nlink == 0 || is.V == 0 && s.Told > 0 && (lost == nil || !w.Ended):
+		case s.Rec.Nlink == 0 || is.V == 0 && s.Told > 0 && (!hasData || !w.Ended):
 			// the inode had no name, or was removed on purpose
 		case is.V == 0 || !same:
 			p.inodes = append(p.inodes, &inode{Seen: s, lost: lost, now: is})
@@ -116,7 +119,7 @@ func (k *Salvager) guessRecord(w *incident, s metadata.Seen, is meta.Inode) meta
 		rec.Mtime = cmp.Or(last.Mtime, rec.Mtime)
 		return rec
 	}
-	if is.Mtime > last.Mtime {
+	if is.Ctime > last.Mtime {
 		is.SID = lcfs.SessionID{} // programs may not have seen this version; see uncachedExtents
 	}
 	is.Nlink = max(is.Nlink, uint32(len(s.Names))) // a promised name
@@ -178,23 +181,45 @@ func (k *Salvager) hasLostBytes(ctx context.Context, is meta.Inode, size int64, 
 	return true, nil
 }
 
-// hasSameExtents reports whether a file has the extents that programs saw after a copy: only the
-// masters' answer was lost. Size and mtime do not prove that, as a program may set the mtime back.
-func (k *Salvager) hasSameExtents(ctx context.Context, is meta.Inode, s metadata.Seen) (bool, error) {
-	if is.V == 0 || is.Size != s.Rec.Size || is.Mtime != s.Rec.Mtime {
+// hasSameExtents reports whether a file has the extents that programs saw outside its lost bytes,
+// so that no copy, hole or truncation is lost. Size and mtime do not prove that, as a program may
+// set the mtime back. lost has one entry at most.
+func (k *Salvager) hasSameExtents(ctx context.Context, is meta.Inode, s metadata.Seen,
+	lost []*filedata.Lost) (bool, error) {
+	var written []filedata.Part
+	if lost != nil {
+		written = lost[0].Parts
+	} else if is.V == 0 || is.Size != s.Rec.Size || is.Mtime != s.Rec.Mtime {
 		return false, nil
 	}
-	for i, seen := range s.Windows {
-		window := lcfs.Range{Off: int64(i) * lcfs.WindowSize, Len: lcfs.WindowSize}
-		_, now, err := ops.ReadExtents(ctx, k.db.View, is.Ino, window)
-		if lcfs.KindOf(err) == lcfs.Interrupted {
-			return false, err
+	windows := slices.Collect(maps.Keys(s.Windows))
+	err := k.db.View(ctx, func(tx *metadata.Tx) error { // a lost change may have removed whole windows
+		n, err := tx.Inode(is.Ino)
+		if err != nil || !s.Listed {
+			return err
 		}
-		if err != nil || !slices.Equal(now, seen) {
-			return false, nil
+		parts, err := tx.Windows(n, lcfs.Range{Len: is.Size})
+		for j := range parts.Len() {
+			if i := uint32(parts.At(j).Off / lcfs.WindowSize); !slices.Contains(s.Unread, i) {
+				windows = append(windows, i)
+			}
+		}
+		return err
+	})
+	slices.Sort(windows)
+	same := true
+	for _, i := range slices.Compact(windows) {
+		if err == nil && same {
+			var now []meta.Extent
+			_, now, err = ops.ReadExtents(ctx, k.db.View, is.Ino,
+				lcfs.Range{Off: int64(i) * lcfs.WindowSize, Len: lcfs.WindowSize})
+			same = slices.Equal(withoutParts(now, written), withoutParts(s.Windows[i], written))
 		}
 	}
-	return true, nil
+	if lcfs.KindOf(err) == lcfs.Interrupted {
+		return false, err
+	}
+	return same && err == nil, nil
 }
 
 // listLostAttrs lists the lost attributes of an existing inode in the plan. If the inode was

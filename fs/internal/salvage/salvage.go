@@ -44,16 +44,18 @@ type Config struct {
 
 // Salvager saves lost changes in lost+found. It is safe for concurrent use.
 type Salvager struct {
-	cfg  Config
-	db   *metadata.DB
-	data *filedata.Data
-	wake chan struct{}
-	turn chan struct{} // held by the running Save
+	cfg   Config
+	db    *metadata.DB
+	data  *filedata.Data
+	wake  chan struct{}
+	turn  chan struct{} // held by the running Save
+	hurry chan struct{} // ends a pause of SaveUnsent
 
 	mu sync.Mutex
 	// lost bytes of files whose names are not known yet, oldest first; guarded by mu
 	files     map[lcfs.Ino][]*filedata.Lost
 	incidents []*incident // guarded by mu
+	loading   *loadTry    // of the file that SaveUnsent is saving; nil: none; guarded by mu
 }
 
 // incident holds the changes that were lost at one moment.
@@ -77,7 +79,7 @@ var _ metadata.LossHandler = (*Salvager)(nil)
 // it gets them later, through Connect.
 func New(cfg Config) *Salvager {
 	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		files: map[lcfs.Ino][]*filedata.Lost{}}
+		hurry: make(chan struct{}, 1), files: map[lcfs.Ino][]*filedata.Lost{}}
 }
 
 // Connect connects the Salvager to the other parts of the mount. Call it before they run.
@@ -319,6 +321,9 @@ func (k *Salvager) saveIncident(ctx context.Context, w *incident) error {
 			return err
 		}
 		if ignoreGone(err) != nil { // otherwise a user has already removed the directory
+			return err
+		}
+		if err := k.checkDirExists(ctx, w); err != nil {
 			return err
 		}
 		k.cfg.Log.Warn("changes that programs had made were undone; what they were is kept in the volume", "dir",

@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/unsent"
 	"lcfs/internal/wait"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -42,11 +44,13 @@ func (k *Salvager) SaveUnsent(ctx context.Context, tried func()) {
 
 // saveUnsentFile saves the incidents of a file, and then removes it. It waits for room without a
 // limit, and calls waits before each pause.
-func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()) error {
+func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()) (err error) {
 	file, incidents, err := k.cfg.Unsent.Claim(path)
 	if file == nil {
 		return err
 	}
+	k.beginTry(nil, &loadTry{over: make(chan struct{})})
+	defer func() { k.beginTry(err, nil) }()
 	for _, in := range incidents {
 		if err := k.saveUnsentIncident(ctx, path, in, waits); err != nil {
 			file.Release()
@@ -75,10 +79,67 @@ func (k *Salvager) saveUnsentIncident(ctx context.Context, path string, in unsen
 		default:
 			pause = max(pause, w.pauseForRoom())
 		}
-		if waits(); wait.Sleep(ctx, pause) != nil {
+		k.beginTry(err, &loadTry{over: make(chan struct{})})
+		waits()
+		select {
+		case <-time.After(pause):
+		case <-k.hurry:
+		case <-ctx.Done():
 			return err
 		}
 	}
+}
+
+// loadTry is one try to save a file of unsent changes, with the pause before it.
+type loadTry struct {
+	over chan struct{}
+	err  error // valid once over is closed
+}
+
+// beginTry ends the current try, if there is one, with err. next may be nil.
+func (k *Salvager) beginTry(err error, next *loadTry) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.loading != nil {
+		k.loading.err = err
+		close(k.loading.over)
+	}
+	k.loading = next
+}
+
+// HurryUnsent has SaveUnsent try the file that it is saving at once, and waits for the result.
+func (k *Salvager) HurryUnsent(ctx context.Context) error {
+	k.mu.Lock()
+	try := k.loading
+	k.mu.Unlock()
+	if try == nil {
+		return nil
+	}
+	wait.Wake(k.hurry)
+	select {
+	case <-try.over:
+	case <-ctx.Done():
+		return lcfs.E(saving, lcfs.Interrupted, ctx.Err())
+	}
+	if filedata.LacksRoom(try.err) {
+		return lcfs.Errorf(saving, lcfs.KindOf(try.err), "unsent changes of an earlier mount wait for room in lost+found").
+			WithRemedy(makeRoom)
+	}
+	return try.err
+}
+
+// checkDirExists fails if a user has removed the unfinished directory of an incident from the disk.
+// The next try begins anew, as the file has the only complete copy.
+func (k *Salvager) checkDirExists(ctx context.Context, w *incident) error {
+	if !w.fromDisk {
+		return nil
+	}
+	rec, err := ops.ReadRecord(ctx, k.db.View, w.plan.root.ino)
+	if ignoreGone(err) == nil && (err != nil || rec.Nlink == 0) {
+		w.plan = nil
+		return lcfs.Errorf(saving, lcfs.Busy, "the unfinished directory in lost+found was removed")
+	}
+	return err
 }
 
 // reportProblem tells the log and the status why a file of unsent changes is not saved.

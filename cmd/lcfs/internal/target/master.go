@@ -34,6 +34,7 @@ type Master struct {
 	cmd      *cobra.Command // the command that owns these flags
 	dataDir  string
 	stateDir string
+	givenDir string // the state directory before a mount's has replaced it; "" = none has
 	volume   string // the further volume as whose member the command asks
 	masters  []string
 	Mount    string // a path in a mount of the cluster
@@ -160,13 +161,16 @@ func (a *Master) identitiesDir() string {
 }
 
 // ListKeyDirs returns the directories of this machine's memberships, in all clusters and volumes.
-func (a *Master) ListKeyDirs() []string {
-	top, _ := settings.SplitVolumeDir(a.identitiesDir())
-	dirs := settings.ListAllMembershipDirs(top)
-	for _, name := range settings.ListVolumes(top) {
-		dirs = append(dirs, settings.ListAllMembershipDirs(settings.VolumeDir(top, name))...)
+func (a *Master) ListKeyDirs() (dirs []string) {
+	for _, dir := range []string{a.identitiesDir(), cmp.Or(a.givenDir, a.identitiesDir())} {
+		top, _ := settings.SplitVolumeDir(dir)
+		dirs = append(dirs, settings.ListAllMembershipDirs(top)...)
+		for _, name := range settings.ListVolumes(top) {
+			dirs = append(dirs, settings.ListAllMembershipDirs(settings.VolumeDir(top, name))...)
+		}
 	}
-	return dirs
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }
 
 // CallAnyMaster calls the master on this machine whose data directory was given. If that master

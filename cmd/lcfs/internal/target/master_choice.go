@@ -190,6 +190,7 @@ func (a *Master) useMount(p *daemon.Client) error {
 	case runs && local == clusterID(p) && a.volume == "":
 		a.masters = nil
 	default:
+		a.givenDir = a.identitiesDir()
 		a.stateDir, a.masters = filepath.Dir(p.IdentityDir), p.Masters
 		a.notLocal = cli.Fail("find a master", errors.New("no master of "+p.Mounts[0]+" runs in "+a.dataDir),
 			"run this on a master ("+strings.Join(p.Masters, ", ")+"), with its --data-dir if it has another")
