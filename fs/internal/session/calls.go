@@ -150,10 +150,10 @@ func (cs *calls) roundTrip(ctx context.Context, up *wire.Up) (*wire.Down, error)
 	c := &call{up: up, done: func(d *wire.Down, err error) { ch <- reply{d, err} }}
 	cs.mu.Lock()
 	if err := cs.barred; err != nil || cs.closed {
-		cs.mu.Unlock()
 		if cs.closed {
 			err = lcfs.E("session", lcfs.Fenced, nil)
 		}
+		cs.mu.Unlock()
 		return nil, err
 	}
 	cs.queue = append(cs.queue, c)
