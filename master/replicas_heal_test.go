@@ -271,9 +271,15 @@ func testFailedDisk(t *testing.T) {
 		t.Error("synced by a disk that cannot")
 	}
 	chain.Close()
+	// The server chooses a disk by its free space, which other programs change at any moment.
+	failed, other := w.servers[0].cfg.Disks[0], w.servers[0].cfg.Disks[1]
+	name := lcfs.ChunkID(row.Id).String() + ".chunk"
+	if open, _ := filepath.Glob(filepath.Join(other, "chunks", "*", name)); open != nil {
+		failed, other = other, failed
+	}
 	harness.Await(t, "the replicas to be on the other disk", func() bool {
-		left, _ := filepath.Glob(filepath.Join(w.servers[0].cfg.Disks[0], "chunks", "*", "*.leaves"))
-		moved, _ := filepath.Glob(filepath.Join(w.servers[0].cfg.Disks[1], "chunks", "*", "*.leaves"))
+		left, _ := filepath.Glob(filepath.Join(failed, "chunks", "*", "*.leaves"))
+		moved, _ := filepath.Glob(filepath.Join(other, "chunks", "*", "*.leaves"))
 		return len(left) <= 1 && len(moved) == len(w.chunks) // the open chunk stays
 	})
 	w.awaitHealthy(2)
