@@ -26,7 +26,7 @@ type Tx struct {
 	floor      uint64 // records read before this moment are not trusted
 	b          *batch
 	journaled  bool // b is the journal's batch: write leases must cover all inodes that the Tx uses
-	unleased   bool // the Tx uses an inode without a write lease, and so bypasses the journal
+	unleased   bool // the Tx bypasses the journal, as when it uses an inode without a write lease
 	wrote      bool
 	chunksDone bool
 	held       lcfs.Ino                    // the inode passed to Hold, or 0
@@ -84,6 +84,16 @@ func (tx *Tx) requestFetch(fn func(context.Context) error) error {
 	return errMiss
 }
 
+// BypassJournal makes the operation wait for the masters, as ChangeAndWait does. The Tx must not
+// have written yet, and must return an error of this call, which starts it again.
+func (tx *Tx) BypassJournal() error {
+	if !tx.journaled {
+		return nil
+	}
+	tx.unleased = true
+	return tx.requestFetch(func(context.Context) error { return nil })
+}
+
 // Owns reports whether this mount holds a write lease on n, so that changes to n may be flushed
 // later.
 func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.hasWriteLease(n) }
@@ -124,8 +134,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 				return nil, tx.requestFetch(upgrade)
 			}
 		}
-		tx.unleased = true
-		return nil, tx.requestFetch(func(context.Context) error { return nil })
+		return nil, tx.BypassJournal()
 	}
 	if !tx.isCurrent(n) {
 		return nil, tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchInodes(ctx, ino) })

@@ -28,6 +28,25 @@ const (
 // FlagUnnamed is set in the record of a file that was created without a name and has never had one.
 const FlagUnnamed uint32 = 16
 
+// HoldsUnnamedBytes reports whether n has no name, and may have committed bytes that no other file
+// has. The masters free these at the end of the session, and the mount has no copy of them.
+func (n *Node) HoldsUnnamedBytes() bool {
+	if n.Rec.Nlink > 0 || n.Rec.Size == 0 {
+		return false
+	}
+	for _, w := range n.windows.of {
+		if !w.loaded {
+			return true
+		}
+		for e := range w.rows.all() {
+			if e.Origin == (lcfs.FID{}) {
+				return true
+			}
+		}
+	}
+	return !n.listed
+}
+
 // countWindows is the largest number of windows that Stored reads to count the bytes of a file.
 const countWindows = 16
 

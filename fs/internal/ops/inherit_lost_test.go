@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -220,16 +221,68 @@ func TestSalvageWithoutRecord(t *testing.T) {
 	}
 }
 
-// TestSalvageInheritedNames loses the name of a synced file that had none, and a move into a new
-// directory. The end of the session frees the file, so lost+found has to admit the gap.
+// TestLinkOfDurableBytesWaits names a synced file that has no name, while the mount is cut off. The
+// end of the session frees such a file, so the call must not succeed.
+func TestLinkOfDurableBytesWaits(t *testing.T) {
+	for _, tail := range []string{"", "tail"} {
+		t.Run("then "+tail, inVirtualTime(func(t *testing.T) {
+			_, p, dir := startAlone(t)
+			t.Cleanup(p.data.Close)
+			m := p.asMount()
+			unnamed, _, err := m.Tmpfile(bg, dir, meta.TypeFile|0o640, ops.Caller{}, false)
+			must(t, err)
+			m.write(t, unnamed.Ino, 0, "synced")
+			must(t, m.SyncAll(bg))
+			p.Hold()
+			m.write(t, unnamed.Ino, 6, tail)
+			linked := make(chan error, 1)
+			go func() {
+				_, err := m.Link(bg, unnamed.Ino, dir, "linked")
+				linked <- err
+			}()
+			if synctest.Wait(); len(linked) > 0 {
+				t.Error("the link has not waited for the masters")
+			}
+			p.Resume()
+			must(t, <-linked)
+		}))
+	}
+}
+
+// TestSalvageInheritedXattrs loses a write to a file whose attributes are not cached.
+func TestSalvageInheritedXattrs(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		w, p, dir := startAlone(t)
+		ino := p.asMount().create(t, dir, "f", meta.TypeFile|0o640)
+		must(t, p.vol.SetXattr(bg, ino, "user.a", []byte("earlier"), 0))
+		p.cutOff(t)
+		p.asMount().write(t, ino, 0, "text")
+		p = p.replaceOffline(t, w)
+		p.endMount(t, w)
+		m, at := w.mount(t, false), root
+		for range len([]string{"lost+found", "HOST-TIME", "top", "dir", "f"}) {
+			list, _, err := m.List(bg, at)
+			must(t, err)
+			at = slices.MinFunc(list, func(a, b metadata.Entry) int { return strings.Compare(a.Name, b.Name) }).Ino
+		}
+		if value, err := m.GetXattr(bg, at, "user.a"); at == ino || string(value) != "earlier" {
+			t.Errorf("the copy has the attribute %q: %v", value, err)
+		}
+	})
+}
+
+// TestSalvageInheritedNames loses the name of a synced copy that had none, and a move into a new
+// directory. The end of the session frees the copy, so lost+found has to admit the gap.
 func TestSalvageInheritedNames(t *testing.T) {
 	inVirtualTime(func(t *testing.T) {
 		w, p, dir := startAlone(t)
 		m := p.asMount()
 		old := m.create(t, dir, "old", meta.TypeFile|0o640)
-		unnamed, _, err := m.Tmpfile(bg, dir, meta.TypeFile|0o640, ops.Caller{}, false)
+		m.write(t, old, 0, "synced")
+		unnamed, f, err := m.Tmpfile(bg, dir, meta.TypeFile|0o640, ops.Caller{}, false)
+		must(t, errors.Join(err, m.SyncAll(bg)))
+		_, err = m.Copy(bg, ops.Source{Ino: old, FID: m.attr(t, old).FID}, 0, f, 0, 6)
 		must(t, err)
-		m.write(t, unnamed.Ino, 0, "synced")
 		p.cutOff(t)
 		_, err = m.Link(bg, unnamed.Ino, dir, "linked")
 		must(t, err)

@@ -29,6 +29,9 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 	}
 	err = v.db.Change(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := resolveForLink(tx, ino, parent, name)
+		if err == nil && n.HoldsUnnamedBytes() { // if the name were lost, the bytes would go with it
+			err = tx.BypassJournal()
+		}
 		if err != nil {
 			return err
 		}
@@ -95,7 +98,7 @@ func (v *Volume) promiseLink(ctx context.Context, ino, parent lcfs.Ino, name str
 	var p *metadata.Promise
 	err = v.db.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := resolveForLink(tx, ino, parent, name)
-		if err != nil {
+		if err != nil || n.HoldsUnnamedBytes() {
 			return err
 		}
 		if err := tx.SpendAllowance(dir, nameCost(name)); err != nil {

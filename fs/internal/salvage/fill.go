@@ -90,6 +90,13 @@ func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 }
 
 func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
+	if len(r.Xattrs) == 0 && !r.SetXattrs && r.now.V > 0 && !r.isChangedByOthers() { // perhaps not cached
+		now, err := k.readXattrs(ctx, r.now.Ino)
+		if err != nil {
+			return err
+		}
+		r.Xattrs = now
+	}
 	for name, value := range r.Xattrs {
 		if name == "" { // the target of a symbolic link
 			continue
@@ -218,7 +225,7 @@ func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []met
 		r.missing = append(r.missing, gone)
 		return nil, nil
 	}
-	if r.now.V > r.Told && r.now.SID != r.Rec.SID {
+	if r.isChangedByOthers() {
 		r.missing = append(r.missing, restIsTheirs)
 	}
 	size := r.Rec.Size

@@ -48,6 +48,8 @@ type inode struct {
 	missing []string // its lines in missing.txt
 }
 
+func (r *inode) isChangedByOthers() bool { return r.now.V > r.Told && r.now.SID != r.Rec.SID }
+
 // makePlan compares an incident with the current volume, and returns the plan.
 func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{k.db.RootIno(): {known: true}},
@@ -239,11 +241,7 @@ func (k *Salvager) listLostAttrs(ctx context.Context, p *plan, s metadata.Seen, 
 		were = append(were, "modified "+formatTime(s.Rec.Mtime))
 	}
 	if s.SetXattrs {
-		var now map[string][]byte
-		err := k.db.View(ctx, func(tx *metadata.Tx) (err error) {
-			now, err = readXattrs(tx, is.Ino)
-			return err
-		})
+		now, err := k.readXattrs(ctx, is.Ino)
 		if err != nil && lcfs.KindOf(err) != lcfs.Stale {
 			return err
 		}
@@ -259,16 +257,19 @@ func (k *Salvager) listLostAttrs(ctx context.Context, p *plan, s metadata.Seen, 
 	return err
 }
 
-func readXattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
-	n, err := tx.Inode(ino)
-	if err != nil {
-		return nil, err
-	}
-	all := map[string][]byte{}
-	list, err := tx.Xattrs(n)
-	for _, name := range list {
-		all[name], err = tx.Xattr(n, name)
-	}
+func (k *Salvager) readXattrs(ctx context.Context, ino lcfs.Ino) (all map[string][]byte, err error) {
+	err = k.db.View(ctx, func(tx *metadata.Tx) error {
+		n, err := tx.Inode(ino)
+		if err != nil {
+			return err
+		}
+		all = map[string][]byte{}
+		list, err := tx.Xattrs(n)
+		for _, name := range list {
+			all[name], err = tx.Xattr(n, name)
+		}
+		return err
+	})
 	return all, err
 }
 
