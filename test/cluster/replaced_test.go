@@ -51,11 +51,34 @@ func promiseReplaced(t *testing.T, here, there string) {
 				t.Errorf("%s of the replaced %s: %v", call, name, err)
 			}
 		}
+		err := unix.Linkat(unix.AT_FDCWD, path, unix.AT_FDCWD, there+"/back", unix.AT_SYMLINK_FOLLOW)
+		if name != "directory" && err != unix.ENOENT {
+			t.Errorf("link of the replaced %s by its descriptor: %v, want ENOENT", name, err)
+		}
 		var before, after unix.Stat_t
 		must(t, errors.Join(unix.Stat(path, &before), unix.Lstat(here+"/"+name, &after)))
 		if before.Uid != 7 || after.Uid == 7 {
 			t.Errorf("the old %s has the owner %d, and the new one %d", name, before.Uid, after.Uid)
 		}
+	}
+}
+
+// TestLinkBesideReplace has another mount replace the source of a link after its lookup. The path
+// of the new name leads through a third mount, which stands still meanwhile.
+func TestLinkBesideReplace(t *testing.T) {
+	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 3, Faults: true})
+	here, there := c.Mounts[0]+"/dir", c.Mounts[1]+"/dir"
+	must(t, errors.Join(os.Mkdir(here, 0o755), os.Symlink(there, c.Mounts[0]+"/door"),
+		os.WriteFile(here+"/name", []byte("old"), 0o644), os.WriteFile(here+"/next", []byte("new"), 0o644)))
+	openUntilEnd(t, here+"/name", unix.O_RDONLY)
+	c.ArmStall(t, "fuse.name.door")
+	linked := make(chan error, 1)
+	go func() { linked <- unix.Link(there+"/name", c.Mounts[2]+"/door/copy") }()
+	pid := c.AwaitStall(t, "fuse.name.door")
+	must(t, errors.Join(os.Rename(here+"/next", here+"/name"), unix.Kill(pid, unix.SIGCONT)))
+	must(t, <-linked)
+	if got, err := os.ReadFile(here + "/copy"); string(got) != "new" {
+		t.Errorf("the link has %q, %v", got, err)
 	}
 }
 

@@ -20,6 +20,7 @@
 //	Go's SIGURG                         IsOnlyPreempted  a request that waits long may get EINTR
 //	another mount moves a directory     MayBeRenaming,   the program may get ESTALE
 //	                                    WorkingNode
+//	link of a file just replaced        IsLinking        the program may get ENOENT
 //	the user, if the request lacks it   UserOf,          one share for all such users; root's
 //	                                    ActsForOthers    fallocate or copy clears set-ID bits
 //

@@ -59,3 +59,20 @@ func MayBeRenaming(thread uint32) bool {
 	_, err := fmt.Sscanf(string(b), "%d", &call)
 	return err != nil || slices.Contains(renameCalls, call)
 }
+
+// linkCalls has the numbers of link and linkat. Not every architecture has the first.
+var linkCalls = append(map[string][]int{"amd64": {86}}[runtime.GOARCH], unix.SYS_LINKAT)
+
+// IsLinking reports whether a thread that waits for an answer is in a link. It returns false if
+// this process may not inspect the thread.
+func IsLinking(thread uint32) bool {
+	for pause := 20 * time.Microsecond; pause < 3*time.Second; pause *= 2 {
+		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+		var call int
+		if n, _ := fmt.Sscanf(string(b), "%d", &call); n == 1 || err != nil {
+			return n == 1 && slices.Contains(linkCalls, call)
+		}
+		time.Sleep(pause) // the thread needs a processor to block for the answer
+	}
+	return false
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
@@ -18,10 +19,17 @@ func (fs *filesystem) getattr(r *request) error {
 		defer fs.files.handles.noteGetattr(r.ino(), r.thread)()
 	}
 	a, err := fs.stat(r, !forRead)
-	if err == nil {
-		r.answerAttr(&a)
+	if err != nil {
+		return err
 	}
-	return err
+	// With fs.protected_hardlinks, link asks for its source's attributes. For a file without a name
+	// it would fail at once, and ops.LinkForKernel could not have the source looked up again.
+	// Temporary files, which are open for reading and writing, are spared the look into /proc.
+	if !forRead && ops.IsRemovedFile(&a) && !fs.files.handles.isMappable(a.Ino) && caller.IsLinking(r.thread) {
+		a.Nlink, a.Trust = 1, 0
+	}
+	r.answerAttr(&a)
+	return nil
 }
 
 // stat returns the attributes for an answer, and adapts the kernel's cache to them. shown says

@@ -126,7 +126,7 @@ func (fs *filesystem) link(r *request) error {
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := fs.vol.Link(r.call, file, r.ino(), name)
+	a, err := ops.LinkForKernel(r.call, fs.vol, file, r.ino(), name)
 	if err == nil {
 		ops.ReleaseForKernel(fs.vol, file)
 	}

@@ -36,6 +36,7 @@
 // The masters also refuse a change to inodes under another mount's lease; the operation then waits
 // for that lease to end and runs again. If an operation fails or changes nothing on cached rows
 // that may be old, the mount fetches the rows again and repeats the operation before it returns.
+// A call that the kernel splits into several operations can hold a turn across them (TakeTurn).
 //
 // The mount trusts a record that it read after a certain moment: the grant of the lease, or in
 // through mode the start of the operation. cache.clock counts moments. An answer also says which

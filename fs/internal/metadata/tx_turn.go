@@ -101,10 +101,14 @@ func (v *DB) nextFirmTurn(c *contest) *wire.FirmTurn {
 		return nil
 	}
 	v.releaseTurn(c)
-	length := (turnSlack + turnRoundTrips*roundTrip) << min(c.firmTurns, maxDoublings)
+	length := firstTurnLength(roundTrip) << min(c.firmTurns, maxDoublings)
 	c.turn = v.advanceClock()
 	c.firmTurns++
 	return &wire.FirmTurn{Number: c.turn, Millis: uint32(length.Milliseconds()), Wide: c.firmTurns > 1}
+}
+
+func firstTurnLength(roundTrip time.Duration) time.Duration {
+	return turnSlack + turnRoundTrips*roundTrip
 }
 
 func (c *contest) isPatient() bool {
@@ -132,5 +136,38 @@ func (v *DB) releaseTurn(c *contest) {
 	if c.turn != 0 {
 		v.master.ReleaseTurn(c.turn)
 		c.turn = 0
+	}
+}
+
+// Turn is a firm turn that belongs to no Tx. The zero Turn has expired.
+type Turn struct {
+	number uint64
+	until  time.Time
+}
+
+// HasExpired reports whether the turn's time is over. A commit may have ended the turn earlier.
+func (t Turn) HasExpired() bool { return !time.Now().Before(t.until) }
+
+// TakeTurn waits for a firm turn on all inodes that have the same home as one of inos. The turn
+// ends with this mount's next commit there, with EndTurn, or when it expires.
+func (v *DB) TakeTurn(ctx context.Context, inos ...lcfs.Ino) (Turn, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	number, length := v.advanceClock(), firstTurnLength(v.fetch.roundTrip())
+	g := &wire.Get{Alone: true, Firm: &wire.FirmTurn{Number: number, Millis: uint32(length.Milliseconds()), Wide: true}}
+	for _, ino := range inos {
+		g.Inodes = append(g.Inodes, uint64(ino))
+	}
+	if _, err := v.refetchInTurn(ctx, g); err != nil {
+		v.master.ReleaseTurn(number)
+		return Turn{}, err
+	}
+	return Turn{number, time.Now().Add(length)}, nil
+}
+
+// EndTurn gives up a turn of TakeTurn.
+func (v *DB) EndTurn(t Turn) {
+	if !t.HasExpired() {
+		v.master.ReleaseTurn(t.number)
 	}
 }

@@ -42,6 +42,8 @@ type Volume struct {
 
 	storesMayWait context.Context // ends with HurryStores
 	hurryStores   context.CancelFunc
+
+	linkRetries linkRetries
 }
 
 // New joins the parts of a volume. The caller starts Run in a goroutine. d must use an ExtentStore
