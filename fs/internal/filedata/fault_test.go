@@ -291,7 +291,7 @@ func testInterrupted(t *testing.T) {
 	if err := d.Flush(ctx, 2); !errors.Is(err, lcfs.Interrupted) {
 		t.Errorf("flush: %v", err)
 	}
-	if err := d.Truncate(ctx, 2, 100); !errors.Is(err, lcfs.Interrupted) {
+	if err := d.PrepareTruncate(ctx, 2, 100); !errors.Is(err, lcfs.Interrupted) {
 		t.Errorf("truncate: %v", err)
 	}
 	close(hold)

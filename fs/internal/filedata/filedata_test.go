@@ -88,8 +88,11 @@ func (m *model) read(off, n int) {
 }
 
 func (m *model) truncate(n int) {
-	if err := m.d.Truncate(context.Background(), m.ino, int64(n)); err != nil {
-		m.t.Fatal(err)
+	for !m.d.Truncate(m.ino, int64(n)) {
+		err := m.d.PrepareTruncate(context.Background(), m.ino, int64(n))
+		if err != nil && lcfs.KindOf(err) != lcfs.NoSpace { // stores may wait for room
+			m.t.Fatal(err)
+		}
 	}
 	m.c.Truncate(m.ino, int64(n))
 	if n > len(m.content) {

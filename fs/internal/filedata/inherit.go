@@ -36,13 +36,15 @@ const (
 	historyVersion
 	historyMtime
 	historyChanged
+	historyCtime
+	historyLayout
 )
 
 // recordHistory records file.history. The caller holds mu.
 func (f *file) recordHistory() {
 	h := &f.history
-	h.record.Replace(f.d.cfg.Shared.Put(handover.History, nil, f.record.Order(), h.v, uint64(h.mtime),
-		uint64(h.changed)))
+	h.record.Replace(f.d.cfg.Shared.Put(handover.History, nil, f.record.Order(), h.latest.V, uint64(h.latest.Mtime),
+		uint64(h.changed), uint64(h.latest.Ctime), h.latest.Layout))
 }
 
 // inheritHistories gives the files their histories. files has them by the order of their records.
@@ -55,8 +57,8 @@ func (d *Data) inheritHistories(files map[uint64]*file) {
 			continue
 		}
 		f.history.record.Drop()
-		f.history = contentHistory{r.Word(historyVersion), int64(r.Word(historyMtime)),
-			int64(r.Word(historyChanged)), r}
+		f.history = contentHistory{Version{r.Word(historyVersion), int64(r.Word(historyMtime)),
+			int64(r.Word(historyCtime)), r.Word(historyLayout)}, int64(r.Word(historyChanged)), r}
 	}
 }
 

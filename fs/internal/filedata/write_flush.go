@@ -50,7 +50,7 @@ func (d *Data) WriteOut(ctx context.Context, inos ...lcfs.Ino) error {
 		}
 	}
 	defer unpinAll(files)
-	return d.flushFiles(ctx, files)
+	return d.flushFiles(ctx, files, everything)
 }
 
 // WriteOutIf is like WriteOut, for the files for which the function which returns true.
@@ -63,7 +63,7 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 			files = append(files, f)
 		}
 	}
-	return d.flushFiles(ctx, files)
+	return d.flushFiles(ctx, files, everything)
 }
 
 // LoseDirty drops all dirty data that is not in flight. Call it when the session has ended; err
@@ -96,9 +96,9 @@ func unpinAll(files []*file) {
 	}
 }
 
-// flushFiles waits until the bytes that are dirty in these files now are committed, are lost, or
-// wait for room.
-func (d *Data) flushFiles(ctx context.Context, files []*file) (waiting error) {
+// flushFiles waits until the bytes that are in flight now, or dirty in range r of these files, are
+// committed, are lost, or wait for room.
+func (d *Data) flushFiles(ctx context.Context, files []*file, r lcfs.Range) (waiting error) {
 	// The first round skips bytes whose older version is still in flight. The second round takes
 	// them.
 	for left, round := true, 0; left && round < 2; round++ {
@@ -108,8 +108,8 @@ func (d *Data) flushFiles(ctx context.Context, files []*file) (waiting error) {
 			f.mu.Lock()
 			if f.isBackingOff() {
 				waiting = noRoomError(f.ino)
-			} else {
-				left = f.startJobs(everything, chunkio.Job{Wait: true, Attend: true}) || left
+			} else if r.Len > 0 {
+				left = f.startJobs(r, chunkio.Job{Wait: true, Attend: true}) || left
 			}
 			wait = f.appendJobsInFlight(wait, 0)
 			f.mu.Unlock()
@@ -219,25 +219,29 @@ func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
 	return sum
 }
 
-// Truncate drops the dirty bytes from offset size on, and waits for the jobs in flight that reach
-// beyond size. The caller truncates the committed extents, and blocks writes meanwhile. Kind
-// Interrupted: ctx ended first.
-func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
+// PrepareTruncate is like WriteOut for the bytes below offset size, and also waits for all jobs in
+// flight. It drops nothing, as the truncation may still fail.
+func (d *Data) PrepareTruncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	f := d.pinFile(ino, false)
 	if f == nil {
 		return nil
 	}
 	defer d.unpin(f)
-	for {
-		f.mu.Lock()
-		f.dropDirty(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
-		f.run = lcfs.Range{}
-		wait := f.appendJobsInFlight(nil, size)
-		f.mu.Unlock()
-		if err := d.awaitJobs(ctx, wait); err != nil || !slices.ContainsFunc(wait, (*job).isWaitingForRoom) {
-			return err
+	return d.flushFiles(ctx, []*file{f}, lcfs.Range{Len: size})
+}
+
+// Truncate drops the dirty bytes from offset size on, and never waits. It does nothing and returns
+// false if a job in flight reaches beyond size; call PrepareTruncate then. The caller truncates the
+// committed extents, and blocks writes meanwhile.
+func (d *Data) Truncate(ino lcfs.Ino, size int64) (done bool) {
+	done = true
+	withLockedFile(d, ino, func(f *file) {
+		if done = len(f.appendJobsInFlight(nil, size)) == 0; done {
+			f.dropDirty(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
+			f.run = lcfs.Range{}
 		}
-	}
+	})
+	return done
 }
 
 // Forget drops the dirty data and the recorded losses of a deleted inode.

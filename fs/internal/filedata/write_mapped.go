@@ -97,13 +97,24 @@ func (f *file) recordWaiting() {
 // earlierTime returns the earlier of two times; 0 stands for none.
 func earlierTime(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// contentHistory tells other mounts' changes of a file's content from all other new versions, such
-// as those of chmod, rename and compaction. A change of the content shows in the mtime. The history
-// lies beside the waiting bytes, because it must last as long as they do.
+// Version is the part of a file's record that shows a change of its content.
+type Version struct {
+	V            uint64
+	Mtime, Ctime int64
+	Layout       uint64 // differs if the extents or the size differ
+}
+
+// mayHaveOtherContent is false after chmod and rename, which keep the layout, and after compaction,
+// which keeps the times. The mtime alone proves nothing, as a program may set it back.
+func (v Version) mayHaveOtherContent(old Version) bool {
+	return old.V == 0 || v.Mtime != old.Mtime || v.Ctime != old.Ctime && v.Layout != old.Layout
+}
+
+// contentHistory tells other mounts' changes of a file's content from all other new versions. The
+// history lies beside the waiting bytes, because it must last as long as they do.
 type contentHistory struct {
-	v       uint64 // the latest version that the masters are known to have; 0: none is known
-	mtime   int64  // of that version
-	changed int64  // ctime of the last version in which another mount may have changed the content
+	latest  Version // that the masters are known to have; V = 0: none is known
+	changed int64   // ctime of the last version in which another mount may have changed the content
 
 	record handover.Record
 }
@@ -111,16 +122,16 @@ type contentHistory struct {
 // NoteVersion tells d of a version that the masters have of a file. own is false if another mount
 // may have made it. Without an earlier version to compare, such a version counts as a change of the
 // content. The caller must report each version on which this mount builds a change, and the result.
-func (d *Data) NoteVersion(ino lcfs.Ino, v uint64, mtime, ctime int64, own bool) {
+func (d *Data) NoteVersion(ino lcfs.Ino, v Version, own bool) {
 	withLockedFile(d, ino, func(f *file) {
 		h := &f.history
-		if !f.mapped || v <= h.v {
+		if !f.mapped || v.V <= h.latest.V {
 			return
 		}
-		if !own && (h.v == 0 || mtime != h.mtime) {
-			h.changed = max(h.changed, ctime)
+		if !own && v.mayHaveOtherContent(h.latest) {
+			h.changed = max(h.changed, v.Ctime)
 		}
-		h.v, h.mtime = v, mtime
+		h.latest = v
 		f.recordHistory()
 	})
 }

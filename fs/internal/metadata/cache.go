@@ -263,7 +263,7 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	}
 	c.observeTime(rec.Ctime)
 	if rec.IsFile() {
-		c.noteVersion(versionOf(&rec), false)
+		c.noteVersion(versionOf(&rec, sums), false)
 	}
 	if o != nil {
 		o.fid = rec.FID

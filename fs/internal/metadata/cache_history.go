@@ -1,8 +1,11 @@
 package metadata
 
 import (
+	"encoding/binary"
+
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
 )
 
 // maxDropped bounds cache.forgotten. A record usually comes back with the refusal that drops it.
@@ -13,9 +16,12 @@ type Version struct {
 	Ino          lcfs.Ino
 	V            uint64
 	Mtime, Ctime int64
+	Layout       uint64 // differs if the extents or the size differ
 }
 
-func versionOf(rec *meta.Inode) Version { return Version{rec.Ino, rec.V, rec.Mtime, rec.Ctime} }
+func versionOf(rec *meta.Inode, sums seal.Sums) Version {
+	return Version{rec.Ino, rec.V, rec.Mtime, rec.Ctime, binary.BigEndian.Uint64(sums.Rows[:]) + uint64(rec.Size)}
+}
 
 // WatchVersions makes the DB call note with each version of a file that it reads, and each that the
 // masters accept from it. own is false if another mount may have made the version. A version may
@@ -30,18 +36,28 @@ func (v *DB) ReportVersion(ino lcfs.Ino) (cached bool) {
 	defer v.mu.Unlock()
 	n := v.nodes[ino]
 	if n != nil && !n.gone && n.batch == nil { // otherwise the masters' answer reports it
-		v.noteVersion(versionOf(&n.Rec), true)
+		v.noteVersion(versionOf(&n.Rec, n.sums), true)
 	}
 	return n != nil
 }
 
-// keepVersions keeps the versions of a command's files until the answer. Their nodes may have later
+// keepVersion keeps the version of a command's file until the answer. Its node may have later
 // changes by then.
-func (b *batch) keepVersions(c *meta.Commit) {
+func (b *batch) keepVersion(rec *meta.Inode, sums seal.Sums) {
+	if rec.IsFile() {
+		b.versions = append(b.versions, versionOf(rec, sums))
+	}
+}
+
+// keepInheritedVersions calls keepVersion for the records of an inherited command.
+func (b *batch) keepInheritedVersions(known *cache, c *meta.Commit) {
 	for i := range c.Inodes {
-		if rec := &c.Inodes[i]; rec.IsFile() {
-			b.versions = append(b.versions, versionOf(rec))
+		var sums seal.Sums // without a key, the next version of another mount counts as new content
+		rec := &c.Inodes[i]
+		if keys, err := known.rowKeysOf(rec); err == nil {
+			sums, _ = keys.recordKey().Verify(rec.Fields(nil), rec.Auth)
 		}
+		b.keepVersion(rec, sums)
 	}
 }
 

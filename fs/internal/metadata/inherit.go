@@ -204,7 +204,7 @@ func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, er
 	}
 	if err == nil { // otherwise the masters refuse the commit, as they would have before
 		b.addRowsOfCommit(j.cache, c)
-		b.keepVersions(c)
+		b.keepInheritedVersions(j.cache, c)
 	}
 	b.held, cmd.Body = cmd.Held, &wire.Command_Commit{Commit: rows}
 	return b, cmd, nil

@@ -96,6 +96,9 @@ func (p *lostTree) mergeInheritedBatch(b *batch) {
 	for k, c := range b.extents {
 		if in := p.inherited[k.Ino]; in != nil {
 			in.changed[windowIndexAt(k.Off)] = true
+			if c.has && c.after.Origin != (lcfs.FID{}) {
+				p.copied[k.Ino] = true
+			}
 			if delete(in.extents, k.Off); c.has {
 				in.extents[k.Off] = c.after
 			}

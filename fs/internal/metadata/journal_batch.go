@@ -46,8 +46,9 @@ type batch struct {
 	windows int // number of window records
 	size    int // at least the bytes of the rows in names, extents and xattrs
 
-	crossing []*Node   // see Cross
-	versions []Version // of the files in the command
+	crossing []*Node    // see Cross
+	versions []Version  // of the files in the command
+	copied   []lcfs.Ino // the files that have got extents of other files
 
 	held []uint64      // inodes that the command declares open
 	sent uint64        // moment of sending
@@ -177,9 +178,9 @@ func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.
 		rec.Quota = b.projectNumberToSend(known, n)
 		rec.Auth = n.key.Authenticate(buf, n.sums)
 		c.Inodes = append(c.Inodes, rec)
+		b.keepVersion(&rec, n.sums)
 	}
 	b.held = cmd.Held
-	b.keepVersions(c)
 	b.addRowsToCommit(c, skipped)
 	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.maxCommandBytes()))}
 	return cmd

@@ -41,6 +41,7 @@ type Seen struct {
 	Xattrs map[string][]byte // nil: not read; the target of a symbolic link has the empty name
 	// SetXattrs says that a lost change had set or removed extended attributes.
 	SetXattrs bool
+	Copied    bool // a lost change may have brought extents of another file
 	// Windows holds the loaded windows. It is set only for a file that has lost data, that had
 	// received extents of another file, or that the masters knew without a name.
 	Windows map[uint32][]meta.Extent
@@ -147,6 +148,7 @@ type lostTree struct {
 	paths   map[lcfs.Ino]string
 
 	inherited map[lcfs.Ino]*inheritedInode
+	copied    map[lcfs.Ino]bool // see Seen.Copied
 }
 
 // nameChange holds a name's entry before and after all lost changes. Ino 0 means that the name
@@ -197,7 +199,7 @@ func (u *lostBatches) describeBatches(batches []*batch, files []lcfs.Ino) *LostC
 	p := &lostTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
 		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
 		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{u.cache.rootIno: ""},
-		inherited: map[lcfs.Ino]*inheritedInode{}}
+		inherited: map[lcfs.Ino]*inheritedInode{}, copied: map[lcfs.Ino]bool{}}
 	for _, b := range batches {
 		for _, n := range b.touched {
 			p.touched[n.Rec.Ino] = n
@@ -214,14 +216,12 @@ func (u *lostBatches) describeBatches(batches []*batch, files []lcfs.Ino) *LostC
 		for k := range b.xattrs {
 			p.wanted[k.ino] = describeReason{p.wanted[k.ino].data, true}
 		}
-		for k, c := range b.extents {
-			if c.has && c.after.Origin != (lcfs.FID{}) { // a copy: nothing was written, so Files does not list it
-				p.wanted[k.Ino] = describeReason{true, p.wanted[k.Ino].xattrs}
-			}
+		for _, ino := range b.copied {
+			p.copied[ino] = true
 		}
 		p.mergeNameChanges(b)
 	}
-	for _, ino := range files {
+	for _, ino := range slices.AppendSeq(slices.Clip(files), maps.Keys(p.copied)) { // files lacks copies
 		p.wanted[ino] = describeReason{true, p.wanted[ino].xattrs}
 	}
 	p.indexNames()
@@ -375,7 +375,7 @@ func (p *lostTree) describeInode(ino lcfs.Ino) Seen {
 	if n == nil {
 		return s
 	}
-	s.Rec, s.Told, s.Listed = n.Rec, p.lastAppliedVersion(n), n.listed
+	s.Rec, s.Told, s.Listed, s.Copied = n.Rec, p.lastAppliedVersion(n), n.listed, p.copied[ino]
 	if n.xattrs != nil {
 		s.Xattrs = map[string][]byte{}
 		for name, x := range n.xattrs {

@@ -232,6 +232,9 @@ func (n *Node) extentsInRange(r lcfs.Range) Parts {
 // PutExtents writes extents into a file, replacing the old ones in their ranges. This Tx must have
 // read these ranges with Extents.
 func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
+	if slices.ContainsFunc(extents, func(e meta.Extent) bool { return e.Origin != lcfs.FID{} }) {
+		tx.b.copied = append(tx.b.copied, n.Rec.Ino)
+	}
 	for len(extents) > 0 {
 		i, some := windowIndexAt(extents[0].Off), 1
 		for some < len(extents) && windowIndexAt(extents[some].Off) == i {

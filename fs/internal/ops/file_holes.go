@@ -30,16 +30,11 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return err
 	}
 	before, _, _ := v.data.PendingAttrs(ino) // the size that programs have seen
-	if err := v.data.Truncate(ctx, ino, size); err != nil {
-		return err
-	}
-	if _, _, dirty := v.data.PendingAttrs(ino); dirty {
-		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
-			// the new size must not be committed before these bytes
+	for done := false; !done; {
+		// the new size must not be committed before the bytes below it
+		if err := v.data.PrepareTruncate(ctx, ino, size); err != nil && !waitsForRoom(err) {
 			return err
 		}
-	}
-	for done := false; !done; {
 		err := v.db.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
@@ -48,8 +43,12 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 			if !n.Rec.IsFile() {
 				return &lcfs.Error{Op: "truncate", Kind: lcfs.Invalid, Ino: ino}
 			}
-			to, err := removeExtentsBehind(tx, n, size)
-			if err != nil {
+			to, err := chooseNextSize(tx, n, size)
+			// Dirty bytes go only after all reads, so that a call that fails there keeps them.
+			if done = false; err != nil || !v.data.Truncate(ino, size) {
+				return err
+			}
+			if err := tx.CutExtents(n, lcfs.Range{Off: to, Len: n.Rec.Size - to}); err != nil {
 				return err
 			}
 			if done = to == size; done {
@@ -74,9 +73,9 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	return nil
 }
 
-// removeExtentsBehind removes extents from the end of a file, down to size bytes or up to the limit
-// of one command. It returns the resulting size.
-func removeExtentsBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
+// chooseNextSize returns size, or the size down to which one command can cut a file. It reads the
+// extents behind that size.
+func chooseNextSize(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
 	behind := func() lcfs.Range { return lcfs.Range{Off: size, Len: n.Rec.Size - size} }
 	windows, err := tx.Windows(n, behind())
 	if err != nil {
@@ -92,7 +91,7 @@ func removeExtentsBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, 
 	if more := len(extents) - cutRows; more > 0 {
 		size = max(size, extents[more].Off)
 	}
-	return size, tx.CutExtents(n, behind())
+	return size, nil
 }
 
 // Modes of Allocate, as in fallocate(2).

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
@@ -208,6 +209,18 @@ func TestSalvageWithoutRecord(t *testing.T) {
 			p.asMount().endSession()
 			return p, ino
 		},
+		"another mount removes the file, and reads on": func(t *testing.T, w *world, p *process,
+			dir lcfs.Ino) (*process, lcfs.Ino) {
+			ino := p.asMount().create(t, dir, "f", meta.TypeFile|0o600)
+			p.cutOff(t)
+			p.asMount().write(t, ino, 0, "text")
+			p = p.replaceOffline(t, w)
+			other := w.mount(t, false)
+			other.openFile(t, ino)
+			must(t, other.Unlink(bg, dir, "f"))
+			p.endMount(t, w)
+			return p, ino
+		},
 	} {
 		t.Run(name, inVirtualTime(func(t *testing.T) {
 			w, p, dir := startAlone(t)
@@ -249,6 +262,59 @@ func TestLinkOfDurableBytesWaits(t *testing.T) {
 	}
 }
 
+// TestSalvageBesideSameWriter loses a write to a file that one other mount has written before and
+// after it. The extents were not cached, so the copy is a mixture and has to say so.
+func TestSalvageBesideSameWriter(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		w := newWorld(t).withData(t)
+		m, other := w.mount(t, false), w.mount(t, false)
+		ino := other.create(t, root, "f", meta.TypeFile|0o640)
+		other.write(t, ino, 0, "before")
+		must(t, other.SyncAll(bg))
+		must(t, m.Write(bg, m.openFile(t, ino), 0, []byte("xx")))
+		other.write(t, ino, 0, "behind")
+		must(t, other.SyncAll(bg))
+		m.endSession()
+		must(t, m.keeper.Save(bg))
+		files, _ := w.readLostFound(t)
+		if files["f"] != "100640 0 xxhind" || !strings.Contains(files["missing.txt"], "as others have it now") {
+			t.Errorf("lost+found has %q", files)
+		}
+	})
+}
+
+// findSavedFile returns the copy of the only file below top/dir.
+func (m *mount) findSavedFile(t *testing.T) lcfs.Ino {
+	at := root
+	for range []string{"lost+found", "HOST-TIME", "top", "dir", "f"} { // each is the first in its directory
+		list, _, err := m.List(bg, at)
+		must(t, err)
+		at = slices.MinFunc(list, func(a, b metadata.Entry) int { return strings.Compare(a.Name, b.Name) }).Ino
+	}
+	return at
+}
+
+// TestSalvageKeepsTimeOfWrite loses a write, and a chmod after it.
+func TestSalvageKeepsTimeOfWrite(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) {
+		w, p, dir := startAlone(t)
+		t.Cleanup(p.data.Close)
+		m := p.asMount()
+		ino := m.create(t, dir, "f", meta.TypeFile|0o640)
+		p.cutOff(t)
+		time.Sleep(time.Second)
+		m.write(t, ino, 0, "text")
+		time.Sleep(time.Second)
+		seen, err := m.SetAttr(bg, ino, ops.Change{Mode: new(uint32(0o600))})
+		must(t, err)
+		p.endMount(t, w)
+		m = w.mount(t, false)
+		if got := m.attr(t, m.findSavedFile(t)).Mtime; got != seen.Mtime {
+			t.Errorf("the copy has the time %d, want %d", got, seen.Mtime)
+		}
+	})
+}
+
 // TestSalvageInheritedXattrs loses a write to a file whose attributes are not cached.
 func TestSalvageInheritedXattrs(t *testing.T) {
 	harness.RunInVirtualTime(t, func(t *testing.T) {
@@ -259,12 +325,8 @@ func TestSalvageInheritedXattrs(t *testing.T) {
 		p.asMount().write(t, ino, 0, "text")
 		p = p.replaceOffline(t, w)
 		p.endMount(t, w)
-		m, at := w.mount(t, false), root
-		for range len([]string{"lost+found", "HOST-TIME", "top", "dir", "f"}) {
-			list, _, err := m.List(bg, at)
-			must(t, err)
-			at = slices.MinFunc(list, func(a, b metadata.Entry) int { return strings.Compare(a.Name, b.Name) }).Ino
-		}
+		m := w.mount(t, false)
+		at := m.findSavedFile(t)
 		if value, err := m.GetXattr(bg, at, "user.a"); at == ino || string(value) != "earlier" {
 			t.Errorf("the copy has the attribute %q: %v", value, err)
 		}

@@ -82,6 +82,13 @@ func (s *waitingStores) replaceContent() {
 	must(s.t, err)
 }
 
+// replaceKeepingTime replaces the content, and sets the mtime back.
+func (s *waitingStores) replaceKeepingTime() {
+	mtime := s.other.attr(s.t, s.ino).Mtime
+	s.replaceContent()
+	s.setAttr(s.other.Volume, ops.Change{Mtime: &mtime})
+}
+
 func (s *waitingStores) rename()   { must(s.t, s.other.Rename(bg, root, "f", root, "g", 0)) }
 func (s *waitingStores) ownChmod() { s.setAttr(s.vol, ops.Change{Mode: new(uint32(0o644))}) }
 func (s *waitingStores) ownTouch() { s.setAttr(s.vol, ops.Change{Mtime: new(ops.Now)}) }
@@ -130,12 +137,13 @@ func TestWaitingStoresKeepHistory(t *testing.T) {
 			steps: steps{stores.replaceContent, stores.ownChmod, stores.takeOverFromOld}},
 		"content, touch, two takeovers": {overtaken: true,
 			steps: steps{stores.replaceContent, stores.ownTouch, stores.takeOver, stores.takeOver}},
-		"takeover, content":      {overtaken: true, steps: steps{stores.takeOver, stores.replaceContent}},
-		"rename, takeover":       {steps: steps{stores.rename, stores.takeOver}},
-		"rename, eviction":       {steps: steps{stores.rename, stores.evict}},
-		"eviction first, rename": {evictFirst: true, steps: steps{stores.rename}},
-		"touch, takeover":        {steps: steps{stores.ownTouch, stores.takeOver, stores.rename}},
-		"inherited touch":        {steps: steps{stores.touchAndDie, stores.rename}},
+		"takeover, content":         {overtaken: true, steps: steps{stores.takeOver, stores.replaceContent}},
+		"content with the old time": {overtaken: true, steps: steps{stores.takeOver, stores.replaceKeepingTime}},
+		"rename, takeover":          {steps: steps{stores.rename, stores.takeOver}},
+		"rename, eviction":          {steps: steps{stores.rename, stores.evict}},
+		"eviction first, rename":    {evictFirst: true, steps: steps{stores.rename}},
+		"touch, takeover":           {steps: steps{stores.ownTouch, stores.takeOver, stores.rename}},
+		"inherited touch":           {steps: steps{stores.touchAndDie, stores.rename}},
 	} {
 		t.Run(name, inVirtualTime(func(t *testing.T) {
 			s := newWaitingStores(t, func(s stores) {

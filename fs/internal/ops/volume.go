@@ -51,7 +51,9 @@ type Volume struct {
 func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragmented Fragmented, lost *losses.Log,
 	log *slog.Logger) *Volume {
 	written.data = d
-	n.WatchVersions(func(v metadata.Version, own bool) { d.NoteVersion(v.Ino, v.V, v.Mtime, v.Ctime, own) })
+	n.WatchVersions(func(v metadata.Version, own bool) {
+		d.NoteVersion(v.Ino, filedata.Version{V: v.V, Mtime: v.Mtime, Ctime: v.Ctime, Layout: v.Layout}, own)
+	})
 	in := &inodes{db: n, data: d}
 	space := &freeSpace{master: m}
 	space.written.Store(true)

@@ -75,7 +75,7 @@ func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 				fmt.Sprintf("%d bytes that were written are lost, as there was no memory to keep them", l.Size))
 		}
 		mtime := l.Mtime
-		if r.Rec.Ctime > mtime { // a program set the mtime after the last write, as cp -p does
+		if mtime == 0 || min(r.Rec.Ctime, r.Rec.Mtime) > mtime { // cp -p or a truncation came after the last write
 			mtime = r.Rec.Mtime
 		}
 		if err := k.data.Restore(ctx, r.ino, r.fid, l, mtime); err != nil {
@@ -155,7 +155,7 @@ func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta
 			rows[e.Chunk] = row
 		}
 		// If a lost copy has brought the extent, the file's current bytes are not the same ones.
-		mayHaveMoved := r.now.V > 0 && (e.Origin == lcfs.FID{} || r.now.Mtime == r.Rec.Mtime)
+		mayHaveMoved := r.now.V > 0 && (e.Origin == lcfs.FID{} || !r.Copied || r.now.Mtime == r.Rec.Mtime)
 		e.Origin = cmp.Or(e.Origin, r.Rec.FID)
 		end := uint64(e.Block) + uint64(e.Skip) + uint64(e.Len) + lcfs.BlockOverhead
 		if row.GetState() != uint32(meta.ChunkDoomed) && end <= uint64(row.GetLength()) {

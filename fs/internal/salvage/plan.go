@@ -48,7 +48,11 @@ type inode struct {
 	missing []string // its lines in missing.txt
 }
 
-func (r *inode) isChangedByOthers() bool { return r.now.V > r.Told && r.now.SID != r.Rec.SID }
+// isChangedByOthers reports whether the volume has a version that neither programs saw nor the lost
+// changes made. A restore of the masters leaves an earlier one.
+func (r *inode) isChangedByOthers() bool {
+	return r.now.V < r.Told || r.now.V > r.Told && (r.now.SID != r.Rec.SID || r.now.V > r.Rec.V)
+}
 
 // makePlan compares an incident with the current volume, and returns the plan.
 func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
@@ -111,11 +115,10 @@ func (k *Salvager) guessRecord(w *incident, s metadata.Seen, is meta.Inode) meta
 		return is
 	}
 	last := lost[len(lost)-1]
+	if (is.FID != last.FID || is.Nlink == 0) && !w.Ended && !last.Inherited && len(s.Names) == 0 {
+		return meta.Inode{} // within a session and a process, the file is gone because a program has removed it
+	}
 	if is.FID != last.FID {
-		// Within a session and a process, the file is gone because a program has removed it.
-		if !w.Ended && !last.Inherited && len(s.Names) == 0 {
-			return meta.Inode{}
-		}
 		rec := k.cfg.privateRecord(w, meta.TypeFile)
 		rec.Ino, rec.FID, rec.Nlink, rec.Mode = s.Rec.Ino, last.FID, 1, rec.Mode&^0o100
 		rec.Mtime = cmp.Or(last.Mtime, rec.Mtime)
@@ -124,7 +127,7 @@ func (k *Salvager) guessRecord(w *incident, s metadata.Seen, is meta.Inode) meta
 	if is.Ctime > last.Mtime {
 		is.SID = lcfs.SessionID{} // programs may not have seen this version; see uncachedExtents
 	}
-	is.Nlink = max(is.Nlink, uint32(len(s.Names))) // a promised name
+	is.Nlink = max(is.Nlink, uint32(len(s.Names)), 1) // its name is promised, or a reader holds it after its removal
 	return is
 }
 

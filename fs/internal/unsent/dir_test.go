@@ -63,9 +63,9 @@ func makeIncidents(size int) []Incident {
 			Names: []metadata.Renamed{{Ino: 9, Old: []metadata.Place{{Dir: 8, Name: "c"}}, New: []metadata.Place{place}}},
 			Inodes: []metadata.Seen{{Rec: rec, Told: 1, Names: []metadata.Place{place}, SetXattrs: true, Listed: true,
 				Xattrs: map[string][]byte{"user.x": []byte("y")}, Windows: map[uint32][]meta.Extent{0: {extent}},
-				Unread: []uint32{6}}}},
+				Unread: []uint32{6}, Copied: true}}},
 		Lost: map[lcfs.Ino][]*filedata.Lost{9: {{Ino: 9, FID: rec.FID, Size: 70, Over: true},
-			{Ino: 9, FID: rec.FID, Mtime: 11, Size: int64(size),
+			{Ino: 9, FID: rec.FID, Mtime: 11, Size: int64(size), Overtaken: true,
 				Parts: []filedata.Part{{Off: 3, Bytes: bytes.Repeat([]byte("z"), size)}}}}}}}
 }
 

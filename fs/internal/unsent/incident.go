@@ -27,10 +27,13 @@ func (w *pieceWriter) writeBytes(p []byte) {
 	w.write(p)
 }
 
-func (w *pieceWriter) writeFlag(set bool) {
+// writeFlags writes a byte, with the first flag in the lowest bit.
+func (w *pieceWriter) writeFlags(flags ...bool) {
 	var b [1]byte
-	if set {
-		b[0] = 1
+	for i, set := range flags {
+		if set {
+			b[0] |= 1 << i
+		}
 	}
 	w.write(b[:])
 }
@@ -63,8 +66,8 @@ func (w *pieceWriter) writeIncident(in Incident) {
 func (w *pieceWriter) writeInode(s *metadata.Seen) {
 	w.writeBytes(s.Rec.Append(nil))
 	w.writeU64(s.Told)
-	w.writeFlag(s.SetXattrs)
-	w.writeFlag(s.Listed)
+	w.writeFlags(s.SetXattrs, s.Copied)
+	w.writeFlags(s.Listed)
 	writeList(w, s.Names, w.writePlace)
 	writeList(w, slices.Sorted(maps.Keys(s.Xattrs)), func(name string) {
 		w.writeBytes([]byte(name))
@@ -87,7 +90,7 @@ func (w *pieceWriter) writeLost(l *filedata.Lost) {
 	w.write(l.FID[:])
 	w.writeU64(uint64(l.Mtime))
 	w.writeU64(uint64(l.Size))
-	w.writeFlag(l.Over)
+	w.writeFlags(l.Over, l.Overtaken)
 	writeList(w, l.Parts, func(p filedata.Part) {
 		w.writeU64(uint64(p.Off))
 		w.writeBytes(p.Bytes)
@@ -148,7 +151,8 @@ func (r *contentReader) readIncident() Incident {
 }
 
 func (r *contentReader) readInode() metadata.Seen {
-	s := metadata.Seen{Rec: readRow(r, meta.ParseInode), Told: r.U64(), SetXattrs: r.U8() != 0, Listed: r.U8() != 0,
+	rec, told, flags := readRow(r, meta.ParseInode), r.U64(), r.U8()
+	s := metadata.Seen{Rec: rec, Told: told, SetXattrs: flags&1 != 0, Copied: flags&2 != 0, Listed: r.U8() != 0,
 		Names: readList(r, r.readPlace), Xattrs: map[string][]byte{}, Windows: map[uint32][]meta.Extent{}}
 	r.repeat(func() {
 		name := string(r.readBytes())
@@ -169,7 +173,9 @@ func (r *contentReader) readPlace() metadata.Place {
 func (r *contentReader) readLost(ino lcfs.Ino) *filedata.Lost {
 	l := &filedata.Lost{Ino: ino}
 	r.Fixed(l.FID[:])
-	l.Mtime, l.Size, l.Over = int64(r.U64()), int64(r.U64()), r.U8() != 0
+	l.Mtime, l.Size = int64(r.U64()), int64(r.U64())
+	flags := r.U8()
+	l.Over, l.Overtaken = flags&1 != 0, flags&2 != 0
 	var end int64
 	l.Parts = readList(r, func() filedata.Part {
 		p := filedata.Part{Off: int64(r.U64()), Bytes: r.readBytes()}
