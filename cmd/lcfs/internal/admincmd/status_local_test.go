@@ -1,0 +1,30 @@
+package admincmd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/internal/keydir"
+)
+
+// No mount looks beside the key of a replaced cluster, so the status must not promise that.
+func TestUnsentOfReplacedCluster(t *testing.T) {
+	for marker, want := range map[string]string{"other": ": a mount that reaches the servers saves them",
+		settings.ReplacedFile: ": a restored cluster has replaced this one; move the file"} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, keydir.UnsentDir, "0")
+		if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("x"), 0o600),
+			os.WriteFile(filepath.Join(dir, marker), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		var b strings.Builder
+		if printUnsent(&b, findUnsent([]string{dir})); !strings.HasPrefix(b.String(), "unsent  "+file) ||
+			!strings.Contains(b.String(), want) {
+			t.Errorf("beside the file %q, the status is %q", marker, &b)
+		}
+	}
+}
