@@ -29,10 +29,13 @@ func TestSubdir(t *testing.T) {
 	for _, path := range []string{"", "media/..", "\xff", strings.Repeat("a/", 3000)} {
 		h.says(t, h.command("mount", "--subdir", path, "@/part"), 2, "--subdir cannot be")
 	}
+	h.shell(t, `cd "$1" && mkdir -p lost+found/saved && touch lost+found/saved/undone.txt`, whole)
 	h.run(t, "umount", whole)
 
 	part := h.mount(t, "part", "-o", "subdir=/media/films/")
+	h.awaitUndone(t, part, "outside "+part, `"lost_found":[],"lost_found_above":[{"mount":"`+part+`","path":"lost+found/saved"}]`)
 	h.mount(t, "whole") // it must not get the options of the first mount
+	h.awaitUndone(t, part, whole+"/lost+found/saved", `/lost+found/saved"],"unsent"`)
 	if got := memoryLayouts(t, h); !slices.Equal(got, []uint64{1, 4}) {
 		t.Errorf("the mounts have the layouts %v; a release that shows the root takes over up to 3", got)
 	}
@@ -64,4 +67,18 @@ func TestSubdir(t *testing.T) {
 	h.says(t, h.command("info", part), 1, "was removed; unmount it")
 	h.run(t, "umount", part)
 	h.run(t, "umount", whole)
+}
+
+// awaitUndone waits until both forms of the status tell of a directory in lost+found. The status
+// leaves out a mount that answers late.
+func (h held) awaitUndone(t *testing.T, mount, text, json string) {
+	t.Helper()
+	for want, form := range map[string]string{text: "--json=false", json: "--json"} {
+		cluster.Wait(t, "the line undone", func() error {
+			if out, _ := h.command("status", form, mount).Output(); !strings.Contains(string(out), want) {
+				return fmt.Errorf("the status lacks %s:\n%s", want, out)
+			}
+			return nil
+		})
+	}
 }

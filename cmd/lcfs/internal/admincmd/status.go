@@ -23,9 +23,10 @@ import (
 // statusReport is the masters' status with the facts that only this machine knows.
 type statusReport struct {
 	status.Cluster
-	LostFound []string        `json:"lost_found"` // see findSalvagedDirs
-	Unsent    []fs.UnsentFile `json:"unsent"`     // on this machine
-	oldAuthor string          // the master that wrote the status, if that master knows no versions
+	LostFound      []string        `json:"lost_found"`       // see findSalvagedDirs
+	LostFoundAbove []dirAboveMount `json:"lost_found_above"` // likewise
+	Unsent         []fs.UnsentFile `json:"unsent"`           // on this machine
+	oldAuthor      string          // the master that wrote the status, if that master knows no versions
 }
 
 func statusCommand() *cobra.Command {
@@ -174,6 +175,9 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 			advice = "its mount may wait for room; keep it until 'lcfs sync' succeeds on that machine"
 		}
 		row("undone", dir, advice)
+	}
+	for _, dir := range s.LostFoundAbove {
+		row("undone", dir.Path, "outside "+dir.Mount+": mount its volume without --subdir, and see undone.txt there")
 	}
 	return t.Flush()
 }

@@ -28,6 +28,9 @@ func (s *statusReport) printJSON(w io.Writer, fromMasters []byte) error {
 		all.setField("upgrade", s.Upgrade)
 	}
 	all.setField("lost_found", s.LostFound)
+	if s.LostFoundAbove != nil {
+		all.setField("lost_found_above", s.LostFoundAbove)
+	}
 	all.setField("unsent", s.Unsent)
 	return json.NewEncoder(w).Encode(all)
 }

@@ -32,7 +32,7 @@ func (s *statusReport) addLocalFacts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	mounts := s.findLocalMounts(ctx)
-	s.LostFound = findSalvagedDirs(ctx, mounts)
+	s.LostFound, s.LostFoundAbove = findSalvagedDirs(ctx, mounts)
 	s.addInstallation(describeInstallation(mounts))
 }
 
@@ -50,9 +50,15 @@ func (s *statusReport) findLocalMounts(ctx context.Context) (all []localMount) {
 	return all
 }
 
+// dirAboveMount is a directory of lost changes in a volume of which this machine shows only parts.
+type dirAboveMount struct {
+	Mount string `json:"mount"`
+	Path  string `json:"path"` // from the top of the volume
+}
+
 // findSalvagedDirs returns the directories in which mounts have kept lost changes. Only mounts
 // can find them, because names are sealed. So findSalvagedDirs asks one mount of each volume.
-func findSalvagedDirs(ctx context.Context, mounts []localMount) []string {
+func findSalvagedDirs(ctx context.Context, mounts []localMount) (all []string, above []dirAboveMount) {
 	all, asked := []string{}, map[string]bool{}
 	for _, m := range mounts {
 		if asked[m.process.Volume] {
@@ -67,7 +73,16 @@ func findSalvagedDirs(ctx context.Context, mounts []localMount) []string {
 			all = append(all, filepath.Join(m.point, dir))
 		}
 	}
-	return all
+	for _, m := range mounts {
+		if !asked[m.process.Volume] {
+			dirs, err := m.process.SalvagedDirsAbove(ctx, daemon.Request{Mount: m.point})
+			asked[m.process.Volume] = err == nil
+			for _, dir := range dirs {
+				above = append(above, dirAboveMount{m.point, dir})
+			}
+		}
+	}
+	return all, above
 }
 
 // findUnsent lists the files in which mounts of this machine have left changes.

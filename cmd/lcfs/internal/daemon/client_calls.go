@@ -100,6 +100,11 @@ func (c *Client) SalvagedDirs(ctx context.Context, q Request) ([]string, error) 
 	return fetch[[]string](ctx, c, "salvaged", q)
 }
 
+// SalvagedDirsAbove is like SalvagedDirs, but a mount of one directory answers, too.
+func (c *Client) SalvagedDirsAbove(ctx context.Context, q Request) ([]string, error) {
+	return fetch[[]string](ctx, c, "salvaged-above", q)
+}
+
 // Log is fs.Volume.Log for q.Path.
 func (c *Client) Log(ctx context.Context, q Request, query fs.LogQuery) (fs.Log, error) {
 	q.Log = query

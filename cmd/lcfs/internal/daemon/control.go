@@ -196,6 +196,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 		}
 		return v.Salvaged(ctx)
 	},
+	"salvaged-above": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Salvaged(ctx) },
 	"changes": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},
