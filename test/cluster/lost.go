@@ -18,6 +18,8 @@ var LossMessages = []string{
 	"changes were refused and are lost",
 	"a file does not get its new name",
 	"data lost",
+	"the servers have not taken a write, so it is undone",
+	"the masters have not taken changes, so they are undone",
 	"the master ended this session",
 	"the masters contradict what they have said before",
 }

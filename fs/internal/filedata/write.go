@@ -211,7 +211,7 @@ func (f *file) finishJob(j *job, err error) {
 	f.mu.Lock()
 	if j.waits = f.mayWaitForRoom(j, err); err != nil && !j.waits {
 		f.dropAsLost(err)
-		f.d.cfg.Log.Error("data lost", "ino", f.ino, "err", err)
+		f.d.cfg.Log.Error("the servers have not taken a write, so it is undone", "ino", f.ino, "err", err)
 	}
 	runs := make([]lcfs.Range, len(j.Runs))
 	for i := range j.Runs {

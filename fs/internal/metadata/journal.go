@@ -116,7 +116,7 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	}
 	j.reportDeferredCloses(b)
 	if err != nil && !b.alone {
-		j.log.Error("changes were refused and are lost", "err", err, "inodes", len(b.touched))
+		j.log.Error("the masters have not taken changes, so they are undone", "err", err, "inodes", len(b.touched))
 		j.recordLosses(b, err)
 	}
 	if err != nil {
