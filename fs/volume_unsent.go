@@ -119,6 +119,21 @@ func (v *Volume) KeepUnsent(ctx context.Context) (paths []string, err error) {
 	return left.Paths, left.Lost
 }
 
+// TryKeepUnsent is like KeepUnsent, but removes the copy at once. So it tells whether the local
+// disk has room for the pending changes, while the volume can still stay open.
+func (v *Volume) TryKeepUnsent(ctx context.Context) (paths []string, err error) {
+	changes, paths := v.salvager.DescribeUnsent()
+	if len(changes) == 0 {
+		return nil, nil
+	} else if v.unsent.dir == nil {
+		return paths, errNoUnsentDir
+	}
+	return paths, unsent.AwaitDisk(func() error {
+		file, err := v.unsent.dir.Write(ctx, changes)
+		return errors.Join(err, file.Remove())
+	})
+}
+
 // writeUnsent does the work of KeepUnsent. The result lacks Why.
 func (v *Volume) writeUnsent(ctx context.Context) *UnsentError {
 	describe := sync.OnceValues(v.salvager.DescribeUnsent)

@@ -14,6 +14,7 @@ import (
 
 	"lcfs/fs"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 	"lcfs/test/heal"
 )
 
@@ -32,13 +33,19 @@ func TestUnmountOnFullCluster(t *testing.T) {
 	r.ExpectLoss(t, "mount-1")
 	r.fillDisk(disk)
 
-	r.storeWithoutRoom("gone", 2*mib)
-	r.wantFailure([]string{"umount", "--force", r.Mounts[0]}, "no space left on device", "are lost: "+r.dir+"/gone")
+	content := r.storeWithoutRoom("gone", 2*mib)
+	r.wantFailure([]string{"umount", "--force", r.Mounts[0]}, "no space left on device", "make room on that disk")
+	r.wantContent("gone", content)
+	r.Signal(t, "mount-1", unix.SIGTERM)
+	harness.Await(t, "the end of the mount", func() bool { return !r.Running("mount-1") })
+	if logs := r.Logs(); !strings.Contains(logs, "are lost: "+r.dir+"/gone") {
+		t.Errorf("the mount does not name the lost file:\n%s", logs)
+	}
 	r.awaitEvent("changes-lost")
 	r.wantUnsent(0, "")
 
 	r.Up(t)
-	content := r.storeWithoutRoom("kept", 100*kib)
+	content = r.storeWithoutRoom("kept", 100*kib)
 	r.wantFailure([]string{"umount", r.Mounts[0]}, "changes of 1 file wait in memory for room", "lcfs umount --force")
 	r.wantContent("kept", content)
 	r.wantFailure([]string{"umount", "--force", r.Mounts[0]}, "this machine keeps the changes of 1 file", "lost+found")

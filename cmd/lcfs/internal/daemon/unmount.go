@@ -84,12 +84,10 @@ func (s *Server) unmount(ctx context.Context, q Request) (u Unmounted, err error
 	answered := began
 	unmounted, synced := make(chan error, 1), make(chan error, 1)
 	if !q.Again || m.isAtMountPoint() {
-		if !q.Force {
-			if u.Unsent, answered = m.flushFirst(ctx); len(u.Unsent) > 0 {
-				return u, lcfs.Errorf("unmount", lcfs.NoSpace, "changes of %s wait in memory for room",
-					units.Count(len(u.Unsent), "file")).WithRemedy("make room and try again, or run 'lcfs umount --force': " +
-					"then this machine keeps them, and the next mount saves them in lost+found")
-			}
+		var waiting []string
+		waiting, answered = m.flushFirst(ctx)
+		if refused, err := m.refuseUnmount(ctx, waiting, q.Force); err != nil {
+			return refused, err
 		}
 		began = time.Now()
 		go func() { unmounted <- m.kernel.Unmount() }()
@@ -145,6 +143,23 @@ func (m *mount) flushFirst(ctx context.Context) (waiting []string, answered time
 	return nil, answered
 }
 
+// refuseUnmount returns an error if the mount has to stay: without force for the changes that wait
+// for room, and with force for the changes that the local disk cannot take.
+func (m *mount) refuseUnmount(ctx context.Context, waiting []string, force bool) (Unmounted, error) {
+	if force {
+		if paths, err := m.volume.TryKeepUnsent(ctx); err != nil {
+			return Unmounted{Unsent: paths}, lcfs.Errorf("unmount", lcfs.NoSpace,
+				"the mount stays, because this machine cannot keep the changes of %s (%v)", units.Count(len(paths), "file"),
+				err).WithRemedy("make room on that disk, or remove the changed files, and try again")
+		}
+	} else if len(waiting) > 0 {
+		return Unmounted{Unsent: waiting}, lcfs.Errorf("unmount", lcfs.NoSpace, "changes of %s wait in memory for room",
+			units.Count(len(waiting), "file")).WithRemedy("make room and try again, or run 'lcfs umount --force': " +
+			"then this machine keeps them, and the next mount saves them in lost+found")
+	}
+	return Unmounted{}, nil
+}
+
 // explainSilence returns the result of an unmount whose servers do not answer. Without copies of
 // the mount, the process tries to send the changes until the time end.
 func (m *mount) explainSilence(ctx context.Context, u Unmounted, cutOff error, end time.Time) (Unmounted, error) {
@@ -152,7 +167,7 @@ func (m *mount) explainSilence(ctx context.Context, u Unmounted, cutOff error, e
 	if u.Copies != nil {
 		tries = "goes on trying while it serves the copies of the mount"
 	} else if paths, err := m.volume.KeepUnsent(ctx); err != nil {
-		tries += fmt.Sprintf(", and then loses these changes, as this machine cannot keep them (%v)", err)
+		tries += fmt.Sprintf(", and then loses these changes unless you make room for them on this machine (%v)", err)
 	} else if u.Unsent = paths; len(paths) > 0 {
 		tries += fmt.Sprintf("; this machine keeps the changes of %s, and if they do not arrive, "+
 			"the next mount saves them in lost+found", units.Count(len(paths), "file"))
@@ -171,6 +186,7 @@ func (m *mount) copiesLeft() []Copy {
 
 // Unmount removes the process's mount at point, and returns when its changes are flushed.
 // Kind Busy: a program uses the mount. Without force, the mount stays while changes wait for room.
+// With force, it stays only if the local disk cannot take them.
 //
 // While autofs unmounts an idle mount, it lets only the processes that its daemon has started
 // through the mount point. The worker would wait there for the end of this very command. So the

@@ -29,7 +29,7 @@ the data, the command fails within 30 s. The process behind the mount then keeps
 the changes in the state directory, sealed; if they never arrive, the next mount saves them in lost+found.
 
 While changes wait for room on a full cluster, the mount stays. With --force it ends, and the next mount saves them in
-lost+found.
+lost+found. If the state directory has no room for them either, the mount stays even then.
 
 A container or a bind mount may have a copy of the mount. The command names these copies, and the process serves them
 until they are gone.`,
