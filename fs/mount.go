@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"lcfs/fs/internal/fusefs"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -19,8 +21,9 @@ const cutOffAfter = 12 * time.Second
 
 // Mount is a volume that is mounted on a directory.
 type Mount struct {
-	srv *fusefs.Server
-	ops *ops.Volume
+	srv        *fusefs.Server
+	volume     *Volume
+	lostStores atomic.Value // an error; see LostStores
 }
 
 // MountOptions say how a volume is mounted. Processes of different releases exchange them as JSON.
@@ -47,7 +50,7 @@ func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
 	}
 	v.kernel.Store(srv)
 	v.cfg.Metrics.noteMounted(v)
-	return &Mount{srv, v.ops}, nil
+	return &Mount{srv: srv, volume: v}, nil
 }
 
 func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
@@ -107,14 +110,30 @@ func (m *Mount) Seize(patience time.Duration) (used bool) {
 		}
 	case <-grace.Done():
 	}
-	defer wait.AfterFunc(patience/4, func() { ops.HurryStores(m.ops) }).Stop()
+	defer wait.AfterFunc(patience/4, func() { ops.HurryStores(m.volume.ops) }).Stop()
 	_ = m.srv.Detach() // fails if the mount has gone meanwhile
-	m.srv.Refuse(m.srv.WriteBack(ctx) == nil)
+	if m.srv.WriteBack(ctx) != nil {
+		m.reportLostStores()
+	}
+	m.srv.Refuse()
 	return true
 }
 
-// LostStores returns an error if Seize could not write back all mappings. Call it after Wait.
-func (m *Mount) LostStores() error { return m.srv.LostStores() }
+// reportLostStores tells LostStores and the masters that dirty pages may stay in the kernel.
+func (m *Mount) reportLostStores() {
+	if paths := m.volume.salvager.NameFiles(m.srv.ListMappable()); len(paths) > 0 {
+		m.lostStores.Store(lcfs.Errorf("write back", lcfs.Unavailable,
+			"the mount had no time left for stores through memory mappings of %s", salvage.NamePaths(paths)))
+		m.volume.session.ReportLostFiles()
+	}
+}
+
+// LostStores returns an error if Seize could not write back all mappings. The error names the files
+// that programs may have mapped. Call LostStores after Wait.
+func (m *Mount) LostStores() error {
+	err, _ := m.lostStores.Load().(error)
+	return err
+}
 
 // Device returns the mount's device number, as in the third field of /proc/self/mountinfo.
 func (m *Mount) Device() string { return m.srv.Device() }

@@ -74,7 +74,7 @@ rm d/c && ! rmdir d 2>/dev/null && rm d/b e && rmdir d && ls`
 	must(t, v.Close(bg))
 }
 
-// TestSeizeInHaste leaves no time to write a mapping back. The mount reports that.
+// TestSeizeInHaste leaves no time to write a mapping back. The mount names the file.
 func TestSeizeInHaste(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skip("nothing can be mounted: ", err)
@@ -84,7 +84,7 @@ func TestSeizeInHaste(t *testing.T) {
 	must(t, err)
 	t.Cleanup(m.Abandon)
 	cmd, _ := startMapping(t, filepath.Join(dir, "mapped"))
-	if used := m.Seize(0); !used || m.LostStores() == nil {
+	if used := m.Seize(0); !used || !strings.HasSuffix(fmt.Sprint(m.LostStores()), "mappings of mapped") {
 		t.Errorf("the mount was in use: %v; it reports %v", used, m.LostStores())
 	}
 	must(t, cmd.Process.Kill())

@@ -68,7 +68,7 @@ func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
 	v.session.Start()
 	srv.Resume(why.Fault)
 	cfg.Metrics.noteMounted(v)
-	return v, &Mount{srv, v.ops}, nil
+	return v, &Mount{srv: srv, volume: v}, nil
 }
 
 // inheritParts creates the parts of a volume from the records of the previous process. It sends

@@ -480,7 +480,8 @@ func (v *Volume) shutDown(ctx context.Context) error {
 }
 
 // Sync makes all earlier writes durable, including writes through memory mappings. Its error
-// reports the losses since the last call; the lost data is in lost+found by then.
+// reports the losses since the last call; the lost data is in lost+found by then. Sync fails as
+// long as Config.UnsentDir has a file that the volume could not save.
 func (v *Volume) Sync(ctx context.Context) (err error) {
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/harness"
@@ -31,6 +32,9 @@ type laptop struct {
 	office Config // always reaches them
 	v      *Volume
 	root   *Root
+	closed *Volume // by the last shutDown
+	// memnet.Of forgets the network when the test ends, while a failed test's volume still dials
+	network client.Network
 
 	mu    sync.Mutex
 	cut   bool
@@ -40,11 +44,16 @@ type laptop struct {
 // withLaptop runs a test with a volume that works alone, and has the given synced files.
 func withLaptop(t *testing.T, files map[string]string, test func(*laptop)) {
 	memnet.Run(t, func(t *testing.T) {
-		l := &laptop{T: t, office: newConfig(t)}
+		l := &laptop{T: t, office: newConfig(t), network: memnet.Of(t)}
 		l.cfg = l.office
-		l.cfg.Network, l.cfg.Host, l.cfg.UnsentDir = memnet.Of(t), "laptop", filepath.Join(t.TempDir(), "unsent")
+		l.cfg.Network, l.cfg.Host, l.cfg.UnsentDir = l.network, "laptop", filepath.Join(t.TempDir(), "unsent")
 		l.cfg.Network.Dialer, l.cfg.Fault = l.dial, &fault.Set{}
 		l.open()
+		defer func() { // the goroutines of an open volume would turn a failure into a panic
+			if l.closed != l.v {
+				_ = l.shutDown()
+			}
+		}()
 		l.save(files)
 		must(t, l.v.Sync(bg))
 		test(l)
@@ -52,7 +61,7 @@ func withLaptop(t *testing.T, files map[string]string, test func(*laptop)) {
 }
 
 func (l *laptop) dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := memnet.Of(l.T).Dialer(ctx, addr)
+	conn, err := l.network.Dialer(ctx, addr)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil && l.cut {
@@ -92,6 +101,7 @@ func (l *laptop) save(files map[string]string) {
 func (l *laptop) shutDown() error {
 	ctx, cancel := context.WithTimeout(bg, 40*time.Second)
 	defer cancel()
+	l.closed = l.v
 	return l.v.Close(ctx)
 }
 
@@ -392,11 +402,15 @@ func TestDamagedUnsentFile(t *testing.T) {
 		damaged := filepath.Join(l.cfg.UnsentDir, "0")
 		must(l, errors.Join(err, os.Remove(good), os.WriteFile(damaged, stored[:len(stored)-1], 0o600)))
 		l.open()
-		must(l, errors.Join(l.v.Sync(bg), os.WriteFile(good, stored, 0o600)))
+		if err := l.v.Sync(bg); err == nil || !strings.Contains(err.Error(), damaged) || lcfs.RemedyOf(err) == "" {
+			l.Errorf("Sync: %v", err)
+		}
+		must(l, os.WriteFile(good, stored, 0o600))
 		harness.Await(l, "the saved file", func() bool { return len(l.listUnsent()) == 1 })
 		if f := l.listUnsent()[0]; f.Path != damaged || !strings.HasPrefix(f.Problem, "the file is damaged; ") {
 			l.Errorf("the disk has %+v", f)
 		}
+		must(l, os.Remove(damaged)) // Sync succeeds again
 		if got := l.readFiles()["saved/a"]; got != "new" {
 			l.Errorf("lost+found has %q", got)
 		}

@@ -54,7 +54,7 @@
 // including prefetched data. An eighth is for free buffers that await reuse, and an eighth for the
 // sealed bytes of streamed reads. The requests being handled, one or two from the kernel, can
 // exceed each limit. While the segments in use exceed the cache's limit by half, reads wait and
-// nothing is prefetched.
+// nothing is prefetched. An ending mount takes all dirty pages of mappings (WithOverdraft).
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.

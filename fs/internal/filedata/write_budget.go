@@ -18,7 +18,8 @@ type budget struct {
 
 type overdraftKey struct{}
 
-// WithOverdraft returns a context with which writes may exceed the budget by half.
+// WithOverdraft returns a context with which writes never wait for memory. It is for the kernel's
+// dirty pages at the end of a mount: they are in memory already, and would be lost otherwise.
 func WithOverdraft(ctx context.Context) context.Context {
 	return context.WithValue(ctx, overdraftKey{}, true)
 }
@@ -29,7 +30,7 @@ func WithOverdraft(ctx context.Context) context.Context {
 func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressure func()) (counted int64, err error) {
 	for ; ; counted = int64(n) {
 		b.mu.Lock()
-		if b.Fits(who, 0) || ctx.Value(overdraftKey{}) != nil && b.Used() < b.Limit()/2*3 {
+		if b.Fits(who, 0) || ctx.Value(overdraftKey{}) != nil {
 			b.Add(who, counted)
 			b.mu.Unlock()
 			return counted, nil

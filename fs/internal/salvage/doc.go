@@ -44,7 +44,8 @@
 //   - The mount is cut off again: each step waits, or fails and is repeated, and recognises its
 //     earlier work. Every change waits for the masters, so the saved copy cannot be lost itself.
 //     The data stays in memory until it is durable.
-//   - The process dies: HOST-TIME.unfinished remains, with the files written so far.
+//   - The process dies: HOST-TIME.unfinished remains, with the files written so far. If the
+//     changes are on the local disk, the next mount goes on there, unless its plan differs.
 //   - Neither the cache nor the volume has the record of a file, as after a takeover: its lost
 //     bytes become a private file, without-a-known-name-INODE.
 //   - Two mounts save at once: each has its own directory.

@@ -56,6 +56,8 @@ type Salvager struct {
 	files     map[lcfs.Ino][]*filedata.Lost
 	incidents []*incident // guarded by mu
 	loading   *loadTry    // of the file that SaveUnsent is saving; nil: none; guarded by mu
+	// by path, why files of unsent changes were not saved; they may be gone since; guarded by mu
+	problems map[string]string
 }
 
 // incident holds the changes that were lost at one moment.
@@ -79,7 +81,7 @@ var _ metadata.LossHandler = (*Salvager)(nil)
 // it gets them later, through Connect.
 func New(cfg Config) *Salvager {
 	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		hurry: make(chan struct{}, 1), files: map[lcfs.Ino][]*filedata.Lost{}}
+		hurry: make(chan struct{}, 1), files: map[lcfs.Ino][]*filedata.Lost{}, problems: map[string]string{}}
 }
 
 // Connect connects the Salvager to the other parts of the mount. Call it before they run.

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"strings"
+	"time"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
@@ -185,12 +187,14 @@ func (k *Salvager) createIncidentDir(ctx context.Context, w *incident) error {
 		}
 	}
 	name := fmt.Sprintf("%s-%s", plainHostName(k.cfg.Host), w.at.Format("2006-01-02-150405"))
+	rec := k.cfg.privateRecord(w, meta.TypeDir)
+	rec.Btime = k.markOfPlan(w)
 	for i := 1; p.root.ino == 0; i++ {
 		if p.name = name; i > 1 {
 			p.name = fmt.Sprintf("%s-%d", name, i)
 		}
 		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
-			p.root.id, err = k.createDirIfFree(tx, w)
+			p.root.id, err = k.createDirIfFree(tx, w, rec)
 			return err
 		})
 		if err != nil {
@@ -202,8 +206,16 @@ func (k *Salvager) createIncidentDir(ctx context.Context, w *incident) error {
 	return nil
 }
 
-// createDirIfFree creates the incident's directory if its name is free.
-func (k *Salvager) createDirIfFree(tx *metadata.Tx, w *incident) (id, error) {
+// markOfPlan returns the birth time of an incident's directory. Its nanoseconds are a checksum of
+// the incident's time and of undone.txt, by which a later mount with the same plan finds it.
+func (k *Salvager) markOfPlan(w *incident) int64 {
+	sum := crc32.ChecksumIEEE(fmt.Append(k.formatList(w), w.at.UnixNano()))
+	return w.at.Truncate(time.Second).UnixNano() + int64(sum)%int64(time.Second)
+}
+
+// createDirIfFree creates the incident's directory like rec if its name is free, or finds the one
+// that an earlier try has begun.
+func (k *Salvager) createDirIfFree(tx *metadata.Tx, w *incident, rec meta.Inode) (id, error) {
 	p := w.plan
 	_, done, err := tx.Resolve(p.home, p.name)
 	if err != nil {
@@ -216,10 +228,13 @@ func (k *Salvager) createDirIfFree(tx *metadata.Tx, w *incident) (id, error) {
 	if old != nil && p.tried[old.Rec.FID] { // created by a try with unknown outcome
 		return idOf(old), nil
 	}
+	if old != nil && done == nil && w.fromDisk && old.Rec.Btime == rec.Btime && old.Rec.UID == rec.UID {
+		return idOf(old), nil
+	}
 	if done != nil || old != nil {
 		return id{}, nil
 	}
-	n, err := findOrCreateDir(tx, p.home, p.name+Unfinished, k.cfg.privateRecord(w, meta.TypeDir))
+	n, err := findOrCreateDir(tx, p.home, p.name+Unfinished, rec)
 	if err != nil {
 		return id{}, err
 	}

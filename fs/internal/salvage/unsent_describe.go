@@ -110,6 +110,13 @@ func (k *Salvager) ListIncomplete(all []unsent.Incident) (paths []string) {
 	return paths
 }
 
+// NameFiles returns the cached paths of files, quoted for people. It omits files without a name.
+func (k *Salvager) NameFiles(files []lcfs.Ino) []string {
+	seen := slices.DeleteFunc(k.db.DescribePending(files).Inodes,
+		func(s metadata.Seen) bool { return !slices.Contains(files, s.Rec.Ino) })
+	return k.listPaths(unsent.Incident{LostChanges: &metadata.LostChanges{Inodes: seen}})
+}
+
 // NamePaths joins the first paths of a list for a message.
 func NamePaths(paths []string) string {
 	const most = 20

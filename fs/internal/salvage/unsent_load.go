@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"lcfs/fs/internal/filedata"
@@ -107,8 +108,31 @@ func (k *Salvager) beginTry(err error, next *loadTry) {
 	k.loading = next
 }
 
-// HurryUnsent has SaveUnsent try the file that it is saving at once, and waits for the result.
+// HurryUnsent has SaveUnsent try the file that it is saving at once, and waits for the result. It
+// also fails while a file remains that this mount could not save.
 func (k *Salvager) HurryUnsent(ctx context.Context) error {
+	if err := k.hurryTry(ctx); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	problems := maps.Clone(k.problems)
+	k.mu.Unlock()
+	if len(problems) == 0 {
+		return nil
+	}
+	return unsent.AwaitDisk(func() error {
+		paths, err := k.cfg.Unsent.ListPaths()
+		for _, path := range paths {
+			if why, stays := problems[path]; stays {
+				return lcfs.Errorf(saving, lcfs.IO, "the unsent changes in %s are not saved: %s", path, why).
+					WithRemedy("follow the line 'unsent' of 'lcfs status', or move that file away to give them up")
+			}
+		}
+		return err
+	})
+}
+
+func (k *Salvager) hurryTry(ctx context.Context) error {
 	k.mu.Lock()
 	try := k.loading
 	k.mu.Unlock()
@@ -142,12 +166,15 @@ func (k *Salvager) checkDirExists(ctx context.Context, w *incident) error {
 	return err
 }
 
-// reportProblem tells the log and the status why a file of unsent changes is not saved.
+// reportProblem tells the log, the status and HurryUnsent why a file is not saved.
 func (k *Salvager) reportProblem(path string, err error, remedy string) {
 	why, own := wire.Explain(err)
 	if own != "" && !filedata.LacksRoom(err) {
 		remedy = own
 	}
+	k.mu.Lock()
+	k.problems[path] = why
+	k.mu.Unlock()
 	k.cfg.Log.Warn("unsent changes of an earlier mount are not saved yet; "+remedy, "file", path, "err", err)
 	k.cfg.Unsent.NoteProblem(path, why+"; "+remedy)
 }

@@ -23,7 +23,7 @@
 //   - The writer dies, or the power fails. The previous version stays. Claim treats a complete
 //     ID.tmp like ID, and removes an incomplete one.
 //   - The reader dies. It removes the file only after lost+found has all changes, so the next mount
-//     makes a second copy there. No step needs to happen exactly once.
+//     goes on there, or makes a second copy. No step needs to happen exactly once.
 //   - The disk is full. Write fails and removes its ID.tmp; the previous version stays.
 //   - The disk hangs. The functions block, so a mount that must end calls them through AwaitDisk.
 //   - A file is damaged, or has a later format, another volume or an unknown key. It stays, and
