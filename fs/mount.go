@@ -112,6 +112,7 @@ func (m *Mount) Seize(patience time.Duration) (used bool) {
 	}
 	defer wait.AfterFunc(patience/4, func() { ops.HurryStores(m.volume.ops) }).Stop()
 	_ = m.srv.Detach() // fails if the mount has gone meanwhile
+	m.srv.PreferWriteBack()
 	if m.srv.WriteBack(ctx) != nil {
 		m.reportLostStores()
 	}

@@ -1,17 +1,23 @@
 package fs
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/test/harness"
 )
 
 // mapped is the variable that makes TestMount call storeMapped.
@@ -92,6 +98,47 @@ func TestSeizeInHaste(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
+// TestSeizeBesideWaitingRead has a read wait for the chunkserver, and so keep a page locked. The
+// dirty page of a mapping lies behind that page. No path leads to the file, as in a container.
+func TestSeizeBesideWaitingRead(t *testing.T) {
+	if _, err := os.Stat("/dev/fuse"); err != nil {
+		t.Skip("nothing can be mounted: ", err)
+	}
+	const size = 16 << 20
+	cfg, dir := newConfig(t), t.TempDir()
+	v := openVolume(t, cfg)
+	f, err := v.Root(bg).Create("mapped")
+	must(t, err)
+	_, err = f.Write(make([]byte, 1<<20))
+	must(t, errors.Join(err, f.Truncate(size), f.Close(), v.Close(bg)))
+
+	dial, back := cfg.Network.Dial, make(chan struct{})
+	cfg.Network.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr != cfg.Masters[0] {
+			<-back
+		}
+		return dial(ctx, addr)
+	}
+	v = openVolume(t, cfg)
+	m, err := v.Mount(dir, false, false)
+	must(t, err)
+	t.Cleanup(m.Abandon)
+	cmd, in := startMapping(t, filepath.Join(dir, "mapped"))
+	harness.Await(t, "the end of all requests", func() bool { return m.srv.WaitingBytes() == 0 })
+	must(t, in.Close())
+	harness.Await(t, "the read", func() bool { return m.srv.WaitingBytes() > 0 })
+	m.Abandon()
+	if m.Seize(20 * time.Second); m.LostStores() != nil {
+		t.Error(m.LostStores())
+	}
+	_ = cmd.Wait() // the program has got errors
+	close(back)
+	if got, err := v.Root(bg).ReadFile("mapped"); !bytes.HasSuffix(got, []byte("stored")) {
+		t.Errorf("the file lacks the store (%v)", err)
+	}
+	must(t, v.Close(bg))
+}
+
 // startMapping runs storeMapped in another process, and returns after the store.
 func startMapping(t *testing.T, path string) (cmd *exec.Cmd, in io.Closer) {
 	cmd = exec.Command(os.Args[0], "-test.run=^TestMount$")
@@ -106,16 +153,21 @@ func startMapping(t *testing.T, path string) (cmd *exec.Cmd, in io.Closer) {
 	return cmd, in
 }
 
-// storeMapped stores to a file through a mapping, says so, and keeps it until standard input ends.
+// storeMapped stores to the end of a file through a mapping, and says so. When standard input ends,
+// it reads the first byte, and then removes the mapping.
 func storeMapped(t *testing.T, path string) {
-	f, err := os.Create(path)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	must(t, err)
-	must(t, f.Truncate(6))
-	mem, err := unix.Mmap(int(f.Fd()), 0, 6, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	info, err := f.Stat()
 	must(t, err)
-	copy(mem, "stored")
+	size := max(info.Size(), 6)
+	must(t, f.Truncate(size))
+	mem, err := unix.Mmap(int(f.Fd()), 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, err)
+	copy(mem[size-6:], "stored")
 	fmt.Println()
 	_, _ = io.Copy(io.Discard, os.Stdin)
-	must(t, unix.Munmap(mem))
+	_, err = f.Read(make([]byte, 1))
+	must(t, errors.Join(err, unix.Munmap(mem)))
 	must(t, f.Close())
 }

@@ -122,6 +122,7 @@ type call struct {
 	thread          uint32 // the calling thread; 0: it is outside this pid namespace
 	eager           bool   // an interrupt ends the request at once
 	brief           bool   // the request does not wait for unreachable masters; see cutOff
+	writesBack      bool   // see request.isWriteBack
 	uninterruptible bool   // the previous process may have made the change, so no interrupt ends the request
 
 	party shares.Party // set by the handlers whose operations need a share

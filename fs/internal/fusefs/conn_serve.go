@@ -57,6 +57,9 @@ type conn struct {
 	standby standby      // armed while there is no reader
 	order   requestOrder
 
+	ending        atomic.Bool // set by Server.PreferWriteBack
+	onlyWriteBack atomic.Bool // all other requests fail
+
 	mu      sync.Mutex
 	waiting map[uint64]*call // requests that wait, by the kernel's number; guarded by mu
 	dead    bool             // guarded by mu
@@ -244,7 +247,7 @@ func (c *conn) readRequest(r *request) bool {
 func (c *conn) beginCall(r *request) {
 	h := argsOf[fuse.InHeader](r)
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
-	r.readAt, r.kind, r.brief = time.Now(), tally.None, false
+	r.readAt, r.kind, r.brief, r.writesBack = time.Now(), tally.None, false, r.isWriteBack()
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
 		r.note = &r.ownNote
@@ -356,6 +359,7 @@ func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 			return
 		case <-tick.C:
 			c.checkWaiting()
+			c.clearWayForWriteBack()
 			c.buffers.shared.Trim()
 			c.running.Go(func() { everySecond(ctx) })
 		}

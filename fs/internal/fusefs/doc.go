@@ -57,7 +57,8 @@
 // back. It does so when a program syncs or unmaps them, when a program opens the file and the
 // answer lacks FOPEN_KEEP_CACHE, or after half a minute. kernelcache_mapped.go makes the kernel
 // write them back in time: by a sync through the mount point if there still is one, and otherwise
-// by a notification that drops the pages.
+// by a notification that drops the pages. That notification waits for each page that a request
+// keeps locked, so an ending mount fails its other requests if one stalls (conn_ending.go).
 //
 // A program gets SIGBUS behind the end of the file as the kernel knows it. So the kernel must have
 // every size that stat shows, also while another program's write is under way
