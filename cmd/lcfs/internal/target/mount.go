@@ -97,5 +97,5 @@ func NoAnswerError(path, mount string) error {
 	}
 	return cli.Fail(path, errors.New("the process behind "+mount+" does not answer"),
 		"see its log, which says why a takeover fails; if the holder has died too, "+cli.QuoteCommand("lcfs umount", mount)+
-			" removes the dead mount")
+			" removes the dead mount, or else "+cli.QuoteCommand("umount -f", mount)+" as root")
 }
