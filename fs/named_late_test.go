@@ -25,8 +25,15 @@ func testNamedLate(t *testing.T) {
 	waitFor(t, v, true)
 	a, f, err := v.ops.Tmpfile(bg, lcfs.RootIno, meta.TypeFile|0o644, ops.Caller{}, false)
 	must(t, err)
-	must(t, v.ops.Write(bg, f, 0, []byte("precious")))
-	must(t, v.ops.FsyncFile(bg, f))
+	must(t, v.ops.FsyncFile(bg, f)) // with bytes, Link would wait for the masters
+	exists := func() bool {
+		rows, err := v.session.Get(bg, &wire.Get{Inodes: []uint64{uint64(a.Ino)}})
+		must(t, err)
+		return len(rows.Inodes) > 0
+	}
+	if !exists() {
+		t.Fatal("the masters lack the file")
+	}
 	next := cfg.Fault.Hits("session.send") + 1
 	cfg.Fault.Fail("session.send", next, nil)             // the connection breaks
 	_, release := cfg.Fault.Block("session.send", next+1) // and the next one is slow
@@ -41,10 +48,6 @@ func testNamedLate(t *testing.T) {
 	must(t, err)
 	must(t, v.ops.Unlink(bg, lcfs.RootIno, "precious"))
 	must(t, v.ops.SyncAll(bg))
-	harness.Await(t, "the end of the file, which nobody has open now", func() bool {
-		rows, err := v.session.Get(bg, &wire.Get{Inodes: []uint64{uint64(a.Ino)}})
-		must(t, err)
-		return len(rows.Inodes) == 0
-	})
+	harness.Await(t, "the end of the file, which nobody has open now", func() bool { return !exists() })
 	must(t, v.Close(bg))
 }
