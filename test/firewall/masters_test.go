@@ -44,7 +44,14 @@ func closeLeadersPort(c *machines) {
 	for n := 1; n <= 3; n++ {
 		c.WaitFor(n, fmt.Sprintf(headline, "runs", "the leader")+remedy+`(?s:.*) unreachable `)
 	}
-	c.Run(old, "$lcfs snapshot create x --data-dir "+c.Dir(fmt.Sprint("master-", old)))
+	// only two masters hear each other, so a stall of either one costs the lead for a while
+	c.Poll("a snapshot through the closed master", func() error {
+		create := c.Command(old, c.lcfs, "snapshot", "create", "--data-dir", c.Dir(fmt.Sprint("master-", old)))
+		if out, err := create.CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
 	// this machine has no master to ask, and the first one in its list is the closed one
 	text := c.Run(other, fmt.Sprintf("$lcfs status --state-dir %s --master %s,%s || true", c.Dir("state"),
 		machineIP(old), machineIP(other)))
