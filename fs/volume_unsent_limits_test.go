@@ -130,3 +130,27 @@ func TestUnsentChangesGetOneDirectory(t *testing.T) {
 		}
 	})
 }
+
+// A user takes all files that the unfinished directory shows on a full cluster, and rewrites them.
+func TestUnfinishedFilesAreTaken(t *testing.T) {
+	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
+		l.setCut(true)
+		l.save(map[string]string{"a": "new", "empty": ""})
+		l.shutDownOffline("a", "empty")
+		l.cfg.Fault.Fail("chunkio.commit", 0, lcfs.E("commit", lcfs.NoSpace, nil))
+		l.open()
+		if err := l.v.Sync(bg); lcfs.KindOf(err) != lcfs.NoSpace {
+			l.Errorf("Sync: %v", err)
+		}
+		dirs, err := l.v.Salvaged(bg)
+		must(l, err)
+		if err := l.root.Rename(dirs[0]+"/a", "a"); !errors.Is(err, os.ErrNotExist) {
+			l.Errorf("the incomplete file has a name: %v", err)
+		}
+		must(l, l.root.Rename(dirs[0]+"/empty", "empty"))
+		l.cfg.Fault.Clear("chunkio.commit")
+		l.save(map[string]string{"a": "newest", "empty": "mine"})
+		must(l, errors.Join(l.v.Sync(bg), l.shutDown()))
+		l.wantFiles(map[string]string{"a": "newest", "empty": "mine", "saved/a": "new"})
+	})
+}

@@ -32,8 +32,10 @@
 // and wait when it is full.
 //
 // Run does the rest in the background, once the masters answer. It compares the changes with the
-// volume (plan.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
-// and removes the suffix ".unfinished".
+// volume (plan.go), creates the directories in HOST-TIME.unfinished (tree.go), makes the other
+// inodes, and removes the suffix ".unfinished". Each of these inodes begins as a draft without a
+// name (draft.go), is filled (fill.go), and only then gets its names. So no program sees an
+// incomplete file, and the package never writes into a file that a program can reach.
 //
 // The package shares functions with package ops, but does not call the methods of ops.Volume. Its
 // methods put changes into the journal, where the changes can be lost again. They also give a new
@@ -48,6 +50,10 @@
 //     changes are on the local disk, the next mount goes on there, unless its plan differs.
 //   - Neither the cache nor the volume has the record of a file, as after a takeover: its lost
 //     bytes become a private file, without-a-known-name-INODE.
+//   - A user moves or removes something in HOST-TIME.unfinished: the next try creates the
+//     directories that the remaining files need. A file that had its name does not come again,
+//     unless the changes are on the local disk, and the whole directory is gone or the mount has
+//     ended. If a user's file has taken a name, the saved file gets a suffix such as ~2.
 //   - Two mounts save at once: each has its own directory.
 //   - lost+found exists and is no directory: the mount uses lost+found.2, and so on.
 //   - Another mount has changed or removed a file: its version stays, and this mount's version is

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"lcfs/fs/internal/filedata"
@@ -28,32 +27,7 @@ const (
 	restIsTheirs = "what was not written here is as others have it now" // a line of missing.txt
 )
 
-func (k *Salvager) fillInodes(ctx context.Context, w *incident, inodes []*inode) error {
-	var running sync.WaitGroup
-	errs := make(chan error, len(inodes))
-	places := make(chan struct{}, filling)
-	for _, r := range inodes {
-		if r.filled || r.ino == 0 { // ino 0: a user has removed its directory
-			continue
-		}
-		places <- struct{}{}
-		running.Go(func() {
-			defer func() { <-places }()
-			if err := k.fillInode(ctx, r); err != nil {
-				errs <- err
-				return
-			}
-			r.filled = true
-			k.freeSavedInode(w, r)
-		})
-	}
-	running.Wait()
-	close(errs)
-	return <-errs
-}
-
-// fillInode gives an inode its bytes and extended attributes. An inode that a user has removed
-// meanwhile is no error.
+// fillInode gives a draft its bytes and extended attributes, or a directory its attributes.
 func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 	r.missing = nil
 	unknown := r.Rec.IsFile() && r.Rec.Size > 0 && (!r.Listed || len(r.Unread) > 0) // as after a takeover
@@ -63,7 +37,7 @@ func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 			return err
 		}
 		if err := k.restoreOldBytes(ctx, r, old); err != nil {
-			return ignoreGone(err)
+			return err
 		}
 	}
 	for _, l := range r.lost {
@@ -86,13 +60,13 @@ func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 		l := &filedata.Lost{Parts: []filedata.Part{{Bytes: r.text}}, Size: int64(len(r.text))}
 		return k.data.Restore(ctx, r.ino, r.fid, l, r.Rec.Mtime)
 	}
-	return ignoreGone(k.setXattrs(ctx, r))
+	return k.setXattrs(ctx, r)
 }
 
 func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
 	if len(r.Xattrs) == 0 && !r.SetXattrs && r.now.V > 0 && !r.isChangedByOthers() { // perhaps not cached
 		now, err := k.readXattrs(ctx, r.now.Ino)
-		if err != nil {
+		if ignoreGone(err) != nil {
 			return err
 		}
 		r.Xattrs = now

@@ -29,6 +29,7 @@ type plan struct {
 	home   lcfs.Ino             // lost+found
 	name   string               // of the incident's directory
 	dir    string               // path of that directory, for the log
+	list   *inode               // undone.txt
 	notes  *inode               // missing.txt
 	tried  map[lcfs.FID]bool    // FIDs of directories that earlier tries may have created
 	dirs   map[lcfs.Ino]dirPath // current paths of directories; see Salvager.pathOfDir
@@ -44,8 +45,11 @@ type inode struct {
 	id                       // of the copy
 	at      []string         // its paths in the incident's directory
 	text    []byte           // content of undone.txt or missing.txt; nil for other inodes
-	filled  bool
-	missing []string // its lines in missing.txt
+	nodes   []*node          // its names there, unless it is a directory
+	held    bool             // the copy is a draft, which the mount holds open
+	session uint64           // in which the draft was created
+	filled  bool             // the copy is complete, and has got its names
+	missing []string         // its lines in missing.txt
 }
 
 // isChangedByOthers reports whether the volume has a version that neither programs saw nor the lost

@@ -284,6 +284,7 @@ func (k *Salvager) Finish(ctx context.Context) (err error) {
 
 // endIncident forgets an incident, and frees its bytes.
 func (k *Salvager) endIncident(w *incident) {
+	k.releaseDrafts(w.plan.listInodes())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.incidents = slices.DeleteFunc(k.incidents, func(other *incident) bool { return other == w })
@@ -318,11 +319,11 @@ func (k *Salvager) saveIncident(ctx context.Context, w *incident) error {
 	}
 	if len(w.plan.inodes)+len(w.plan.lines) > 0 {
 		err := k.carryOutPlan(ctx, w)
-		if w.plan.root.ino == 0 {
+		if w.plan.dir == "" {
 			w.plan = nil // plan again: people may have tidied up before the next try
 			return err
 		}
-		if ignoreGone(err) != nil { // otherwise a user has already removed the directory
+		if err != nil {
 			return err
 		}
 		if err := k.checkDirExists(ctx, w); err != nil {
@@ -330,9 +331,9 @@ func (k *Salvager) saveIncident(ctx context.Context, w *incident) error {
 		}
 		k.cfg.Log.Warn("changes that programs had made were undone; what they were is kept in the volume", "dir",
 			w.plan.dir,
-			"files", len(w.plan.inodes)-1, "others", len(w.plan.lines))
+			"files", len(w.plan.inodes), "others", len(w.plan.lines))
 		if k.cfg.Told != nil {
-			k.cfg.Told(len(w.plan.inodes) - 1 + len(w.plan.lines))
+			k.cfg.Told(len(w.plan.inodes) + len(w.plan.lines))
 		}
 	}
 	return nil

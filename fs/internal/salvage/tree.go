@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
-	"lcfs/pkg/seal"
 )
 
 // Names that people find in lost+found.
@@ -34,9 +34,8 @@ func HomeName(i int) string {
 }
 
 const (
-	notesName  = "missing.txt"
-	groupCost  = 100 << 10 // bytes of a command, about
-	recordCost = 700       // bytes of an inode and a name, without their variable parts
+	notesName = "missing.txt"
+	groupSize = 100 // names in one command
 )
 
 // node is a name in the directory of an incident.
@@ -44,10 +43,11 @@ type node struct {
 	name  string
 	rec   meta.Inode // the record that the new inode imitates
 	inode *inode     // nil: a directory that only leads to other nodes
+	up    *node
 	below []*node
 	named map[string]*node
 
-	id
+	id // of a directory, as the last try has found it
 }
 
 // id identifies a created inode. ino 0 means that the inode is not created yet.
@@ -60,14 +60,40 @@ func idOf(n *metadata.Node) id { return id{n.Rec.Ino, n.Rec.FID} }
 
 // addChild adds a child under name, with a suffix if the name is taken.
 func (at *node) addChild(name string, rec meta.Inode, r *inode) *node {
-	free := name
-	for i := 2; at.named[free] != nil; i++ {
-		suffix := fmt.Sprintf("~%d", i)
-		free = name[:min(len(name), lcfs.MaxName-len(suffix))] + suffix
+	c := &node{rec: rec, inode: r, up: at, named: map[string]*node{}}
+	c.takeFreeName(name)
+	if at.below = append(at.below, c); r != nil {
+		r.nodes = append(r.nodes, c)
 	}
-	c := &node{name: free, rec: rec, inode: r, named: map[string]*node{}}
-	at.named[free], at.below = c, append(at.below, c)
 	return c
+}
+
+// takeFreeName names a node, with a suffix if the plan has used the name.
+func (c *node) takeFreeName(name string) {
+	c.name = name
+	for i := 2; c.up.named[c.name] != nil; i++ {
+		suffix := fmt.Sprintf("~%d", i)
+		c.name = name[:min(len(name), lcfs.MaxName-len(suffix))] + suffix
+	}
+	c.up.named[c.name] = c
+}
+
+// resolveName returns the node's directory, and the inode under its name or nil. If that inode does
+// not fit, it is a user's, and the node takes another name.
+func (c *node) resolveName(tx *metadata.Tx, fits func(*meta.Inode) bool) (dir, n *metadata.Node, err error) {
+	for ; ; c.takeFreeName(c.name) {
+		if dir, n, err = tx.Resolve(c.up.ino, c.name); err == nil && dir.Rec.Nlink == 0 {
+			err = &lcfs.Error{Op: saving, Kind: lcfs.Stale, Ino: c.up.ino}
+		}
+		if err != nil || n == nil || fits(&n.Rec) {
+			return dir, n, err
+		}
+	}
+}
+
+// isPending reports whether an inode at or below the node is not saved yet.
+func (c *node) isPending() bool {
+	return c.inode != nil && !c.inode.filled || slices.ContainsFunc(c.below, (*node).isPending)
 }
 
 // privateRecord returns the record of a directory or file that only the mount's user may access.
@@ -125,26 +151,15 @@ func (k *Salvager) addToTree(w *incident, at *node, path string, r *inode) strin
 // carryOutPlan carries out the plan. After an error, another call continues the work.
 func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 	p := w.plan
-	if p.root.ino == 0 {
-		if err := k.createIncidentDir(ctx, w); err != nil {
-			return err
-		}
-		p.inodes = append(p.inodes, k.addTextFile(w, ListName, k.formatList(w)))
+	if p.list == nil {
+		p.list = k.addTextFile(w, ListName, k.formatList(w))
 	}
-	if err := k.createNodes(ctx, p.root, p.root.below); err != nil {
+	if err := k.savePending(ctx, w); err != nil {
 		return err
 	}
-	if err := k.fillInodes(ctx, w, p.inodes); err != nil {
-		return err
-	}
-	if text := p.missingText(); len(text) > 0 {
-		if p.notes == nil {
-			p.notes = k.addTextFile(w, notesName, text)
-		}
-		if err := k.createNodes(ctx, p.root, p.root.below[len(p.root.below)-1:]); err != nil {
-			return err
-		}
-		if err := k.fillInodes(ctx, w, []*inode{p.notes}); err != nil {
+	if text := p.missingText(); len(text) > 0 && p.notes == nil {
+		p.notes = k.addTextFile(w, notesName, text)
+		if err := k.savePending(ctx, w); err != nil {
 			return err
 		}
 	}
@@ -152,6 +167,56 @@ func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 		return err
 	}
 	return k.markFinished(ctx, p)
+}
+
+// savePending saves the inodes that earlier tries have left. It finds their directories by name,
+// and creates them again if a user has moved or removed them.
+func (k *Salvager) savePending(ctx context.Context, w *incident) (failed error) {
+	p := w.plan
+	if !p.root.isPending() {
+		return nil
+	}
+	if err := k.ensureIncidentDir(ctx, w); err != nil {
+		return err
+	}
+	if err := k.createDirs(ctx, p.root); err != nil {
+		return err
+	}
+	pending := slices.DeleteFunc(p.listInodes(), func(r *inode) bool { return r.filled })
+	for group := range slices.Chunk(pending, groupSize) {
+		failed = cmp.Or(failed, k.saveInodes(ctx, w, group))
+	}
+	return failed
+}
+
+// listInodes returns a new list of the plan's inodes and text files. p may be nil.
+func (p *plan) listInodes() []*inode {
+	if p == nil {
+		return nil
+	}
+	return slices.DeleteFunc(append([]*inode{p.list, p.notes}, p.inodes...), func(r *inode) bool { return r == nil })
+}
+
+// ensureIncidentDir creates the incident's directory, unless that of the last try is in its place.
+// A new directory gets the text files again, and all files if the local disk still has them.
+func (k *Salvager) ensureIncidentDir(ctx context.Context, w *incident) error {
+	p := w.plan
+	if p.root.ino != 0 {
+		stands := false
+		err := k.db.View(ctx, func(tx *metadata.Tx) error {
+			_, n, err := tx.Resolve(p.home, p.name+Unfinished)
+			stands = n != nil && idOf(n) == p.root.id
+			return err
+		})
+		if stands || ignoreGone(err) != nil {
+			return err
+		}
+		p.root.id = id{}
+		for _, r := range p.listInodes() {
+			r.filled = r.filled && r.text == nil && !w.fromDisk
+		}
+	}
+	return k.createIncidentDir(ctx, w)
 }
 
 // addTextFile adds a text file for people to the plan.
@@ -278,97 +343,55 @@ func findOrCreateDir(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Ino
 	return n, tx.Link(dir, name, n)
 }
 
-// createNodes creates the nodes of list in the existing directory at, and all nodes below them.
-func (k *Salvager) createNodes(ctx context.Context, at *node, list []*node) error {
-	for rest := list; len(rest) > 0; {
-		n, cost := 0, 0
-		for n < len(rest) && cost < groupCost {
-			cost += recordCost + len(rest[n].name)
-			if r := rest[n].inode; r != nil {
-				cost += len(r.Xattrs[""])
-			}
-			n++
-		}
-		group := rest[:n]
-		rest = rest[n:]
+// createDirs finds or creates the directories below at that have pending inodes.
+func (k *Salvager) createDirs(ctx context.Context, at *node) error {
+	dirs := slices.DeleteFunc(slices.Clone(at.below), func(c *node) bool { return !c.rec.IsDir() || !c.isPending() })
+	for group := range slices.Chunk(dirs, groupSize) {
 		var made []id
 		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
-			made, err = createGroup(tx, at, group)
+			made, err = createGroup(tx, group)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 		for i, c := range group {
-			if c.id = made[i]; c.inode != nil {
-				c.inode.id = c.id
+			if c.id = made[i]; c.inode != nil && c.inode.id != c.id {
+				c.inode.id, c.inode.filled = c.id, false
 			}
 		}
 	}
-	for _, c := range list {
-		if err := k.createNodes(ctx, c, c.below); ignoreGone(err) != nil { // a user may have removed this directory
+	for _, c := range dirs {
+		if err := k.createDirs(ctx, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// createGroup creates some names in a directory. A name that exists comes from an earlier try. If
-// an inode of an earlier try is gone, a user has removed it, and it is not created again.
-func createGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
+// createGroup finds or creates some directories that have the same parent.
+func createGroup(tx *metadata.Tx, group []*node) (made []id, err error) {
 	var dir *metadata.Node
-	var err error
 	there := make([]*metadata.Node, len(group))
-	first := map[*inode]*metadata.Node{} // the inode that further names link to
-	removed := map[*inode]bool{}
 	for i, c := range group {
-		if dir, there[i], err = tx.Resolve(at.ino, c.name); err != nil {
+		if dir, there[i], err = c.resolveName(tx, (*meta.Inode).IsDir); err != nil {
 			return nil, err
-		}
-		if there[i] != nil {
-			first[c.inode] = there[i]
-		} else if c.inode != nil && c.inode.ino != 0 {
-			n, err := tx.Inode(c.inode.ino)
-			if removed[c.inode] = lcfs.KindOf(err) == lcfs.Stale; err != nil && !removed[c.inode] {
-				return nil, err
-			}
-			first[c.inode] = n
 		}
 	}
 	if err := tx.ReserveSome(uint64(len(group))); err != nil {
 		return nil, err
 	}
-	made := make([]id, len(group))
-	for i, c := range group {
-		if removed[c.inode] {
-			made[i] = c.inode.id
-			continue
-		}
-		n := there[i]
+	for i, n := range there {
 		if n == nil {
-			if n = first[c.inode]; c.inode == nil || n == nil {
-				n = tx.New(dir, newRecordLike(&c.rec))
-				first[c.inode] = n
-				if target, ok := xattrOf(c.inode, ""); ok {
-					if err := tx.SetXattr(n, "", seal.ValueSymlink, target); err != nil {
-						return nil, err
-					}
-				}
-			}
-			if err := tx.Link(dir, c.name, n); err != nil {
+			n = tx.New(dir, newRecordLike(&group[i].rec))
+			ops.Touch(tx, dir, tx.Now(dir))
+			if err := tx.Link(dir, group[i].name, n); err != nil {
 				return nil, err
 			}
 		}
-		made[i] = idOf(n)
+		made = append(made, idOf(n))
 	}
 	return made, nil
-}
-
-func xattrOf(r *inode, name string) (value []byte, ok bool) {
-	if r != nil {
-		value, ok = r.Xattrs[name]
-	}
-	return value, ok
 }
 
 // newRecordLike returns the record for a new inode that imitates an old one.
@@ -397,14 +420,14 @@ func (k *Salvager) restoreDirTimes(ctx context.Context, at *node) error {
 			return err
 		}
 		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-			n, err := tx.Inode(c.ino)
-			if err == nil {
+			_, n, err := tx.Resolve(at.ino, c.name)
+			if n != nil && idOf(n) == c.id { // otherwise a user has moved or removed it
 				rec := tx.Edit(n)
 				rec.Mtime, rec.Atime = c.rec.Mtime, c.rec.Atime
 			}
 			return err
 		})
-		if err != nil && lcfs.KindOf(err) != lcfs.Stale {
+		if ignoreGone(err) != nil {
 			return err
 		}
 	}

@@ -64,6 +64,7 @@ func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()
 
 func (k *Salvager) saveUnsentIncident(ctx context.Context, path string, in unsent.Incident, waits func()) error {
 	w := &incident{LostChanges: in.LostChanges, lost: in.Lost, at: in.At, fromDisk: true}
+	defer func() { k.releaseDrafts(w.plan.listInodes()) }()
 	for {
 		err := k.saveIncident(ctx, w)
 		pause := min(gatherDelay<<min(w.tries, 10), maxPause)
