@@ -481,14 +481,13 @@ func (v *Volume) shutDown(ctx context.Context) error {
 
 // Sync makes all earlier writes durable, including writes through memory mappings. Its error
 // reports the losses since the last call; the lost data is in lost+found by then. Sync fails as
-// long as Config.UnsentDir has a file that the volume could not save.
+// long as Config.UnsentDir has a file of another mount that is not saved.
 func (v *Volume) Sync(ctx context.Context) (err error) {
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)
 	}
 	err = errors.Join(err, v.ops.SyncAll(ctx), v.salvager.Save(ctx))
-	v.unsent.awaitEarlierFiles(ctx)
-	return errors.Join(err, v.salvager.HurryUnsent(ctx))
+	return errors.Join(err, v.saveEarlierFiles(ctx))
 }
 
 // flush does the work of Sync before a snapshot. It leaves losses unreported, so that the next Sync

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lcfs/fs/internal/filedata"
@@ -65,6 +66,10 @@ type unsentCopy struct {
 	dir   *unsent.Dir   // nil without Config.UnsentDir, and in a read-only volume
 	tried chan struct{} // closed when the files of earlier mounts are saved, or have to wait
 
+	path    atomic.Value // of the last file, as a string
+	closing atomic.Bool  // no program makes changes any more
+	final   atomic.Bool  // file was written since then, so it has all changes
+
 	turn    wait.Mutex   // guards the fields below; held while the disk works
 	file    *unsent.File // nil: none
 	settled bool         // Close has decided about the file
@@ -81,6 +86,15 @@ func (u *unsentCopy) awaitEarlierFiles(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// saveEarlierFiles saves the unsent changes of other mounts at once, and fails if any remain.
+func (v *Volume) saveEarlierFiles(ctx context.Context) error {
+	if v.unsent.dir == nil {
+		return nil
+	}
+	own, _ := v.unsent.path.Load().(string)
+	return v.salvager.HurryUnsent(ctx, own)
 }
 
 // useDisk calls do with the turn, through unsent.AwaitDisk.
@@ -105,6 +119,7 @@ func (u *unsentCopy) replaceFile(ctx context.Context, changes []unsent.Incident)
 		if next, err = u.dir.Write(ctx, changes); err != nil {
 			return err
 		}
+		u.path.Store(next.Path)
 	}
 	_ = u.file.Remove() // at worst, lost+found gets the changes once more
 	u.file = next
@@ -138,12 +153,20 @@ func (v *Volume) TryKeepUnsent(ctx context.Context) (paths []string, err error) 
 func (v *Volume) writeUnsent(ctx context.Context) *UnsentError {
 	describe := sync.OnceValues(v.salvager.DescribeUnsent)
 	err := v.unsent.useDisk(func() error {
+		closing := v.unsent.closing.Load()
 		changes, _ := describe() // with the turn, so that no older version follows
-		if err := v.cfg.Fault.At("unsent.write"); err != nil {
-			return err
+		err := v.cfg.Fault.At("unsent.write")
+		if err == nil {
+			err = v.unsent.replaceFile(ctx, changes)
 		}
-		return v.unsent.replaceFile(ctx, changes)
+		if err == nil && closing {
+			v.unsent.final.Store(true)
+		}
+		return err
 	})
+	if v.unsent.final.Load() { // the disk may have room for only one copy
+		err = nil
+	}
 	changes, paths := describe()
 	return &UnsentError{Paths: paths, Lost: err, Incomplete: v.salvager.ListIncomplete(changes)}
 }
@@ -153,12 +176,8 @@ func (v *Volume) writeUnsent(ctx context.Context) *UnsentError {
 func (v *Volume) flushOrKeep(ctx context.Context) error {
 	needed, stopWriting := context.WithCancel(context.Background())
 	defer stopWriting()
-	keptEarly := make(chan struct{})
-	early := wait.AfterFunc(KeepUnsentAfter, func() {
-		if _, err := v.KeepUnsent(needed); err == nil {
-			close(keptEarly)
-		}
-	})
+	v.unsent.closing.Store(true)
+	early := wait.AfterFunc(KeepUnsentAfter, func() { _, _ = v.KeepUnsent(needed) })
 	err := v.flushAndSalvage(ctx)
 	early.Stop()
 	left := &UnsentError{}
@@ -168,11 +187,6 @@ func (v *Volume) flushOrKeep(ctx context.Context) error {
 		left = v.writeUnsent(needed)
 	}
 	left.Why = cmp.Or(err, errTimeOver)
-	select {
-	case <-keptEarly: // no program has run since, so that copy has all changes
-		left.Lost = nil
-	default:
-	}
 	v.unsent.settleFile(len(left.Paths) > 0, left.Lost != unsent.ErrDiskHangs)
 	if len(left.Paths) == 0 {
 		return err

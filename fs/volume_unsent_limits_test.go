@@ -131,8 +131,9 @@ func TestUnsentChangesGetOneDirectory(t *testing.T) {
 	})
 }
 
-// A user takes all files that the unfinished directory shows on a full cluster, and rewrites them.
-func TestUnfinishedFilesAreTaken(t *testing.T) {
+// On a full cluster, a user finds only the complete file, and takes the name of the other one. The
+// next mount leaves the user's file alone, and makes no second copy of the complete one.
+func TestUnsentChangesBesideUser(t *testing.T) {
 	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
 		l.setCut(true)
 		l.save(map[string]string{"a": "new", "empty": ""})
@@ -147,10 +148,35 @@ func TestUnfinishedFilesAreTaken(t *testing.T) {
 		if err := l.root.Rename(dirs[0]+"/a", "a"); !errors.Is(err, os.ErrNotExist) {
 			l.Errorf("the incomplete file has a name: %v", err)
 		}
-		must(l, l.root.Rename(dirs[0]+"/empty", "empty"))
-		l.cfg.Fault.Clear("chunkio.commit")
-		l.save(map[string]string{"a": "newest", "empty": "mine"})
-		must(l, errors.Join(l.v.Sync(bg), l.shutDown()))
-		l.wantFiles(map[string]string{"a": "newest", "empty": "mine", "saved/a": "new"})
+		must(l, errors.Join(l.root.WriteFile(dirs[0]+"/a", nil, 0o640), l.shutDown()))
+		l.cfg.Fault = &fault.Set{}
+		l.wantFiles(map[string]string{"a": "old", "saved/a": "", "saved/a~2": "new", "saved/empty": ""})
+	})
+}
+
+// Sync looks for files at once. It fails beside one that another mount has locked, or that is empty.
+func TestSyncBesideUnsentFile(t *testing.T) {
+	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
+		l.setCut(true)
+		l.save(map[string]string{"a": "new"})
+		l.shutDownOffline("a")
+		path := l.listUnsent()[0].Path
+		locked, _, err := l.v.unsent.dir.Claim(path)
+		must(l, err)
+		l.open()
+		wantFailure := func() {
+			l.Helper()
+			if err := l.v.Sync(bg); err == nil || !strings.Contains(err.Error(), path) || len(l.listUnsent()) != 1 {
+				l.Errorf("Sync: %v, and the disk has %+v", err, l.listUnsent())
+			}
+		}
+		wantFailure()
+		locked.Release()
+		if got := l.readFiles()["saved/a"]; got != "new" {
+			l.Errorf("lost+found has %q", got)
+		}
+		must(l, os.WriteFile(path, nil, 0o600))
+		wantFailure()
+		must(l, l.shutDown())
 	})
 }

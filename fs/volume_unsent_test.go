@@ -287,8 +287,13 @@ func TestUnsentChangesOnFullDisk(t *testing.T) {
 	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
 		l.setCut(true)
 		l.save(map[string]string{"a": "new"})
-		l.cfg.Fault.Fail("unsent.write", 2, syscall.ENOSPC)
+		asked := make(chan error, 1)
+		time.AfterFunc(2*KeepUnsentAfter, func() { // as lcfs umount does
+			l.cfg.Fault.Fail("unsent.write", 0, syscall.ENOSPC)
+			asked <- errorOfTwo(l.v.KeepUnsent(bg))
+		})
 		l.shutDownOffline("a")
+		must(l, <-asked)
 		l.wantFiles(map[string]string{"a": "old", "saved/a": "new"})
 	})
 }

@@ -55,9 +55,7 @@ type Salvager struct {
 	// lost bytes of files whose names are not known yet, oldest first; guarded by mu
 	files     map[lcfs.Ino][]*filedata.Lost
 	incidents []*incident // guarded by mu
-	loading   *loadTry    // of the file that SaveUnsent is saving; nil: none; guarded by mu
-	// by path, why files of unsent changes were not saved; they may be gone since; guarded by mu
-	problems map[string]string
+	loading   *loadTry    // nil while SaveUnsent does not run; guarded by mu
 }
 
 // incident holds the changes that were lost at one moment.
@@ -81,7 +79,7 @@ var _ metadata.LossHandler = (*Salvager)(nil)
 // it gets them later, through Connect.
 func New(cfg Config) *Salvager {
 	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		hurry: make(chan struct{}, 1), files: map[lcfs.Ino][]*filedata.Lost{}, problems: map[string]string{}}
+		hurry: make(chan struct{}, 1), files: map[lcfs.Ino][]*filedata.Lost{}}
 }
 
 // Connect connects the Salvager to the other parts of the mount. Call it before they run.

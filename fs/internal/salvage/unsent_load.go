@@ -1,8 +1,9 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
-	"maps"
+	"slices"
 	"time"
 
 	"lcfs/fs/internal/filedata"
@@ -13,13 +14,18 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// lookEvery is the pause between two looks for files of unsent changes.
-const lookEvery = time.Minute
+const (
+	lookEvery = time.Minute // the pause between two looks for files of unsent changes
+	// how long HurryUnsent waits for another mount that has locked a file, and how often it looks
+	lockPatience, lockPoll = 10 * time.Second, 100 * time.Millisecond
+)
 
 // SaveUnsent saves the files of unsent changes that other mounts leave in Config.Unsent, one at a
 // time, until ctx ends. It calls tried once the first files are saved or have to wait.
 func (k *Salvager) SaveUnsent(ctx context.Context, tried func()) {
 	defer tried()
+	defer k.beginTry(lcfs.E(saving, lcfs.Interrupted, nil), nil)
+	k.beginTry(nil, newTry())
 	dir, failed := k.cfg.Unsent, map[string]bool{} // the next mount tries the failed ones again
 	for {
 		paths, err := dir.ListPaths()
@@ -37,21 +43,31 @@ func (k *Salvager) SaveUnsent(ctx context.Context, tried func()) {
 				k.reportProblem(path, err, "mount again for another try")
 			}
 		}
-		if tried(); wait.Sleep(ctx, lookEvery) != nil {
+		k.beginTry(nil, newTry())
+		tried()
+		if !k.pauseUnlessHurried(ctx, lookEvery) {
 			return
 		}
 	}
 }
 
+// pauseUnlessHurried waits for a time or for HurryUnsent. It returns false if ctx ends.
+func (k *Salvager) pauseUnlessHurried(ctx context.Context, pause time.Duration) bool {
+	select {
+	case <-time.After(pause):
+	case <-k.hurry:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 // saveUnsentFile saves the incidents of a file, and then removes it. It waits for room without a
 // limit, and calls waits before each pause.
-func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()) (err error) {
+func (k *Salvager) saveUnsentFile(ctx context.Context, path string, waits func()) error {
 	file, incidents, err := k.cfg.Unsent.Claim(path)
 	if file == nil {
 		return err
 	}
-	k.beginTry(nil, &loadTry{over: make(chan struct{})})
-	defer func() { k.beginTry(err, nil) }()
 	for _, in := range incidents {
 		if err := k.saveUnsentIncident(ctx, path, in, waits); err != nil {
 			file.Release()
@@ -81,22 +97,21 @@ func (k *Salvager) saveUnsentIncident(ctx context.Context, path string, in unsen
 		default:
 			pause = max(pause, w.pauseForRoom())
 		}
-		k.beginTry(err, &loadTry{over: make(chan struct{})})
+		k.beginTry(err, newTry())
 		waits()
-		select {
-		case <-time.After(pause):
-		case <-k.hurry:
-		case <-ctx.Done():
+		if !k.pauseUnlessHurried(ctx, pause) {
 			return err
 		}
 	}
 }
 
-// loadTry is one try to save a file of unsent changes, with the pause before it.
+// loadTry is the work of SaveUnsent up to its next pause, with the pause before it.
 type loadTry struct {
 	over chan struct{}
 	err  error // valid once over is closed
 }
+
+func newTry() *loadTry { return &loadTry{over: make(chan struct{})} }
 
 // beginTry ends the current try, if there is one, with err. next may be nil.
 func (k *Salvager) beginTry(err error, next *loadTry) {
@@ -109,28 +124,41 @@ func (k *Salvager) beginTry(err error, next *loadTry) {
 	k.loading = next
 }
 
-// HurryUnsent has SaveUnsent try the file that it is saving at once, and waits for the result. It
-// also fails while a file remains that this mount could not save.
-func (k *Salvager) HurryUnsent(ctx context.Context) error {
-	if err := k.hurryTry(ctx); err != nil {
-		return err
+// HurryUnsent has SaveUnsent look and try at once, and waits for the result. It fails while
+// Config.Unsent has any file other than own, even one that another mount has locked.
+func (k *Salvager) HurryUnsent(ctx context.Context, own string) error {
+	left := k.listUnsent(own)
+	for polls := lockPatience / lockPoll; len(left) > 0; polls-- {
+		err := k.hurryTry(ctx)
+		if filedata.LacksRoom(err) || lcfs.KindOf(err) == lcfs.Interrupted {
+			return err
+		}
+		if left = k.listUnsent(own); len(left) == 0 {
+			break
+		}
+		f := left[max(0, slices.IndexFunc(left, func(f unsent.Summary) bool { return f.Problem != "" }))]
+		if f.Problem == "" && err != nil {
+			f.Problem, _ = wire.Explain(err)
+		}
+		if f.Problem != "" || polls == 0 || wait.Sleep(ctx, lockPoll) != nil {
+			return lcfs.Errorf(saving, lcfs.IO, "the unsent changes in %s are not saved (%s)", f.Path,
+				cmp.Or(f.Problem, "another mount may be working on them")).
+				WithRemedy("follow the line 'unsent' of 'lcfs status', or move that file away to give them up")
+		}
 	}
-	k.mu.Lock()
-	problems := maps.Clone(k.problems)
-	k.mu.Unlock()
-	if len(problems) == 0 {
+	return nil
+}
+
+// listUnsent lists the files in Config.Unsent, except own. It finds none if the disk fails.
+func (k *Salvager) listUnsent(own string) []unsent.Summary {
+	var list []unsent.Summary
+	if unsent.AwaitDisk(func() (err error) {
+		list, err = unsent.List(k.cfg.Unsent.Path)
+		return err
+	}) != nil {
 		return nil
 	}
-	return unsent.AwaitDisk(func() error {
-		paths, err := k.cfg.Unsent.ListPaths()
-		for _, path := range paths {
-			if why, stays := problems[path]; stays {
-				return lcfs.Errorf(saving, lcfs.IO, "the unsent changes in %s are not saved: %s", path, why).
-					WithRemedy("follow the line 'unsent' of 'lcfs status', or move that file away to give them up")
-			}
-		}
-		return err
-	})
+	return slices.DeleteFunc(list, func(f unsent.Summary) bool { return f.Path == own })
 }
 
 func (k *Salvager) hurryTry(ctx context.Context) error {
@@ -173,9 +201,6 @@ func (k *Salvager) reportProblem(path string, err error, remedy string) {
 	if own != "" && !filedata.LacksRoom(err) {
 		remedy = own
 	}
-	k.mu.Lock()
-	k.problems[path] = why
-	k.mu.Unlock()
 	k.cfg.Log.Warn("unsent changes of an earlier mount are not saved yet; "+remedy, "file", path, "err", err)
 	k.cfg.Unsent.NoteProblem(path, why+"; "+remedy)
 }

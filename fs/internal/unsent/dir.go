@@ -197,7 +197,8 @@ type Summary struct {
 func List(dir string) (list []Summary, err error) {
 	paths, err := (&Dir{Path: dir, Disk: disk.OS{}}).ListPaths()
 	for _, path := range paths {
-		if info, err := os.Stat(path); err == nil && info.Size() > 0 { // a mount may have just saved it
+		info, err := os.Stat(path)                                                  // a mount may have just saved it
+		if err == nil && (info.Size() > 0 || !strings.HasSuffix(path, tmpSuffix)) { // as in Claim
 			problem, _ := os.ReadFile(path + problemSuffix) // most files have none
 			list = append(list, Summary{path, info.Size(), info.ModTime().UTC(),
 				string(problem[:min(len(problem), maxProblem)])})
