@@ -154,7 +154,7 @@ func TestUnsentChangesBesideUser(t *testing.T) {
 	})
 }
 
-// Sync looks for files at once. It fails beside one that another mount has locked, or that is empty.
+// Sync looks for files at once. It fails beside a locked file, and beside an empty one.
 func TestSyncBesideUnsentFile(t *testing.T) {
 	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
 		l.setCut(true)
