@@ -81,6 +81,9 @@ func (r *rig) restoreCopy() {
 		return strings.TrimSpace(string(out))
 	}
 	r.settle(func() {
+		if isSoak() { // later keys may know a newer keyring than the copy has, and then refuse it
+			r.Must(exec.Command("cp", "-aT", r.Dir+"/state/volumes", home+"/volumes").Run())
+		}
 		r.sendKnownCopy()
 		v, mount := chooseOne(r, r.volumes...), []string{"mount", "--offsite", r.destination(), "--key", r.keyFile(), point}
 		if v == lasting {
@@ -96,7 +99,7 @@ func (r *rig) restoreCopy() {
 		onLaptop("offsite", "fetch", data, r.destination())
 		r.checkVolume(point)
 		if isSoak() { // the owner tries the restore with a copy of its keys
-			r.Must(exec.Command("cp", "-aT", r.Dir+"/state/volumes", home+"/keys/volumes").Run())
+			r.Must(exec.Command("cp", "-aT", home+"/volumes", home+"/keys/volumes").Run())
 			token := onLaptop(lasting.withVolume("token", "create", data)...)
 			onLaptop(lasting.withVolume("mount", "--join", token, beside)...)
 			lasting.checkVolume(beside)
