@@ -29,10 +29,28 @@ func (r *rig) readStatus() (*status.Cluster, error) {
 	if r.away != "" && asked.Sub(r.awaySince) > noticeWithin && !r.stalledSince(r.awaySince) {
 		r.Fatalf("the status says HEALTHY, but %s has ended %v ago:\n%s", r.away, asked.Sub(r.awaySince), out)
 	}
-	if countVoters(s) == 2 || s.Chunks.UnderReplicated > 0 {
+	if countVoters(s) == 2 || s.Chunks.UnderReplicated > countOutdatedWishes(s) {
 		r.Fatalf("the status says HEALTHY, but it lacks a master or a copy:\n%s", out)
 	}
 	return s, nil
+}
+
+// countOutdatedWishes counts the chunks that lack a copy only by a rule that was lowered since.
+// They have as many copies as any present rule asks for.
+func countOutdatedWishes(s *status.Cluster) (n uint64) {
+	most := s.Chunks.Wanted
+	for _, p := range s.Projects {
+		most = max(most, p.Replicas)
+	}
+	for _, v := range s.Volumes {
+		most = max(most, v.Replicas)
+	}
+	for _, g := range s.Chunks.Groups {
+		for copies := most; copies < g.Wanted; copies++ {
+			n += g.ByReplicas[copies]
+		}
+	}
+	return n
 }
 
 func countVoters(s *status.Cluster) (n int) {
