@@ -13,11 +13,14 @@ import (
 )
 
 func TestLeaveWarnsOfUnsentChanges(t *testing.T) {
-	for _, content := range []string{"", "changes"} { // an empty file has none
+	for _, hasFile := range []bool{false, true} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, keydir.UnsentDir, "0")
-		if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700),
-			os.WriteFile(file, []byte(content), 0o600)); err != nil {
+		err := os.Mkdir(filepath.Dir(file), 0o700)
+		if hasFile {
+			err = errors.Join(err, os.WriteFile(file, []byte("changes"), 0o600))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		var said strings.Builder
@@ -25,8 +28,8 @@ func TestLeaveWarnsOfUnsentChanges(t *testing.T) {
 		d.machine.cmd.SetErr(&said)
 		d.machine.cmd.Flags().Bool("yes", true, "")
 		if err := d.confirmPlan(t.Context()); err != nil ||
-			strings.Contains(said.String(), "Unsent changes go with that key") != (content != "") {
-			t.Errorf("with %q in the file, the command says %q, %v", content, &said, err)
+			strings.Contains(said.String(), "Unsent changes go with that key") != hasFile {
+			t.Errorf("with a file (%v), the command says %q, %v", hasFile, &said, err)
 		}
 	}
 }
