@@ -100,7 +100,9 @@ func NewWriter(cfg Config) *Writer {
 // Close fails all uncommitted jobs with Kind Interrupted, and waits for all goroutines. Open chunks
 // stay open until the session ends.
 func (w *Writer) Close() {
+	w.mu.Lock() // so that assignJobs starts no chunk after the wait has begun
 	w.stop()
+	w.mu.Unlock()
 	w.wg.Wait()
 }
 
