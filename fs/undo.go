@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
-	"strings"
-	"time"
 
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/fs/internal/undo"
 	"lcfs/internal/undoplan"
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -19,7 +17,7 @@ import (
 // kinds are those of Log.
 func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Plan, error) {
 	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (*undoplan.Plan, error) {
-		first, err := chooseBase(all, q.Since, q.SinceTime)
+		first, err := when.When{Text: q.Since, Time: q.SinceTime}.Choose(snapshotfs.ListDates(all))
 		if err != nil {
 			return nil, err
 		}
@@ -35,35 +33,6 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 		plan.SnapshotsDir, err = v.snapshots.Dir(ctx)
 		return plan, err
 	})
-}
-
-// chooseBase returns the index of the snapshot with a name, or else of the last one up to a time.
-// A time such as 14:00 also means the first snapshot of that minute.
-func chooseBase(all []SnapshotInfo, name string, since time.Time) (int, error) {
-	const op = "find a snapshot"
-	if len(all) == 0 {
-		return 0, lcfs.Errorf(op, lcfs.NotFound, "the volume has no snapshot").WithRemedy("see 'lcfs snapshot schedule'")
-	}
-	if i := slices.IndexFunc(all, func(s SnapshotInfo) bool { return s.Name == name }); i >= 0 {
-		return i, nil
-	}
-	if strings.EqualFold(name, snapshotfs.Latest) {
-		return len(all) - 1, nil
-	}
-	if since.IsZero() {
-		return 0, lcfs.Errorf(op, lcfs.NotFound, "no snapshot has the name %q, and that is not a time", name).
-			WithRemedy("give a name from 'lcfs snapshot list', or latest, yesterday, 14:00, 2026-12-20, or an age such as 2h")
-	}
-	switch next := slices.IndexFunc(all, func(s SnapshotInfo) bool { return !s.Taken.Before(since) }); {
-	case next < 0:
-		return len(all) - 1, nil
-	case all[next].Taken.Truncate(time.Minute).Equal(since) || all[next].Taken.Equal(since):
-		return next, nil
-	case next > 0:
-		return next - 1, nil
-	}
-	return 0, lcfs.Errorf(op, lcfs.NotFound, "no snapshot was taken up to %s", since.Format(time.DateTime)).
-		WithRemedy("begin with the oldest one: --since %s", all[0].Name)
 }
 
 // prepareUndo finds the machine, has all mounts flush, and opens the snapshots.

@@ -102,38 +102,3 @@ func testUndoManyLinks(t *testing.T) {
 	}
 	must(t, v.Close(bg))
 }
-
-func TestChooseBase(t *testing.T) {
-	at := func(clock string) time.Time {
-		parsed, _ := time.Parse(time.DateTime, "2026-12-20 "+clock) // zero if it is no time
-		return parsed
-	}
-	all := []SnapshotInfo{{Name: "first", Taken: at("13:00:00")}, {Name: "hourly", Taken: at("14:00:05")},
-		{Name: "12:00:00", Taken: at("14:00:40")}, {Name: "last", Taken: at("15:01:00")}}
-	const none = -1
-	for since, want := range map[string]int{
-		"hourly":   1,
-		"Latest":   3,
-		"nonsense": none,
-		"12:00:00": 2, // a name comes before a time
-		"12:59:59": none,
-		"13:00:00": 0,
-		"13:59:00": 0,
-		"14:00:00": 1, // the first of that minute
-		"14:00:01": 0,
-		"14:00:40": 2,
-		"15:00:00": 2,
-		"16:00:00": 3,
-	} {
-		got, err := chooseBase(all, since, at(since))
-		if lcfs.KindOf(err) == lcfs.NotFound {
-			got, err = none, nil
-		}
-		if got != want || err != nil {
-			t.Errorf("since %s: snapshot %d (%v), want %d", since, got, err, want)
-		}
-	}
-	if _, err := chooseBase(nil, "latest", time.Time{}); lcfs.KindOf(err) != lcfs.NotFound {
-		t.Errorf("without snapshots: %v", err)
-	}
-}

@@ -54,6 +54,7 @@ func TestRestoreFiles(t *testing.T) {
 	h.shell(t, `diff -r "$1/docs" "$2/was"`, point, h.dir)
 	h.run(t, "restore-files", point+"/docs", "--from", "latest", "--dry-run")
 	restoreSameTime(t, h, point)
+	chooseBesideName(t, h, point)
 	for _, c := range []struct{ path, from, want string }{
 		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
 		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
@@ -85,6 +86,29 @@ func restoreSameTime(t *testing.T, h *home, point string) {
 		t.Errorf("it does not say %q, but\n%s", want, says)
 	}
 	h.shell(t, `test "$(cat "$1/docs/a")" = one`, point)
+}
+
+// chooseBesideName gives a snapshot of the damage the name of an age, and tries all commands.
+func chooseBesideName(t *testing.T, h *home, point string) {
+	t.Helper()
+	h.shell(t, `echo damage >"$1/docs/a"`, point)
+	h.run(t, "snapshot", "create", "2h")
+	for _, c := range []struct{ command, byTime, byName string }{
+		{"log --since", "changed", "No changes found"},
+		{"undo --by creator --dry-run --since", "no snapshot was taken up to", "nothing to undo"},
+		{"restore-files --dry-run --from", "no snapshot was taken up to", "from snapshot 2h:"},
+		{"snapshot diff", "no snapshot was taken up to", ""},
+	} {
+		const warning = "for that one, write .snapshots/2h"
+		says, _ := h.command(append(strings.Fields(c.command), "2h", point+"/docs")...).CombinedOutput()
+		if !strings.Contains(string(says), warning) || !strings.Contains(string(says), c.byTime) {
+			t.Errorf("%s 2h says\n%s", c.command, says)
+		}
+		says, err := h.command(append(strings.Fields(c.command), ".snapshots/2h", point+"/docs")...).CombinedOutput()
+		if err != nil || strings.Contains(string(says), warning) || !strings.Contains(string(says), c.byName) {
+			t.Errorf("%s .snapshots/2h ends with %v, and says\n%s", c.command, err, says)
+		}
+	}
 }
 
 // interruptQuestion presses Ctrl-C when a command asks for confirmation.

@@ -41,7 +41,7 @@ var layers = []struct {
 	{folders: []string{"pkg/keys", "internal/status", "internal/keydir", "internal/rundir"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
-		"internal/allowance", "internal/clustersetting", "internal/election"}, sealed: true},
+		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units",
 		"internal/version", "internal/retention", "internal/undoplan"}, sealed: true},
 }

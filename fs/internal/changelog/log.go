@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
 
@@ -29,7 +30,8 @@ const Present = "now"
 // a name need not be UTF-8.
 type Query struct {
 	Path []byte `json:"path"`
-	// Since names the snapshot at which the log begins. If there is none, SinceTime counts.
+	// Since names the snapshot at which the log begins, or is the text of SinceTime. That time
+	// counts, unless a snapshot has this name and was taken at this date.
 	Since     string    `json:"since,omitempty"`
 	SinceTime time.Time `json:"since_time,omitzero"`
 	By        string    `json:"by,omitempty"` // a machine
@@ -137,22 +139,15 @@ func Read(ctx context.Context, v Volume, q Query) (Log, error) {
 // findFirstSnapshot returns the index of the snapshot at which the log begins, or -1 if it begins
 // before all.
 func (r *reader) findFirstSnapshot(q Query) (int, error) {
-	i := len(r.Snapshots) - 1
-	if q.Since != snapshotfs.Latest {
-		i = slices.IndexFunc(r.Snapshots, func(s snapshotfs.Info) bool { return s.Name == q.Since })
+	since, all := when.When{Text: q.Since, Time: q.SinceTime}, snapshotfs.ListDates(r.Snapshots)
+	i, err := since.Choose(all)
+	if since.FindNamed(all) >= 0 || q.Since != "" && q.SinceTime.IsZero() && q.Since != snapshotfs.Latest {
+		return i, err
 	}
-	if i >= 0 {
-		return i, nil
+	if r.since = q.SinceTime; i >= 0 && all[i].Taken.After(r.since) {
+		i-- // it was taken within the minute, and the log includes the seconds before it
 	}
-	if q.Since != "" && q.SinceTime.IsZero() {
-		return 0, lcfs.Errorf("find snapshot", lcfs.NotFound, "no snapshot has the name %q, and that is not a time", q.Since).
-			WithRemedy("give a name from 'lcfs snapshot list', or 14:00, yesterday, 2026-12-20, or an age such as 2h")
-	}
-	r.since = q.SinceTime
-	for i+1 < len(r.Snapshots) && !r.Snapshots[i+1].Taken.After(r.since) {
-		i++
-	}
-	return i, nil
+	return i, nil // before the oldest snapshot, the log shows as much as is known
 }
 
 // readSpan adds the entries of the span that begins at the snapshot with index i.

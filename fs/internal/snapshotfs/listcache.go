@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -24,6 +25,14 @@ type Info struct {
 	Taken     time.Time
 	Scheduled bool  // the schedule took it and will delete it
 	Bytes     int64 // bytes that only this snapshot keeps
+}
+
+// ListDates returns the names and dates of snapshots, for when.When.Choose.
+func ListDates(all []Info) (dates []when.Snapshot) {
+	for _, i := range all {
+		dates = append(dates, when.Snapshot{Name: i.Name, Taken: i.Taken})
+	}
+	return dates
 }
 
 // listCache caches the masters' list of snapshots.

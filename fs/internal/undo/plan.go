@@ -11,6 +11,7 @@ import (
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/undoplan"
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -90,7 +91,7 @@ func checkBase(all []Moment, first uint64) error {
 	if i < 0 {
 		return err.WithRemedy("use 'lcfs restore-files'")
 	}
-	return err.WithRemedy("use --since %s, or 'lcfs restore-files'", all[i].Name)
+	return err.WithRemedy("use --since %s, or 'lcfs restore-files'", when.Spell(all[i].Name))
 }
 
 // pinLateEdits pins the inodes for which a newer list has further edits of other machines. It

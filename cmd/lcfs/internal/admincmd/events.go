@@ -13,6 +13,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/wait"
+	"lcfs/internal/when"
 	"lcfs/pkg/wire"
 )
 
@@ -45,7 +46,7 @@ which cover a month or more. Times are in this machine's time zone.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			q := &wire.EventsRequest{Last: eventsShown}
 			if cmd.Flags().Changed("since") {
-				from, err := cli.ParseSince(since, time.Now())
+				from, err := when.ParseSince(since, time.Now())
 				if err != nil {
 					return cli.UsageError(cmd, "--since is a time such as 2h, yesterday, 2026-12-20 or '2026-12-20 18:30', not %q",
 						since)

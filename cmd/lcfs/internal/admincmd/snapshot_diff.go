@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +18,7 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
 
@@ -25,7 +27,8 @@ func snapshotDiffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff FROM [TO] [PATH]", Short: "Show which files differ between two snapshots, or one and now",
 		Long: `Shows which files were added, removed, moved and changed between two snapshots, or since one snapshot.
-TO can also be "now", and FROM and TO can be "latest". The command compares the files below PATH, a directory in a
+FROM and TO are names of snapshots, "latest", or times and ages as in 'lcfs restore-files'; TO can also be "now".
+The command compares the files below PATH, a directory in a
 mount, which need not exist any more; the default is the working directory, or else the only mount.
 With two arguments, the second is PATH if
 it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
@@ -40,7 +43,8 @@ file with several names may be shown under only one of them. A project whose sna
 				to, path = rest[0], rest[1]
 			} else if len(rest) == 1 {
 				info, err := os.Stat(rest[0])
-				if strings.Contains(rest[0], "/") || err == nil && info.IsDir() {
+				isPath := strings.Contains(rest[0], "/") || err == nil && info.IsDir()
+				if isPath && !strings.HasPrefix(rest[0], when.ByName) {
 					path = rest[0]
 				} else {
 					to = rest[0]
@@ -54,7 +58,7 @@ file with several names may be shown under only one of them. A project whose sna
 			if errors.Is(err, daemon.ErrNoAnswer) && !cli.IsRoot() {
 				return &cli.Failure{What: "compare " + from + " and " + to, Status: cli.ExitFailure,
 					Why: "only the user who has mounted " + q.Mount + " may list all changes",
-					Remedy: "become that user, or compare what you may read: diff -rq " + cli.QuoteForShell(path+"/.snapshots/"+from+"/") +
+					Remedy: "become that user, or compare what you may read: diff -rq " + cli.QuoteForShell(path+"/.snapshots/"+strings.TrimPrefix(from, when.ByName)+"/") +
 						" " + cli.QuoteForShell(path)}
 			}
 			if errors.Is(err, daemon.ErrNotMounted) && path == "." {
@@ -63,13 +67,13 @@ file with several names may be shown under only one of them. A project whose sna
 			} else if err != nil {
 				return target.ExplainNoProcess(path, q, err)
 			}
-			last := to
-			if to == "now" {
-				last = ""
-			}
-			list, err := target.WarnIfSlow(p).Diff(cmd.Context(), q, from, last)
+			first, last, err := chooseDiffSnapshots(cmd, target.WarnIfSlow(p), q, from, to)
 			if err != nil {
-				return cli.Fail("compare "+from+" and "+to, err, findDiffRemedy(cmd, q.Mount, err, from, to))
+				return cli.Fail("compare "+from+" and "+to, err, "")
+			}
+			list, err := p.Diff(cmd.Context(), q, first, last)
+			if err != nil {
+				return cli.Fail("compare "+from+" and "+to, err, findDiffRemedy(cmd, q.Mount, err, first, last))
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(append([]fs.Difference{}, list...))
@@ -81,11 +85,35 @@ file with several names may be shown under only one of them. A project whose sna
 	return cmd
 }
 
+// chooseDiffSnapshots returns the names of the snapshots that FROM and TO mean; "" is the present.
+func chooseDiffSnapshots(cmd *cobra.Command, p *daemon.Client, q daemon.Request, from, to string) (first, last string,
+	err error) {
+	choose := func(text string) (string, error) {
+		w := when.UpTo(text, time.Now())
+		all, listed := target.CheckWhen(cmd, p, q, w)
+		if !listed {
+			return w.Text, nil
+		}
+		i, err := w.Choose(all)
+		if err != nil {
+			return "", err
+		}
+		if all[i].Name != w.Text {
+			cli.PrintSuccess(cmd, "%s is snapshot %s", w.Text, all[i].Name)
+		}
+		return all[i].Name, nil
+	}
+	if first, err = choose(from); err == nil && to != "now" {
+		last, err = choose(to)
+	}
+	return first, last, err
+}
+
 // findDiffRemedy returns the remedy for a failed comparison of the named snapshots.
 func findDiffRemedy(cmd *cobra.Command, mount string, err error, names ...string) string {
 	remedy := ""
 	if lcfs.KindOf(err) == lcfs.NotFound {
-		names = slices.DeleteFunc(names, func(name string) bool { return name == "now" || name == "latest" })
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "" || name == "latest" })
 		if a, err := target.MasterOfFlags(cmd, mount); err == nil {
 			_, remedy = findUnknownSnapshot(cmd.Context(), a, names...)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"lcfs/fs"
 	"lcfs/internal/undoplan"
+	"lcfs/internal/when"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -116,6 +117,11 @@ func (c *Client) Log(ctx context.Context, q Request, query fs.LogQuery) (fs.Log,
 func (c *Client) PlanUndo(ctx context.Context, q Request, undo undoplan.Request) (*undoplan.Plan, error) {
 	q.Undo = undo
 	return fetch[*undoplan.Plan](ctx, c, "plan-undo", q)
+}
+
+// ListSnapshots is fs.Volume.Snapshots.
+func (c *Client) ListSnapshots(ctx context.Context, q Request) ([]when.Snapshot, error) {
+	return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
 }
 
 // Diff is fs.Volume.Diff.

@@ -200,6 +200,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"changes": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},
+	"snapshots": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Snapshots(ctx) },
 	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Damaged(ctx, q.Path, q.Chunks)

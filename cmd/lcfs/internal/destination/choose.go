@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/offsite"
 	"lcfs/internal/units"
+	"lcfs/internal/when"
 	"lcfs/master"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -81,11 +82,11 @@ func parseFrom(from string, now time.Time) (fits func(offsite.Copy) bool, err er
 	if path.Dir(from) == "copies" {
 		return func(c offsite.Copy) bool { return path.Base(c.Name) == path.Base(from) }, nil
 	}
-	when, err := cli.ParseMoment(from, now)
+	at, err := when.ParseMoment(from, now)
 	if strings.Count(from, ":") == 1 { // a time as lists print it includes its minute
-		when = when.Add(time.Minute - 1)
+		at = at.Add(time.Minute - 1)
 	}
-	return func(c offsite.Copy) bool { return !c.Time.After(when) }, err
+	return func(c offsite.Copy) bool { return !c.Time.After(at) }, err
 }
 
 // String names the copy, with its date.

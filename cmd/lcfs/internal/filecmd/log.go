@@ -21,6 +21,7 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/units"
+	"lcfs/internal/when"
 )
 
 // logReport is the JSON form of a log.
@@ -56,7 +57,7 @@ the present file, and "-" a version that no snapshot has. MACHINE is a label fro
 "unknown" if the masters did not record the change.
 
 --since takes a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest".
-For the history of the cluster, see 'lcfs events'.`,
+A name that reads as a time needs the form .snapshots/NAME. For the history of the cluster, see 'lcfs events'.`,
 		Example: `  lcfs log report.odt
   lcfs log /mnt/team --since 2h
   lcfs log --by laptop --since yesterday --json`,
@@ -74,6 +75,7 @@ For the history of the cluster, see 'lcfs events'.`,
 			if err != nil {
 				return err
 			}
+			target.CheckWhen(cmd, p, q, when.When{Text: query.Since, Time: query.SinceTime})
 			log, err := p.Log(cmd.Context(), q, query)
 			if err != nil {
 				return cli.Fail("show the log of "+path, err, "")
@@ -99,10 +101,8 @@ func completeLogQuery(cmd *cobra.Command, q *fs.LogQuery) error {
 			return cli.UsageError(cmd, "--%s is empty", name)
 		}
 	}
-	q.Since = strings.TrimSpace(q.Since)
-	if at, err := cli.ParseSince(q.Since, time.Now()); err == nil {
-		q.SinceTime = at
-	}
+	since := when.Since(q.Since, time.Now())
+	q.Since, q.SinceTime = since.Text, since.Time
 	return nil
 }
 

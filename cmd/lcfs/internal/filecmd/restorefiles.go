@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +25,7 @@ import (
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/internal/units"
+	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
 
@@ -34,6 +34,8 @@ const filesShown = 30
 
 // restoreFiles holds the options and the state of one run of 'lcfs restore-files'.
 type restoreFiles struct {
+	cmd         *cobra.Command
+	chosen      map[string]when.Snapshot // by mount point
 	from, dir   string
 	dry, yes    bool
 	out, warn   io.Writer
@@ -63,7 +65,7 @@ var restoreActions = map[treecopy.Outcome]string{
 }
 
 func restoreFilesCommand() *cobra.Command {
-	r := &restoreFiles{}
+	r := &restoreFiles{chosen: map[string]when.Snapshot{}}
 	cmd := &cobra.Command{
 		Use: "restore-files PATH… --from WHEN", Short: "Bring back files and directories from a snapshot",
 		Long: `Restores files and directories from the last snapshot that is not after WHEN. WHEN is a time (14:00,
@@ -89,7 +91,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 			if _, ok := units.ParseSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
 			}
-			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
+			r.cmd, r.out, r.warn, r.now = cmd, cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
 			r.interactive = term.IsTerminal(int(os.Stdin.Fd()))
 			if r.asJSON {
 				r.out, r.report = r.warn, restoreReport{DryRun: r.dry, Changes: []restoredFile{}}
@@ -173,10 +175,11 @@ func (r *restoreFiles) locateInSnapshot(path string) (f snapshotPath, name strin
 	if err != nil {
 		return f, "", err
 	}
-	if name, err = r.chooseSnapshot(mount); err != nil {
+	s, err := r.chooseSnapshot(mount)
+	if err != nil {
 		return f, "", err
 	}
-	path = filepath.Join(mount, below)
+	name, path = s.Name, filepath.Join(mount, below)
 	none := fmt.Errorf("snapshot %s does not have it", name)
 	for dir := path; ; dir = filepath.Dir(dir) {
 		f = snapshotPath{now: dir, past: filepath.Join(r.dir, name)}
@@ -198,30 +201,40 @@ func (r *restoreFiles) locateInSnapshot(path string) (f snapshotPath, name strin
 	}
 }
 
-// chooseSnapshot returns the name of the snapshot that --from selects.
-func (r *restoreFiles) chooseSnapshot(mount string) (string, error) {
-	dir := filepath.Join(mount, r.dir)
-	if name, err := os.Readlink(filepath.Join(dir, r.from)); err == nil { // "latest" is a link to a snapshot
-		return name, nil
+// chooseSnapshot returns the snapshot that --from selects in a mount.
+func (r *restoreFiles) chooseSnapshot(mount string) (when.Snapshot, error) {
+	if s, known := r.chosen[mount]; known {
+		return s, nil
 	}
-	taken := map[string]time.Time{}
+	dir, taken := filepath.Join(mount, r.dir), map[string]time.Time{}
 	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
 	if err == nil {
 		err = json.Unmarshal(list, &taken)
 	}
 	if err != nil {
-		return "", &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(), Status: cli.ExitFailure,
-			Remedy: "use a mount without --snapshots=off; if 'lcfs snapshot schedule' shows another name, give that with --snapshots"}
+		return when.Snapshot{}, &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(),
+			Remedy: "use a mount without --snapshots=off; if 'lcfs snapshot schedule' shows another name, give that with --snapshots",
+			Status: cli.ExitFailure}
 	}
-	name, err := snapshotAt(taken, r.from, r.now)
-	if err != nil && len(taken) > 0 {
-		names := slices.SortedFunc(maps.Keys(taken), func(a, b string) int { return taken[a].Compare(taken[b]) })
-		some := names[max(0, len(names)-10):]
-		return "", &cli.Failure{What: "find a snapshot", Why: err.Error(), Status: cli.ExitFailure,
-			Remedy: "choose one by its name: " + cli.Escape(strings.Join(some, ", ")) +
-				"; or give latest, yesterday, 14:00, 2026-12-20, or an age such as 5m, 2h or 3d"}
+	latest, _ := os.Readlink(filepath.Join(dir, "latest")) // after a wrong clock, its date is not the newest
+	var all []when.Snapshot
+	for name, at := range taken {
+		if name != latest {
+			all = append(all, when.Snapshot{Name: name, Taken: at})
+		}
 	}
-	return name, err
+	slices.SortFunc(all, func(a, b when.Snapshot) int { return a.Taken.Compare(b.Taken) })
+	if latest != "" {
+		all = append(all, when.Snapshot{Name: latest, Taken: cmp.Or(taken[latest], time.Now())})
+	}
+	from := when.UpTo(r.from, r.now)
+	target.WarnOfName(r.cmd, from, all)
+	i, err := from.Choose(all)
+	if err != nil {
+		return when.Snapshot{}, cli.Fail("find a snapshot", err, "")
+	}
+	r.chosen[mount] = all[i]
+	return all[i], nil
 }
 
 // countChanges counts the files that the restore changes.
@@ -334,26 +347,4 @@ func restorePath(ctx context.Context, r *treecopy.Restorer, f snapshotPath) erro
 			filepath.Join(append([]string{f.now}, f.rest...)...))
 	}
 	return err
-}
-
-// snapshotAt returns the snapshot named when. If there is none, it reads when as a time, and
-// returns the last snapshot taken up to that minute.
-func snapshotAt(taken map[string]time.Time, when string, now time.Time) (string, error) {
-	if _, ok := taken[when]; ok {
-		return when, nil
-	}
-	at, err := cli.ParseMoment(when, now)
-	if err != nil {
-		return "", err
-	}
-	best := ""
-	for name, t := range taken {
-		if !t.Truncate(time.Minute).After(at) && (best == "" || t.After(taken[best])) {
-			best = name
-		}
-	}
-	if best == "" {
-		return "", fmt.Errorf("no snapshot was taken up to %s", at.Format("2006-01-02 15:04"))
-	}
-	return best, nil
 }

@@ -23,6 +23,7 @@ import (
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/internal/undoplan"
 	"lcfs/internal/units"
+	"lcfs/internal/when"
 )
 
 // undoRun holds the options and the state of one run of 'lcfs undo'.
@@ -44,8 +45,9 @@ func undoCommand() *cobra.Command {
 created. A file that another machine has changed later stays as it is. PATH is a file or directory, which need not exist
 any more; the default is the working directory, or else the only mount. 'lcfs log' shows the names of machines.
 
-WHEN is a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest". The command
-undoes all changes of the machine since the last snapshot up to WHEN, also good ones.
+WHEN is a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest". A name that
+reads as a time needs the form .snapshots/NAME. The command undoes all changes of the machine since the last snapshot up
+to WHEN, also good ones.
 
 It first shows its plan, and asks. It deletes nothing: a file that is replaced or set aside gets ".until-" and the time
 added to its name. If it is interrupted, run it again. The exit status is 1 if a change stays, or if no snapshot has a
@@ -85,13 +87,12 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if r.Machine = strings.TrimSpace(r.Machine); r.Machine == "" {
 		return cli.UsageError(u.cmd, "--by is missing: 'lcfs log' names the machines; 'lcfs restore-files' undoes the changes of all")
 	}
-	if r.Since = strings.TrimSpace(r.Since); r.Since == "" {
+	if strings.TrimSpace(r.Since) == "" {
 		return cli.UsageError(u.cmd, "--since is missing: it names a snapshot or a time before the damage, as in --since 14:00 or --since 2h")
 	}
 	r.Now = time.Now()
-	if at, err := cli.ParseSince(r.Since, r.Now); err == nil {
-		r.SinceTime = at
-	}
+	since := when.Since(r.Since, r.Now)
+	r.Since, r.SinceTime = since.Text, since.Time
 	path, err := choosePath(args, u.describeAction(), "name a file or directory in a mount")
 	if err != nil {
 		return err
@@ -100,6 +101,7 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	target.CheckWhen(u.cmd, p, q, since)
 	u.mount, r.Path, p.OnSlow = q.Mount, undoplan.Path(q.Path), nil
 	defer cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
 		return "making the plan, " + units.RoughDuration(time.Since(r.Now))
@@ -179,7 +181,7 @@ func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
 
 // describeResume names the base, because a word such as "latest" or "2h" may soon mean another one.
 func (u *undoRun) describeResume() string {
-	return "run the command again with --since " + cli.QuoteForShell(u.plan.Snapshot)
+	return "run the command again with --since " + target.QuoteSnapshot(u.plan.Snapshot)
 }
 
 func (u *undoRun) hasLosses() bool { return u.report.Counts[undoplan.Lost] > 0 || u.plan.Forgotten > 0 }
@@ -208,7 +210,7 @@ func (u *undoRun) findAsideTop() string {
 // describeCheck returns the command that lists later writes to the files which this run sets aside.
 func (u *undoRun) describeCheck() string {
 	return fmt.Sprintf("lcfs undo --by %s --since %s --dry-run %s", cli.QuoteForShell(u.request.Machine),
-		cli.QuoteForShell(u.plan.Snapshot), cli.QuoteForShell(u.findAsideTop()))
+		target.QuoteSnapshot(u.plan.Snapshot), cli.QuoteForShell(u.findAsideTop()))
 }
 
 // describeRemoval returns the command that removes the files which this run sets aside.

@@ -1,4 +1,4 @@
-package cli
+package when
 
 import (
 	"fmt"
@@ -28,11 +28,8 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 		}
 		return now.Add(-d), nil
 	}
-	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.DateTime,
-		"2006-01-02T15:04:05", time.RFC3339} {
-		if t, err := time.ParseInLocation(layout, when, now.Location()); err == nil {
-			return t, nil
-		}
+	if t, ok := parseDateAndTime(when, now.Location()); ok {
+		return t, nil
 	}
 	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
 		return t.AddDate(0, 0, 1).Add(-time.Second), nil
@@ -48,7 +45,17 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 		}
 		return at, nil
 	}
-	return time.Time{}, fmt.Errorf("no snapshot has the name %q, and that is not a time", when)
+	return time.Time{}, fmt.Errorf("%q is not a time", when)
+}
+
+func parseDateAndTime(text string, zone *time.Location) (time.Time, bool) {
+	for _, layout := range []string{snapshotNames, "2006-01-02 15:04", "2006-01-02T15:04", time.DateTime,
+		"2006-01-02T15:04:05", time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // ParseSince parses the value of --since. A day stands for its beginning.
