@@ -44,10 +44,11 @@ func invalidRefusal(format string, args ...any) *Refusal {
 
 // Change is an inode that a Commit names.
 type Change struct {
-	*Inode        // the new record
-	Old     Inode // the old record; V = 0 if the inode is new
-	Grown   int64 // bytes of the extents that the inode gains, less those that it loses
-	names   int   // the inode's number of names, updated by each step
+	*Inode           // the new record
+	Old     Inode    // the old record; V = 0 if the inode is new
+	Grown   int64    // bytes of the extents that the inode gains, less those that it loses
+	Cut     []Extent // the extents that it loses
+	names   int      // the inode's number of names, updated by each step
 	subdirs int
 	moved   bool // a directory that got a name
 	walk    int  // see isOutsideCycles
@@ -209,7 +210,8 @@ func (a *applier) applyContents() *Refusal {
 		}
 		e := mustParseRow(key, old, ParseExtent)
 		a.space.Use(&e, -1)
-		a.at[k.Ino].Grown -= int64(e.Len)
+		n := a.at[k.Ino]
+		n.Grown, n.Cut = n.Grown-int64(e.Len), append(n.Cut, e)
 		a.Delete(key)
 	}
 	for i := range a.c.Extents {

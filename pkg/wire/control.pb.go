@@ -5564,6 +5564,7 @@ type Edit struct {
 	Time          int64                  `protobuf:"varint,4,opt,name=time,proto3" json:"time,omitempty"`        // by the leader's clock
 	Ino           uint64                 `protobuf:"varint,5,opt,name=ino,proto3" json:"ino,omitempty"`          // the inode that has changed, or has lost or got the name
 	IsDir         bool                   `protobuf:"varint,6,opt,name=is_dir,json=isDir,proto3" json:"is_dir,omitempty"`
+	OnlyTimes     bool                   `protobuf:"varint,7,opt,name=only_times,json=onlyTimes,proto3" json:"only_times,omitempty"` // with kind 1: only the mtime has changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5636,6 +5637,13 @@ func (x *Edit) GetIno() uint64 {
 func (x *Edit) GetIsDir() bool {
 	if x != nil {
 		return x.IsDir
+	}
+	return false
+}
+
+func (x *Edit) GetOnlyTimes() bool {
+	if x != nil {
+		return x.OnlyTimes
 	}
 	return false
 }
@@ -13478,14 +13486,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\fR\x04name\x12\x10\n" +
 	"\x03fid\x18\x04 \x01(\fR\x03fid\x12\x16\n" +
 	"\x06domain\x18\x05 \x01(\rR\x06domain\x12#\n" +
-	"\x05edits\x18\x06 \x03(\v2\r.lcfs.v1.EditR\x05edits\"\x87\x01\n" +
+	"\x05edits\x18\x06 \x03(\v2\r.lcfs.v1.EditR\x05edits\"\xa6\x01\n" +
 	"\x04Edit\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amachine\x18\x02 \x01(\x06R\amachine\x12\x14\n" +
 	"\x05order\x18\x03 \x01(\x04R\x05order\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03ino\x18\x05 \x01(\x04R\x03ino\x12\x15\n" +
-	"\x06is_dir\x18\x06 \x01(\bR\x05isDir\"&\n" +
+	"\x06is_dir\x18\x06 \x01(\bR\x05isDir\x12\x1d\n" +
+	"\n" +
+	"only_times\x18\a \x01(\bR\tonlyTimes\"&\n" +
 	"\fFindCreators\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"&\n" +
 	"\bCreators\x12\x1a\n" +

@@ -5,8 +5,8 @@ const editRecorder = "master/internal/state/edit_record.go"
 // editPlants are bugs in the masters' edits, for TestSimEdits.
 var editPlants = []plant{
 	{"edits: compaction adds an edit", editRecorder,
-		"rewritten := n.extents &&",
-		"rewritten := PLANTED && n.extents || n.extents &&"},
+		"!r.isMoved(e) &&",
+		"(PLANTED || !r.isMoved(e)) &&"},
 	{"edits: a new key adds an edit", editRecorder,
 		"if !stays ||",
 		"if PLANTED || !stays ||"},

@@ -32,6 +32,7 @@ const (
 	editPermissions
 	editUnlink
 	editLink
+	editTouch // editContent with only_times
 )
 
 // TestSimEdits checks that each kind of change makes its edits, and that upkeep makes none.
@@ -159,6 +160,9 @@ func (s *editing) listChanges() []fileChange {
 		}},
 		{[]uint32{editUnlink, editLink}, func(name string, _ fs.Attr) error { return s.m.Rename(name, name+".new") }},
 		{[]uint32{editUnlink}, func(name string, _ fs.Attr) error { return s.m.Remove(name) }},
+		{[]uint32{editTouch}, func(_ string, a fs.Attr) error {
+			return setAttr(a.Ino, fs.Change{Mtime: new(int64(1))})
+		}},
 		{nil, func(_ string, a fs.Attr) error { return setAttr(a.Ino, fs.Change{Atime: new(int64(1))}) }},
 	}
 }
@@ -178,9 +182,19 @@ func (s *editing) checkEdits() {
 	}
 	for _, row := range edits.Rows {
 		for _, e := range row.Edits {
+			if e.Kind == editContent && e.OnlyTimes {
+				e.Kind = editTouch
+			} else if e.Kind > editLink {
+				s.Errorf("a mount of 0.4 would skip the edit %v", e)
+			}
 			kinds := append(got[lcfs.Ino(e.Ino)], e.Kind)
 			slices.Sort(kinds)
 			got[lcfs.Ino(e.Ino)] = slices.Compact(kinds)
+		}
+	}
+	for ino, kinds := range got {
+		if slices.Contains(kinds, editContent) { // a writer has set the mtime back, perhaps in another commit
+			got[ino] = slices.DeleteFunc(kinds, func(kind uint32) bool { return kind == editTouch })
 		}
 	}
 	if !maps.EqualFunc(got, s.want, slices.Equal) {

@@ -29,7 +29,8 @@ func (s *span) addLine(what string, p place, isDir bool, e *event) *Entry {
 		entry.Time = e.Time
 	}
 	overwrites := func(o *event) bool {
-		return o.Order > e.Order && (o.Kind == edits.Permissions) == (what == Permissions) && what != diff.Moved
+		return o.Order > e.Order && !o.OnlyTimes && (o.Kind == edits.Permissions) == (what == Permissions) &&
+			what != diff.Moved
 	}
 	if e.Kind != edits.Unlink && s.exists(after, e.Ino) && !slices.ContainsFunc(s.ofInode[e.Ino], overwrites) {
 		entry.Snapshot = cmp.Or(s.ends[after].Name, Present)
@@ -97,8 +98,8 @@ func (s *span) describeEdits(b *binding) {
 	if b.unlink != nil && (s.exists(after, b.ino) || s.findOtherHalf(b.unlink) != nil) {
 		end = b.unlink.Order
 	}
-	for _, e := range s.ofInode[b.ino] {
-		if e.Order < first || e.Order >= end {
+	for i, e := range s.ofInode[b.ino] {
+		if e.Order < first || e.Order >= end || isCompletedByTouch(e, s.ofInode[b.ino][i+1:], end) {
 			continue
 		}
 		if e.Kind == edits.Permissions {
@@ -107,6 +108,14 @@ func (s *span) describeEdits(b *binding) {
 			s.addLine(diff.Changed, b.place, b.isDir, e)
 		}
 	}
+}
+
+// isCompletedByTouch reports whether the next change after a write is a touch by the same machine,
+// before the order end. The two then count as one change, as that of 'cp -p' does.
+func isCompletedByTouch(e *event, later []*event, end uint64) bool {
+	i := slices.IndexFunc(later, func(o *event) bool { return o.Kind == edits.Content })
+	return e.Kind == edits.Content && i >= 0 && later[i].OnlyTimes && later[i].Machine == e.Machine &&
+		later[i].Order < end
 }
 
 // describeUnrecorded adds an entry if an inode without edits differs between the ends of the span.

@@ -124,6 +124,7 @@ func (r *Reader) appendRow(all []Edit, row *wire.EditRow) ([]Edit, error) {
 		}
 		edit.Kind, edit.Machine, edit.Order = Kind(e.Kind), MachineID(e.Machine), e.Order
 		edit.Time, edit.Ino, edit.IsDir = time.Unix(0, e.Time), lcfs.Ino(e.Ino), e.IsDir
+		edit.OnlyTimes = e.OnlyTimes && edit.Kind == Content
 		if e.Kind == 0 || e.Ino == 0 || row.Ino == 0 || ofName != (edit.Kind >= Unlink) {
 			return nil, lcfs.Errorf("read edits", lcfs.Corrupt, "the masters send an invalid edit for inode %d", row.Ino)
 		}

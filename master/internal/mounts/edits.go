@@ -10,20 +10,29 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// raiseEvery is the pause between two attempts to reach state.WithEdits.
+// raiseEvery is the pause between two attempts to raise the cluster version.
 const raiseEvery = 5 * time.Second
 
 // startEdits raises the cluster version as soon as the last master is upgraded, and names the
 // machines that have connected until then.
 func (vs *Volumes) startEdits() {
-	for !vs.term.ClusterReaches(state.WithEdits) {
-		if !vs.term.Sleep(raiseEvery) {
-			return
-		}
+	if !vs.awaitVersion(state.WithEdits) {
+		return
 	}
 	for _, all := range vs.list() {
 		all.nameMachines()
 	}
+	vs.awaitVersion(state.WithTouches)
+}
+
+// awaitVersion reports false if the term ends first.
+func (vs *Volumes) awaitVersion(want state.ClusterVersion) bool {
+	for !vs.term.ClusterReaches(want) {
+		if !vs.term.Sleep(raiseEvery) {
+			return false
+		}
+	}
+	return true
 }
 
 // nameMachines brings the labels of the volume's machines up to date, and names the connected ones.
@@ -126,8 +135,12 @@ func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 			out.Name, out.Fid, out.Domain = []byte(row.Name), row.FID[:], row.Domain
 		}
 		for _, e := range row.Edits {
+			onlyTimes := e.Kind == state.EditTouch
+			if onlyTimes { // mounts of 0.4 skip a new kind
+				e.Kind = state.EditContent
+			}
 			out.Edits = append(out.Edits, &wire.Edit{Kind: uint32(e.Kind), Machine: uint64(e.Machine), Order: e.Order,
-				Time: e.Time, Ino: uint64(e.Ino), IsDir: e.IsDir})
+				Time: e.Time, Ino: uint64(e.Ino), IsDir: e.IsDir, OnlyTimes: onlyTimes})
 		}
 		r.Rows = append(r.Rows, out)
 	}

@@ -86,6 +86,8 @@ func (t *tx) applyCommand(cmd Command) *Result {
 		return t.beginIncarnation(k)
 	case *RaiseClusterVersion:
 		return t.raiseClusterVersion(k)
+	case *RequireClusterVersion:
+		return t.raiseClusterVersion(&k.RaiseClusterVersion)
 	case *PutSleepNote:
 		return t.putSleepNote(k)
 	case *LastMount:

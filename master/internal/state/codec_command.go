@@ -91,6 +91,8 @@ var commands = [...]func() Command{
 	kindDestroyVolume:       emptyCommand[DestroyVolume],
 	kindFreeVolume:          emptyCommand[FreeVolume],
 	kindNameMachine:         emptyCommand[NameMachine],
+
+	kindRequireClusterVersion: emptyCommand[RequireClusterVersion],
 }
 
 func emptyCommand[T any, P interface {
@@ -178,6 +180,8 @@ func (*SetOption) kind() kind           { return kindSetOption }
 func (*RecordEvents) kind() kind        { return kindRecordEvents }
 func (*Sweep) kind() kind               { return kindSweep }
 func (*FreeOrphans) kind() kind         { return kindFreeOrphans }
+
+func (*RequireClusterVersion) kind() kind { return kindRequireClusterVersion }
 
 func (k *Enrol) fields(c *codec) {
 	c.arrayField(k.Token[:])

@@ -69,6 +69,7 @@ const (
 	kindDestroyVolume
 	kindFreeVolume
 	kindNameMachine
+	kindRequireClusterVersion
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
@@ -242,6 +243,10 @@ type CompareChecksum struct{ StateChecksum }
 
 // RaiseClusterVersion records that all masters support a cluster version. The version never falls.
 type RaiseClusterVersion struct{ To ClusterVersion }
+
+// RequireClusterVersion is RaiseClusterVersion for WithTouches, which changes only the effect of a
+// Commit. A master of 0.4 stops at this kind, and so applies no later Commit by its old rules.
+type RequireClusterVersion struct{ RaiseClusterVersion }
 
 // PutSleepNote stores the leases, locks and open files of a silent session. The state does not
 // interpret Has; nil deletes the note. The command also succeeds if the session has ended.

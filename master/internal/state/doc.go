@@ -69,6 +69,8 @@
 // pass to the previous one when that is freed (edit_interval.go). A change first fetches its rows
 // from the dropped snapshots, so the edits of a subject are in the order of their snapshots.
 //
+// The extents alone say whether bytes have changed, because a program can set the times back.
+//
 // An inode is private while no snapshot has it and it has no row under the newest one. Its
 // creator's changes to it and to its names get no edits, so unpacking a tree writes no row. The
 // range of the inode's number names the creator (edit_machine.go). Each edit of a name gives the

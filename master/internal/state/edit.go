@@ -9,13 +9,16 @@ import (
 // EditKind says which part of a file an Edit has changed.
 type EditKind uint8
 
-// The kinds of edits. Their numbers are on disk and on the wire.
+// The kinds of edits. Their numbers are on disk and, but for EditTouch, on the wire.
 const (
 	EditContent EditKind = iota + 1
 	EditPermissions
 	EditUnlink
 	EditLink
+	EditTouch // only the mtime; before WithTouches, that is EditContent
 )
+
+func (k EditKind) isOfName() bool { return k == EditUnlink || k == EditLink }
 
 // Edit records that a machine has changed an inode, or one of its names.
 type Edit struct {
@@ -87,17 +90,20 @@ const (
 func (r *EditRow) extend(later *EditRow) {
 	r.FID, r.Domain, r.removed = later.FID, later.Domain, later.removed
 	for _, e := range later.Edits {
-		if e.Kind < EditUnlink {
-			r.addInodeEdit(e)
-		} else {
+		if e.Kind.isOfName() {
 			r.addNameEdit(e)
+		} else {
+			r.addInodeEdit(e)
 		}
 	}
 }
 
-// addInodeEdit keeps only the last edit of each machine and kind. In a full row, the oldest edits
-// become those of machine 0.
+// addInodeEdit keeps only the last edit of each machine and kind, and no touch before the machine's
+// own write. In a full row, the oldest edits become those of machine 0.
 func (r *EditRow) addInodeEdit(e Edit) {
+	if e.Kind == EditContent {
+		r.Edits = slices.DeleteFunc(r.Edits, func(o Edit) bool { return o.Machine == e.Machine && o.Kind == EditTouch })
+	}
 	r.Edits = append(r.Edits, e)
 	r.dropSupersededEdit(len(r.Edits) - 1)
 	for i := 0; len(r.Edits) > maxInodeEdits && i < len(r.Edits); i++ {

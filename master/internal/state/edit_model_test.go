@@ -17,6 +17,7 @@ type editors struct {
 	root     lcfs.Ino
 	diary    []subjectEdit
 	taken    map[uint64]uint64 // by snapshot: its place among the orders
+	moves    lcfs.ChunkID      // open, and ForMoves
 }
 
 type subjectEdit struct {
@@ -28,14 +29,30 @@ type subjectEdit struct {
 func newEditors(t *testing.T, seed uint64) *editors {
 	w := &editors{neighbours: newNeighbours(t, seed), taken: map[uint64]uint64{}}
 	home := w.all[seed%2]
-	w.root, w.chunk = home.Number.Root(), home.chunks[0]
+	w.root = home.Number.Root()
 	for i := range 3 {
 		g := &neighbour{Volume: home.Volume, tenant: tenant{sid: lcfs.SessionID{'e', byte('a' + i)}}}
 		w.mustApply(&BeginSession{Session{SID: g.sid, Client: g.clientName()}})
 		g.first = w.do(g, &NewRange{1}).First
 		g.next, w.machines = g.first, append(w.machines, g)
 	}
+	w.chunk, w.moves = w.fillChunk(false), w.fillChunk(true)
 	return w
+}
+
+// fillChunk gives the first machine an open chunk with some bytes.
+func (w *editors) fillChunk(forMoves bool) lcfs.ChunkID {
+	id := w.do(w.machines[0], &OpenChunk{Servers: fourServers[:1], ForMoves: forMoves}).Chunk
+	w.mustChange(w.machines[0], func(c *meta.Commit) {
+		c.Chunks = []meta.ChunkCommit{{Chunk: id, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}
+	})
+	return id
+}
+
+// putExtent adds an extent that differs from all earlier ones.
+func (w *editors) putExtent(c *meta.Commit, ino lcfs.Ino, off int64, length uint32) {
+	w.neighbours.putExtent(c, ino, off, length)
+	c.Extents[len(c.Extents)-1].Epoch = uint32(len(w.log))
 }
 
 func (g *neighbour) clientName() string { return g.Number.ClientPrefix() + string(g.sid[1:2]) }
@@ -111,7 +128,8 @@ func (w *editors) changeAnything() {
 		kind := oneOf(w.tenants, []uint32{meta.TypeFile, meta.TypeFile, meta.TypeDir})
 		w.giveName(c, dir, name, w.addInode(c, &g.tenant, dir, kind, 0))
 	case n < 6 && isFile:
-		if w.putExtent(c, d.Ino, 0, 10); n == 5 { // compaction
+		if w.putExtent(c, d.Ino, 0, 10); n == 5 && len(c.Cut) > 0 { // compaction
+			c.Extents[0].Chunk = w.moves
 			w.commit(g, c)
 			return
 		}

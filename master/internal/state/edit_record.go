@@ -1,7 +1,9 @@
 package state
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -20,10 +22,7 @@ type editRecorder struct {
 // editedInode is an inode of the Commit.
 type editedInode struct {
 	*meta.Change
-	extents bool // some are cut or added
-	moved   bool // it gets extents in a chunk for moves
-	written bool // it gets other extents
-	fresh   bool // one of those lies in a chunk that the session is filling
+	content bool // its bytes or its size change; before WithTouches, also its mtime
 	xattrs  bool // some are set or removed
 	gained  int  // attributes that are set, less those that are removed
 
@@ -59,7 +58,12 @@ func (t *tx) recordEdits(sid lcfs.SessionID, c *meta.Commit, changes []meta.Chan
 		r.inodes[i].Change, r.at[changes[i].Ino] = &changes[i], &r.inodes[i]
 	}
 	r.recordNames(r.listChangedNames(c))
-	r.noteChangedRows(c)
+	if t.m.totals.touches {
+		r.noteNewBytes(c)
+	} else {
+		r.guessNewContent(c)
+	}
+	r.noteChangedXattrs(c)
 	for i := range r.inodes {
 		r.recordInode(&r.inodes[i])
 	}
@@ -147,20 +151,60 @@ func (r *editRecorder) chooseName(name *changedName) {
 	}
 }
 
-// noteChangedRows marks the inodes whose extents or extended attributes change.
-func (r *editRecorder) noteChangedRows(c *meta.Commit) {
-	for _, k := range c.Cut {
-		r.at[k.Ino].extents = true
-	}
-	for i := range c.Extents {
-		n, to := r.at[c.Extents[i].Ino], r.h.loadChunk(c.Extents[i].Chunk)
-		filling := to.State == ChunkOpen && to.Session == r.sid
-		if n.extents = true; to.ForMoves && filling {
-			n.moved = true
-		} else {
-			n.written, n.fresh = true, n.fresh || filling
+// noteNewBytes marks the files whose bytes or size change. It ignores the times, which a program
+// can set. Upkeep leaves the sum of the extents as it is, and adds only moved bytes and the rests
+// of the extents that it cuts.
+func (r *editRecorder) noteNewBytes(c *meta.Commit) {
+	for i := range r.inodes {
+		n := &r.inodes[i]
+		if n.content = n.Size != n.Old.Size || n.Grown != 0; !n.content {
+			slices.SortFunc(n.Cut, func(a, b meta.Extent) int { return cmp.Compare(a.Off, b.Off) })
 		}
 	}
+	for i := range c.Extents {
+		n, e := r.at[c.Extents[i].Ino], &c.Extents[i].Extent
+		n.content = n.content || !r.isMoved(e) && !isRestOf(n.Cut, e)
+	}
+}
+
+// isMoved reports whether upkeep has sealed an extent's bytes for this file. A copy has an Origin.
+func (r *editRecorder) isMoved(e *meta.Extent) bool {
+	return e.Origin == (lcfs.FID{}) && r.h.loadChunk(e.Chunk).ForMoves
+}
+
+// isRestOf reports whether e is a part of one of some ascending extents, at its old offset.
+func isRestOf(cut []meta.Extent, e *meta.Extent) bool {
+	i, _ := slices.BinarySearchFunc(cut, e.Off,
+		func(old meta.Extent, off int64) int { return cmp.Compare(old.Range().End()-1, off) })
+	return i < len(cut) && cut[i].Range().Intersect(e.Range()) == e.Range() && cut[i].Slice(e.Range()) == *e
+}
+
+// guessNewContent is noteNewBytes before WithTouches. It must keep the rules of lcfs 0.4, which
+// miss some changes in or from a chunk for moves.
+func (r *editRecorder) guessNewContent(c *meta.Commit) {
+	type signs struct{ moved, written, fresh bool }
+	added := map[lcfs.Ino]signs{}
+	for _, e := range c.Extents {
+		s, to := added[e.Ino], r.h.loadChunk(e.Chunk)
+		if filling := to.State == ChunkOpen && to.Session == r.sid; to.ForMoves && filling {
+			s.moved = true
+		} else {
+			s.written, s.fresh = true, s.fresh || filling
+		}
+		added[e.Ino] = s
+	}
+	for i := range r.inodes {
+		n := &r.inodes[i]
+		s := added[n.Ino]
+		onlyMoved := s.moved && !s.written && n.Grown == 0
+		rewritten := (s.moved || s.written || len(n.Cut) > 0) && n.hasNewCtime() && !onlyMoved
+		continued := s.fresh && !s.moved // the first Commit of a long write may have brought its times
+		n.content = n.Size != n.Old.Size || n.Mtime != n.Old.Mtime || rewritten || continued
+	}
+}
+
+// noteChangedXattrs marks the inodes whose extended attributes change.
+func (r *editRecorder) noteChangedXattrs(c *meta.Commit) {
 	count := func(rows []meta.Xattr, by int) {
 		for _, x := range rows {
 			if n := r.at[x.Ino]; len(x.Name) > 0 { // or it is the target of a symbolic link
@@ -174,14 +218,11 @@ func (r *editRecorder) noteChangedRows(c *meta.Commit) {
 
 func (r *editRecorder) recordInode(n *editedInode) {
 	row := EditRow{removed: n.Nlink == 0}
-	content, permissions := n.hasNewContent(), n.hasNewPermissions()
-	if (content || permissions) && n.Old.V > 0 && n.Nlink > 0 && !r.isPrivate(n) &&
+	if kinds := n.listEditKinds(); len(kinds) > 0 && n.Nlink > 0 && !r.isPrivate(n) &&
 		!r.isOmitted(n, n.Project(), inodePart{ino: n.Ino}) {
-		if n.hasRow = true; content {
-			row.Edits = append(row.Edits, r.newEdit(EditContent, n))
-		}
-		if permissions {
-			row.Edits = append(row.Edits, r.newEdit(EditPermissions, n))
+		n.hasRow = true
+		for _, kind := range kinds {
+			row.Edits = append(row.Edits, r.newEdit(kind, n))
 		}
 	}
 	if n.hasRow {
@@ -189,16 +230,25 @@ func (r *editRecorder) recordInode(n *editedInode) {
 	}
 }
 
-// hasNewCtime is false after upkeep alone. But a Commit may join upkeep and a program's change of
-// the same inode, so the next two functions look further.
-func (n *editedInode) hasNewCtime() bool { return n.Ctime != n.Old.Ctime }
-
-func (n *editedInode) hasNewContent() bool {
-	onlyMoved := n.moved && !n.written && n.Grown == 0
-	rewritten := n.extents && n.hasNewCtime() && !onlyMoved
-	continued := n.fresh && !n.moved // the first Commit of a long write may have brought its times
-	return !n.IsDir() && (n.Size != n.Old.Size || n.Mtime != n.Old.Mtime || rewritten || continued)
+func (n *editedInode) listEditKinds() (kinds []EditKind) {
+	switch {
+	case n.Old.V == 0:
+		return nil
+	case n.IsDir():
+	case n.content:
+		kinds = append(kinds, EditContent)
+	case n.Mtime != n.Old.Mtime:
+		kinds = append(kinds, EditTouch)
+	}
+	if n.hasNewPermissions() {
+		kinds = append(kinds, EditPermissions)
+	}
+	return kinds
 }
+
+// hasNewCtime is false after upkeep, which a mount commits apart from the changes of programs. Each
+// change of a name or an attribute raises the ctime, even if the clock stands still.
+func (n *editedInode) hasNewCtime() bool { return n.Ctime != n.Old.Ctime }
 
 func (n *editedInode) hasNewPermissions() bool {
 	onlyResealed := n.E != n.Old.E && n.gained == 0

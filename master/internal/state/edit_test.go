@@ -36,16 +36,21 @@ func (w *editors) removeAllNames(g *neighbour) {
 	})
 }
 
-// expectEdits takes the sorted edits, such as "+new -old content".
-func (w *editors) expectEdits(since uint64, want string) {
-	w.t.Helper()
+// describeEdits returns the sorted edits, such as "+new -old content".
+func (w *editors) describeEdits(since uint64) string {
 	list, _ := w.listEdits(since)
 	var words []string
 	for _, e := range list {
-		words = append(words, []string{1: "content", "permissions", "-", "+"}[e.Kind]+e.subject.Name)
+		words = append(words, []string{1: "content", "permissions", "-", "+", "touch"}[e.Kind]+e.subject.Name)
 	}
-	if slices.Sort(words); strings.Join(words, " ") != want {
-		w.t.Errorf("the edits are %q, want %q", words, want)
+	slices.Sort(words)
+	return strings.Join(words, " ")
+}
+
+func (w *editors) expectEdits(since uint64, want string) {
+	w.t.Helper()
+	if got := w.describeEdits(since); got != want {
+		w.t.Errorf("the edits are %q, want %q", got, want)
 	}
 }
 
@@ -93,28 +98,88 @@ func TestUpkeepMakesNoEdit(t *testing.T) {
 	w.expectEdits(s, "content")
 
 	s = w.takeSnapshot(AllVolumes)
-	w.chunk = w.do(a, &OpenChunk{Servers: fourServers[:1], ForMoves: true}).Chunk
+	w.chunk = w.moves
 	w.mustChange(a, func(c *meta.Commit) {
-		c.Chunks = []meta.ChunkCommit{{Chunk: w.chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}
 		w.putExtent(c, file, 0, 10)
 		w.giveName(c, w.root, "link", file)
 	})
 	w.expectEdits(s, "+link")
 }
 
-// TestTailOfWriteMakesEdit commits bytes whose mtime and ctime an earlier commit has brought.
-func TestTailOfWriteMakesEdit(t *testing.T) {
+// TestEditsOfBytes changes a file whose size and mtime stay. old has the edits before WithTouches,
+// which must be those of lcfs 0.4. An earlier commit may have brought the ctime of a write.
+func TestEditsOfBytes(t *testing.T) {
+	w := newEditors(t, 0)
+	a, open, closed := w.machines[0], w.fillChunk(false), w.fillChunk(false)
+	in := func(chunk lcfs.ChunkID, off int64, length uint32) meta.Extent {
+		return meta.Extent{Off: off, Len: length, Chunk: chunk, Block: 64, Sealed: length}
+	}
+	written, moved, copied := in(open, 0, 30), in(w.moves, 0, 30), in(w.moves, 0, 30)
+	copied.Origin = lcfs.FID{1}
+	inside := func(e meta.Extent, middle ...meta.Extent) []meta.Extent {
+		return append(middle, e.Slice(lcfs.Range{Len: 10}), e.Slice(lcfs.Range{Off: 20, Len: 10}))
+	}
+	shifted := inside(written, written.Slice(lcfs.Range{Len: 10}))
+	shifted[0].Off = 10
+	put := func(c *meta.Commit, file lcfs.Ino, extents ...meta.Extent) {
+		w.recordInCommit(c, file)
+		for _, e := range extents {
+			c.Extents = append(c.Extents, meta.FileExtent{Ino: file, Extent: e})
+		}
+	}
+	w.mustChange(a, func(c *meta.Commit) { put(c, w.create(a, w.root, "user", meta.TypeFile), in(closed, 0, 1)) })
+	w.mustApply(&CloseChunk{Chunk: closed})
+	for name, k := range map[string]struct {
+		was       meta.Extent
+		is        []meta.Extent
+		newCtime  bool
+		old, want string
+	}{
+		"tail of a write":           {moved, []meta.Extent{written}, false, "content", "content"},
+		"tail in a closed chunk":    {written, []meta.Extent{in(closed, 0, 30)}, false, "", "content"},
+		"tail between moved bytes":  {moved, inside(moved, in(open, 10, 10)), false, "", "content"},
+		"copy of moved bytes":       {written, []meta.Extent{copied}, true, "", "content"},
+		"copy within the extent":    {written, shifted, true, "content", "content"},
+		"hole":                      {moved, inside(moved), true, "content", "content"},
+		"move":                      {written, []meta.Extent{moved}, false, "", ""},
+		"move of a part":            {written, inside(written, in(w.moves, 10, 10)), false, "", ""},
+		"move of a part of a copy":  {copied, inside(copied, in(w.moves, 10, 10)), false, "", ""},
+		"the same extent once more": {written, []meta.Extent{written}, true, "content", ""},
+	} {
+		for touches, want := range map[bool]string{false: k.old, true: k.want} {
+			file := w.create(a, w.root, "file", meta.TypeFile)
+			w.mustChange(a, func(c *meta.Commit) { put(c, file, k.was) })
+			s := w.takeSnapshot(AllVolumes)
+			w.m.totals.touches = touches
+			w.mustChange(a, func(c *meta.Commit) {
+				c.Cut = []meta.ExtentKey{{Ino: file}}
+				if put(c, file, k.is...); !k.newCtime {
+					w.recordInCommit(c, file).Ctime-- // so that it stays
+				}
+			})
+			if got := w.describeEdits(s); got != want {
+				t.Errorf("%s, WithTouches %v: the edits are %q, want %q", name, touches, got, want)
+			}
+		}
+	}
+}
+
+func TestTouchKeepsWrite(t *testing.T) {
 	w := newEditors(t, 0)
 	a := w.machines[0]
 	file := w.create(a, w.root, "file", meta.TypeFile)
-	w.mustChange(a, func(c *meta.Commit) { w.putExtent(c, file, 0, 10) })
+	touch := func(c *meta.Commit) { w.recordInCommit(c, file).Mtime++ }
 	s := w.takeSnapshot(AllVolumes)
-	w.chunk = w.do(a, &OpenChunk{Servers: fourServers[:1]}).Chunk
-	w.mustChange(a, func(c *meta.Commit) {
-		c.Chunks = []meta.ChunkCommit{{Chunk: w.chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}
-		w.putExtent(c, file, 0, 10)
-		w.recordInCommit(c, file).Ctime-- // so that it stays
-	})
+	w.mustChange(a, touch)
+	w.expectEdits(s, "touch")
+	w.mustChange(a, func(c *meta.Commit) { w.putExtent(c, file, 0, 10) })
+	w.expectEdits(s, "content")
+	w.mustChange(a, touch)
+	w.mustChange(a, touch)
+	w.expectEdits(s, "content touch")
+
+	s, w.m.totals.touches = w.takeSnapshot(AllVolumes), false
+	w.mustChange(a, touch)
 	w.expectEdits(s, "content")
 }
 
@@ -247,6 +312,12 @@ func TestEditsBeginAfterUpgrade(t *testing.T) {
 	for w.mustApply(&DropSnapshot{s}); w.mustApply(&FreeSnapshot{s}).More; {
 	}
 	w.expectEdits(0, "")
+
+	w.mustApply(RaiseTo(WithTouches))
+	row := w.m.totals.encode()
+	if got, err := parseTotals(row); row[0] != touchesFormat || !got.touches || got.EditsFrom != s {
+		t.Errorf("the totals have format %d, and are %+v: %v", row[0], got, err)
+	}
 }
 
 // editRecords returns one of each row and command of edits.
@@ -256,5 +327,6 @@ func editRecords() []record {
 		&editTotals{Bytes: 1, Transient: 2, Forgotten: []forgottenNames{{3, 4}}},
 		&rangeOwner{Session: lcfs.SessionID{1}, Creator: MachineOf("a")},
 		&entry{Time: 1, Cmd: &NameMachine{Client: "a", Label: "b", Host: "c"}},
+		&entry{Time: 1, Cmd: RaiseTo(WithTouches)},
 	}
 }

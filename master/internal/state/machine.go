@@ -69,8 +69,9 @@ type totals struct {
 	// From format metadataFormat on.
 	Counted string // the metadata of projects includes the volume's rows up to this key
 
-	// In format editsFormat.
+	// From format editsFormat on.
 	EditsFrom uint64 // snapshots from this number on have edits; 0 before WithEdits
+	touches   bool   // the cluster has WithTouches
 }
 
 // StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
@@ -129,20 +130,27 @@ const (
 
 // editsFormat wraps a row of another format: this byte and EditsFrom come first. Each of the other
 // formats switches on the work of all before it, and most clusters with edits have no volumes.
-const editsFormat = 10
+// touchesFormat does the same from WithTouches on.
+const (
+	editsFormat   = 10
+	touchesFormat = 11
+)
 
 func (s *totals) encode() []byte {
 	b := encodeRecord(nil, s)
 	b[0] = max(b[0], s.format)
 	if s.EditsFrom != 0 {
-		return append(be.AppendUint64([]byte{editsFormat}, s.EditsFrom), b...)
+		b = append(be.AppendUint64([]byte{editsFormat}, s.EditsFrom), b...)
+	}
+	if s.touches {
+		b[0] = touchesFormat
 	}
 	return b
 }
 
 func parseTotals(b []byte) (s totals, err error) {
-	if len(b) > 1+8 && b[0] == editsFormat {
-		s.EditsFrom, b = be.Uint64(b[1:]), b[1+8:]
+	if len(b) > 1+8 && (b[0] == editsFormat || b[0] == touchesFormat && be.Uint64(b[1:]) != 0) {
+		s.EditsFrom, s.touches, b = be.Uint64(b[1:]), b[0] == touchesFormat, b[1+8:]
 	}
 	if len(b) > 0 && b[0] > version && b[0] <= volumeFormat {
 		s.format = b[0]

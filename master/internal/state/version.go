@@ -36,10 +36,20 @@ const (
 	WithVolumes = ClusterVersion(kindFreeVolume)
 	// WithEdits records which machine has changed a file (lcfs 0.4).
 	WithEdits = ClusterVersion(kindNameMachine)
+	// WithTouches tells a new mtime from new bytes, and finds those by the extents (lcfs 0.5).
+	WithTouches = ClusterVersion(kindRequireClusterVersion)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = WithEdits
+	NewestVersion = WithTouches
 )
+
+// RaiseTo returns the command that raises the cluster version.
+func RaiseTo(to ClusterVersion) Command {
+	if to >= WithTouches {
+		return &RequireClusterVersion{RaiseClusterVersion{to}}
+	}
+	return &RaiseClusterVersion{to}
+}
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
 // asks no other master.
@@ -61,6 +71,7 @@ func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
 	if totals := &t.m.totals; k.To >= WithEdits && totals.EditsFrom == 0 {
 		totals.EditsFrom = totals.Snapshots + 1
 	}
+	t.m.totals.touches = t.m.totals.touches || k.To >= WithTouches
 	if k.To > t.clusterVersion() {
 		t.putRecord(tableKey(tClusterVersion), k)
 		t.m.totals.format = max(t.m.totals.format, versionedFormat)

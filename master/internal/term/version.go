@@ -44,7 +44,7 @@ func (t *Term) RaiseVersion() {
 	defer t.raising.Unlock()
 	recorded := t.clusterVersion()
 	if common := t.commonVersion(recorded); common > recorded {
-		if _, err := t.Propose(&state.RaiseClusterVersion{To: common}); err != nil {
+		if _, err := t.Propose(state.RaiseTo(common)); err != nil {
 			t.Log.Debug("the cluster version is not raised", "err", err)
 		}
 	}

@@ -190,7 +190,7 @@ func (m master) ListEdits(_ context.Context, q *wire.ListEdits) (*wire.Edits, er
 				row.Name = must(must(loadRing().Keys(0, 1)).SealName(lcfs.FID{}, e.Name))
 			}
 			row.Edits = []*wire.Edit{{Kind: uint32(e.Kind), Machine: uint64(e.Machine), Order: e.Order,
-				Time: e.Time.UnixNano(), Ino: uint64(e.Ino), IsDir: e.IsDir}}
+				Time: e.Time.UnixNano(), Ino: uint64(e.Ino), IsDir: e.IsDir, OnlyTimes: e.OnlyTimes}}
 			page.Rows = append(page.Rows, row)
 		}
 		return page, nil

@@ -101,6 +101,7 @@ func (v *Volume) findInode(at string) *inode {
 // SNAPSHOT:PATH in cp and like.
 //
 //	write PATH [TEXT]      creates or overwrites a file; the default is a new text of one size
+//	touch PATH             sets the mtime to the present
 //	symlink PATH TEXT
 //	mkdir PATH
 //	rm PATH                removes a name, and all below it
@@ -127,6 +128,8 @@ func (v *Volume) Change(machine string, change ...string) {
 			n = v.createInode(at, meta.TypeFile|0o644)
 		}
 		v.setContent(n, other)
+	case "touch":
+		v.setMtime(n, v.commit.Time)
 	case "symlink":
 		v.setContent(v.createInode(at, meta.TypeSymlink|0o777), other)
 	case "mkdir":
@@ -166,9 +169,14 @@ func (v *Volume) setContent(n *inode, text string) {
 	v.recordEdit(edits.Content, n, 0, "")
 }
 
+func (v *Volume) setMtime(n *inode, to time.Time) {
+	n.Mtime, v.commit.OnlyTimes = to.UnixNano(), true
+	v.recordEdit(edits.Content, n, 0, "")
+	v.commit.OnlyTimes = false
+}
+
 func (v *Volume) setAttrs(n *inode, options map[string]string) {
 	for key, value := range options {
-		kind := edits.Permissions
 		number, _ := strconv.ParseUint(value, 8, 32)
 		switch key {
 		case "mode":
@@ -186,14 +194,15 @@ func (v *Volume) setAttrs(n *inode, options map[string]string) {
 		case "parent":
 			n.Parent = v.findInode(value).Ino
 		case "mtime":
-			kind, n.Mtime = edits.Content, ParseTime(value).UnixNano()
+			v.setMtime(n, ParseTime(value))
+			continue
 		case "ctime": // by a wrong clock
 			defer func() { n.Ctime = ParseTime(value).UnixNano() }()
 			continue
 		default:
 			n.xattrs[key] = value
 		}
-		v.recordEdit(kind, n, 0, "")
+		v.recordEdit(edits.Permissions, n, 0, "")
 	}
 }
 
@@ -254,9 +263,9 @@ func (v *Volume) recordEdit(kind edits.Kind, n *inode, dir lcfs.Ino, name string
 			continue
 		}
 		isOwn := old.Ino == e.Ino && old.Machine == e.Machine
-		if dir == 0 && isOwn && old.Kind == kind { // only the last one stays
+		if dir == 0 && isOwn && old.Kind == kind && (old.OnlyTimes || !e.OnlyTimes) { // only the last one stays
 			v.edits = slices.Delete(v.edits, i, i+1)
-			break
+			continue
 		}
 		if kind == edits.Unlink && isOwn && old.Kind == edits.Link { // the two cancel each other
 			v.edits = slices.Delete(v.edits, i, i+1)
