@@ -122,7 +122,7 @@ var revealingProbes = []string{
 	`older{epoch:9 limit:99}`, `members{}`, `changes{from:$SNAPSHOT}`, `list_projects{}`,
 	`find_ruling{projects:$PROJECT}`, `stat_fs{project:$PROJECT}`, `set_lock{what:TEST lock{ino:$FILE length:1}}`,
 	`list_snapshots{}`, `list_edits{}`, `list_edits{since:$SNAPSHOT only:$FILE}`, `find_creators{inodes:$FILE}`,
-	`list_machines{}`,
+	`list_machines{}`, `find_open{inodes:$ORPHAN}`,
 }
 
 // meddlingProbes would change something in a member's own volume, or tell nothing.

@@ -12,7 +12,7 @@ const widest = 100 // maximum columns of a help text
 
 // groups arranges the commands in 'lcfs --help'. Commands that are not listed go in the last group.
 var groups = []struct{ title, commands string }{
-	{"Files:", "mount umount sync snapshot project log undo restore-files clone info verify warm cache csi"},
+	{"Files:", "mount umount sync snapshot project log undo restore-files clean-up clone info verify warm cache csi"},
 	{"Keys and access:", "key format volume"},
 	{"Servers:", "cluster master chunkserver token"},
 	{"Backups:", "offsite backup restore"},

@@ -90,6 +90,7 @@ const (
 	Link                       // a hard link to From
 	Permit                     // gives To the permissions of Like
 	SetTimes                   // gives To the atime and the mtime of Like
+	Remove                     // removes To; a directory must be empty. Only 'lcfs clean-up' plans it
 )
 
 // Step is one change of the tree. Its paths are valid once the earlier stages are complete.

@@ -44,10 +44,11 @@ func TestRansomwarePage(t *testing.T) {
 		t.Error("the laptop still has its key")
 	}
 	h.shellIn(t, team, `test "$(cat docs/a.until-* docs/b.locked.until-* ransom.until-*/note)" = xxpay`)
-	wantText(t, h.typeOnTerminal(t, team, regexp.MustCompile(`(?m)^  lcfs undo .*`).FindString(said)), "nothing to undo")
-	pattern := regexp.MustCompile(`'\*\.until-.*'`)
-	h.typeOnTerminal(t, team, pattern.ReplaceAllString(adapt(tidy), pattern.FindString(said)))
+	until := regexp.MustCompile(`--until \S+`)
+	wantText(t, h.typeOnTerminal(t, team, until.ReplaceAllString(adapt(tidy), until.FindString(said))), "Remove these files?")
+	wantText(t, h.typeOnTerminal(t, team, regexp.MustCompile(`(?m)^  lcfs clean-up .*`).FindString(said)), "nothing to clean up")
 	h.shellIn(t, team, `diff -r . ../want`)
+	changeDuringCleanUp(t, h, team)
 	h.run(t, "umount", team)
 }
 

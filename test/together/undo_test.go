@@ -46,16 +46,21 @@ func (r *rig) undoDamage() {
 	r.checkChanges(append([]string{"undo", "--dry-run"}, scope...), "conflict disputed")
 	stop()
 
-	aside, _ := filepath.Glob(top + "/*.until-*") // a valid pattern
-	if len(aside) != 2 {
-		r.Fatalf("the note and the overwritten file should be set aside, but %v are", aside)
-	}
-	r.Must(errors.Join(os.Remove(aside[0]), os.Remove(aside[1])))
+	r.cleanUp(scope, top)
 	r.lcfs("sync", top)
 	for _, mount := range r.Mounts {
 		r.Must(compareTree(mount, dir, r.now().files))
 	}
 	removeKey()
+}
+
+// cleanUp must remove the note and the overwritten file.
+func (r *rig) cleanUp(scope []string, top string) {
+	aside, _ := filepath.Glob(top + "/*.until-*") // a valid pattern
+	if len(aside) != 2 {
+		r.Fatalf("the note and the overwritten file should be set aside, but %v are", aside)
+	}
+	r.lcfs(append([]string{"clean-up", "--yes"}, scope...)...)
 }
 
 func damageFiles(dir string) error {

@@ -3,7 +3,6 @@ package undo
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -48,9 +47,8 @@ func (m *team) tryFullQuota() {
 	m.runScript("laptop", dir, "put a bad; put b bad")
 	m.expectFailure("alice", dir, since, "raise the quota, and run") // no file is set aside yet
 	m.MustRun(m, "project", "set", m.path("alice", dir), "--files", "4")
-	removal := regexp.MustCompile(`(?m)^  find .*`)
-	m.runScript("alice", "", removal.FindString(m.expectFailure("alice", dir, since, "raise the quota, or remove")))
-	m.runScript("alice", "", removal.FindString(m.runUndo("alice", dir, since, "--yes").said))
+	m.runCleanUp(m.expectFailure("alice", dir, since, "raise the quota, or remove"), "", "remove damage laptop")
+	m.runCleanUp(m.runUndo("alice", dir, since, "--yes").said, "", "remove damage laptop")
 	m.expectWords(dir, "a=good b=good")
 }
 

@@ -114,4 +114,10 @@ func TestRansomware(t *testing.T) {
 		t.Errorf("the second run has more to do:\n%s", again.said)
 	}
 	t.Logf("the second plan takes %v", time.Since(began))
+	began = time.Now()
+	cleaned := m.listCleanUp(m.cleanUpCommand(r.said, "--yes"))
+	t.Logf("the clean-up of %d files takes %v", len(cleaned), time.Since(began))
+	if got := m.describeTree("bob", ""); !slices.Equal(got, want) {
+		t.Errorf("the clean-up leaves %d names, want %d: %q", len(got), len(want), slices.Compact(cleaned))
+	}
 }

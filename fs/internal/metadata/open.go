@@ -168,6 +168,13 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	}
 }
 
+// IsOpen reports whether this mount has a handle on an inode.
+func IsOpen(v *DB, ino lcfs.Ino) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.opens.handleCount(ino) > 0
+}
+
 // confirmOpen completes the opening of a handle. If the inode had neither a name nor a handle
 // before, its data is gone, and the error has Kind Stale. mu is held.
 func (v *DB) confirmOpen(ino lcfs.Ino) error {

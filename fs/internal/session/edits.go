@@ -51,3 +51,17 @@ func (cs *calls) FlushMounts(ctx context.Context) (without []string, err error) 
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FlushMounts{FlushMounts: &wire.FlushMounts{}}})
 	return d.GetMountsFlushed().GetWithout(), err
 }
+
+// FindOpen finds the other mounts that have some inodes open. It first has their leases on the
+// inodes recalled, because a mount reports an open file only when it returns the lease.
+func (cs *calls) FindOpen(ctx context.Context, inos []lcfs.Ino) (*wire.OpenFiles, error) {
+	q := &wire.FindOpen{Inodes: InosOnWire(inos)}
+	if _, err := cs.Get(ctx, &wire.Get{Inodes: q.Inodes, Alone: true}); err != nil {
+		return nil, err
+	}
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindOpen{FindOpen: q}})
+	if n := len(d.GetOpenFiles().GetMachines()); err == nil && n != len(inos) {
+		return nil, lcfs.Errorf("find open files", lcfs.Corrupt, "%d answers for %d inodes", n, len(inos))
+	}
+	return d.GetOpenFiles(), err
+}

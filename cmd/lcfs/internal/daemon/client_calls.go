@@ -124,6 +124,18 @@ func (c *Client) ListSnapshots(ctx context.Context, q Request) ([]when.Snapshot,
 	return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
 }
 
+// JudgeAside is undoplan.JudgeAside.
+func (c *Client) JudgeAside(ctx context.Context, q Request, aside undoplan.AsideRequest) (*undoplan.AsidePage, error) {
+	q.Aside = aside
+	return fetch[*undoplan.AsidePage](ctx, c, "judge-aside", q)
+}
+
+// FindOpen is undoplan.FindOpen.
+func (c *Client) FindOpen(ctx context.Context, q Request, inos []uint64) (map[uint64]string, error) {
+	q.Open = inos
+	return fetch[map[uint64]string](ctx, c, "find-open", q)
+}
+
 // Diff is fs.Volume.Diff.
 func (c *Client) Diff(ctx context.Context, q Request, from, to string) ([]fs.Difference, error) {
 	q.From, q.To = from, to

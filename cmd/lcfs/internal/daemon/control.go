@@ -78,6 +78,9 @@ type Request struct {
 	Log  fs.LogQuery      `json:"log,omitzero"`
 	Undo undoplan.Request `json:"undo,omitzero"`
 
+	Aside undoplan.AsideRequest `json:"aside,omitzero"`
+	Open  []uint64              `json:"open,omitempty"` // the inodes for find-open
+
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
 	From       string         `json:"from,omitempty"` // a snapshot, a tag, a recipient or a machine
@@ -202,6 +205,12 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	},
 	"snapshots": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Snapshots(ctx) },
 	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
+	"judge-aside": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return undoplan.JudgeAside(ctx, v, q.Aside)
+	},
+	"find-open": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return undoplan.FindOpen(ctx, v, q.Open)
+	},
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Damaged(ctx, q.Path, q.Chunks)
 	},

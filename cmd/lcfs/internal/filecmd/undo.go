@@ -150,11 +150,10 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	}
 	if u.report.Done = true; u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
 		if u.hasLosses() {
-			fmt.Fprintln(out, "The files that were set aside may be all that is left of the lost versions.")
+			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; the clean-up spares them.")
 		}
-		fmt.Fprintln(out, "Restart programs that had the files open. Save their work from the .until- files that this lists:\n  "+
-			u.describeCheck())
-		fmt.Fprintln(out, "Check the result. Then remove the files that were set aside:\n  "+u.describeRemoval())
+		fmt.Fprintln(out, "Restart programs that had the files open, and check the result. Then remove the files that "+
+			"were set aside:\n  "+u.describeRemoval())
 	}
 	return u.explainRemains()
 }
@@ -207,16 +206,9 @@ func (u *undoRun) findAsideTop() string {
 	return top
 }
 
-// describeCheck returns the command that lists later writes to the files which this run sets aside.
-func (u *undoRun) describeCheck() string {
-	return fmt.Sprintf("lcfs undo --by %s --since %s --dry-run %s", cli.QuoteForShell(u.request.Machine),
-		target.QuoteSnapshot(u.plan.Snapshot), cli.QuoteForShell(u.findAsideTop()))
-}
-
 // describeRemoval returns the command that removes the files which this run sets aside.
 func (u *undoRun) describeRemoval() string {
-	return fmt.Sprintf("find %s -xdev -name '*%s' -prune -execdir rm -rf {} +", cli.QuoteForShell(u.findAsideTop()),
-		u.asideSuffix())
+	return describeCleanUp(u.request.Machine, u.plan.Snapshot, u.request.Now, u.findAsideTop())
 }
 
 // runPlan runs the steps, and makes them durable.
@@ -229,7 +221,6 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 	var ended atomic.Uint64
 	var mu sync.Mutex
 	var failures []error
-	parked := false // a good file may wait under a name like those that are set aside
 	undoer := &treecopy.Undoer{Copier: treecopy.NewCopier(nil), Top: top, Snapshots: u.plan.SnapshotsDir}
 	if undoer.Fault, err = process.ReadFaults(); err != nil {
 		return err
@@ -241,7 +232,7 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 		if ended.Add(1); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
-			failures, parked = append(failures, err), parked || s.Action == undoplan.Move
+			failures = append(failures, err)
 			path := filepath.Join(u.mount, string(s.To.Path))
 			u.report.Failed = append(u.report.Failed, failedStep{path, err.Error()})
 			if len(u.report.Failed) <= filesShown {
@@ -263,7 +254,7 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 		return u.fail(cli.ExitFailure, "interrupted", u.describeResume())
 	case len(u.report.Failed) > 0:
 		return u.fail(cli.ExitFailure, fmt.Sprintf("%d of %s failed", len(u.report.Failed), units.Count(all, "step")),
-			u.findRemedy(errors.Join(failures...), parked)+u.describeResume())
+			u.findRemedy(errors.Join(failures...))+u.describeResume())
 	case err != nil:
 		return cli.Fail(u.describeAction(), err, u.describeResume())
 	}
@@ -271,13 +262,12 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 }
 
 // findRemedy returns the first half of a remedy that ends with another run.
-func (u *undoRun) findRemedy(err error, parked bool) string {
+func (u *undoRun) findRemedy(err error) string {
 	switch {
-	case errors.Is(err, unix.EDQUOT) && (parked || u.hasLosses() || !u.hasSetAside.Load()):
+	case errors.Is(err, unix.EDQUOT) && (u.hasLosses() || !u.hasSetAside.Load()):
 		return "raise the quota, and "
 	case errors.Is(err, unix.EDQUOT):
-		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() +
-			") if --dry-run lists none of them, and "
+		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() + "), and "
 	case errors.Is(err, unix.ENOSPC):
 		return "make room as 'lcfs status' says, and "
 	case errors.Is(err, os.ErrPermission) && !cli.IsRoot():

@@ -119,3 +119,12 @@ func isMountRoot(fd int) bool {
 	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &st)
 	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
+
+// removeName removes a file, or an empty directory.
+func (d *Dir) removeName(name string, isDir bool) error {
+	flags := 0
+	if isDir {
+		flags = unix.AT_REMOVEDIR
+	}
+	return d.pathError("remove", name, unix.Unlinkat(d.Fd(), name, flags))
+}

@@ -112,6 +112,9 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 	switch {
 	case err != nil:
 		return err
+	case s.Action == undoplan.Remove:
+		u.changed.Store(s.To.Ino, true) // its other names get a new ctime
+		return to.dir.removeName(to.name, s.To.Mode&unix.S_IFMT == unix.S_IFDIR)
 	case s.Action == undoplan.Move:
 		return u.moveFile(from, to, s.Inside)
 	case s.Action == undoplan.Permit && s.To.Ino != 0 && u.hasNewPermissions(to.Stat_t, s.To.Version):

@@ -1,0 +1,276 @@
+package filecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+
+	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/undoplan"
+	"lcfs/internal/units"
+	"lcfs/internal/when"
+)
+
+// cleanUp holds the options and the state of one run of 'lcfs clean-up'.
+type cleanUp struct {
+	cmd                    *cobra.Command
+	request                undoplan.AsideRequest
+	since                  string
+	acceptsLosses, discard bool
+	dry, yes, asJSON       bool
+
+	process *daemon.Client
+	place   daemon.Request
+	files   []undoplan.AsideFile
+	failed  []failedStep
+	done    bool
+}
+
+func cleanUpCommand() *cobra.Command {
+	c := &cleanUp{}
+	c.cmd = &cobra.Command{
+		Use: "clean-up [PATH]", Short: "Remove the files that undo or restore-files has set aside",
+		Long: `Removes the files and directories at and below PATH whose names end in ".until-" and a time, and those that
+were set aside from PATH itself. The default is the working directory, or else the only mount. 'lcfs undo' and
+'lcfs restore-files' print this command with the right options.
+
+A file goes if it keeps another name, if a snapshot from before it was set aside has it, or if it is damage: the work of
+the machine that --by names, since the snapshot of --since. The command spares and lists each file that is open on any
+machine, that has arrived or changed since it was set aside, or that may be the only copy of other work.
+
+If 'lcfs undo' lists a version as lost, any file of that machine may hold its remains. They then all stay, until you
+add --accept-losses. To keep a spared file, give it another name. --discard removes the rest for good, except for open
+files.
+
+The command first shows its plan, and asks. If it is interrupted, run it again. The exit status is 1 if it spares a
+file.`,
+		Example: `  lcfs clean-up --dry-run /mnt/team
+  lcfs clean-up --by laptop --since 14:00 /mnt/team
+  lcfs clean-up --discard report.txt.until-2026-12-20_16.30.05`,
+		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := c.fetchVerdicts(cmd.Context(), args); err != nil {
+				return err
+			}
+			err := c.confirmAndRemove(cmd.Context())
+			if c.asJSON {
+				err = cmp.Or(err, cli.PrintJSON(cmd.OutOrStdout(), c.newReport()))
+			}
+			return err
+		},
+	}
+	f := c.cmd.Flags()
+	f.StringVar(&c.request.Machine, "by", "", "the machine whose work is damage")
+	f.StringVar(&c.since, "since", "", "with --by: snapshot, time, or how long ago")
+	f.StringVar(&c.request.Until, "until", "", "with --by: only in files that were set aside up to this time, as in their names")
+	f.BoolVar(&c.acceptsLosses, "accept-losses", false, "with --by: remove its work although that may hold remains of lost versions")
+	f.BoolVar(&c.discard, "discard", false, "also remove files that may be the only copy of good work")
+	f.BoolVarP(&c.dry, "dry-run", "n", false, "only show the plan")
+	f.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	f.BoolVar(&c.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
+	return c.cmd
+}
+
+// describeCleanUp returns the command for the files that a run has set aside at a time. machine may
+// be empty.
+func describeCleanUp(machine, snapshot string, at time.Time, top string) string {
+	if machine == "" {
+		return "lcfs clean-up " + cli.QuoteForShell(top)
+	}
+	return fmt.Sprintf("lcfs clean-up --by %s --since %s --until %s %s", cli.QuoteForShell(machine),
+		target.QuoteSnapshot(snapshot), at.Format(undoplan.AsideLayout), cli.QuoteForShell(top))
+}
+
+func (c *cleanUp) fail(status int, why, remedy string) error {
+	return &cli.Failure{What: "clean up", Why: why, Remedy: remedy, Status: status}
+}
+
+func (c *cleanUp) checkOptions() error {
+	r := &c.request
+	r.Machine, c.since = strings.TrimSpace(r.Machine), strings.TrimSpace(c.since)
+	switch _, err := time.Parse(undoplan.AsideLayout, r.Until); {
+	case r.Machine == "" && (c.cmd.Flag("by").Changed || c.since+r.Until != "" || c.acceptsLosses):
+		return cli.UsageError(c.cmd, "--by is missing: it names the machine whose work is damage")
+	case r.Machine != "" && c.since == "":
+		return cli.UsageError(c.cmd, "--since is missing: it names a snapshot or a time before the damage")
+	case err != nil && c.cmd.Flag("until").Changed:
+		return cli.UsageError(c.cmd, "--until %q is not a time as in the names, such as 2026-12-20_16.30.05", r.Until)
+	}
+	return nil
+}
+
+// fetchVerdicts asks the mount's process for the verdicts, page by page.
+func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
+	if err := c.checkOptions(); err != nil {
+		return err
+	}
+	top, err := choosePath(args, "clean up", "name a file or directory in a mount")
+	if err != nil {
+		return err
+	}
+	if c.process, c.place, err = target.FindFile(ctx, top); err != nil {
+		return err
+	}
+	r, plan := &c.request, &undoplan.Plan{}
+	r.Path, r.Now, c.process.OnSlow = undoplan.Path(c.place.Path), time.Now(), nil
+	since := when.Since(c.since, r.Now)
+	target.CheckWhen(c.cmd, c.process, c.place, since)
+	var found atomic.Int64
+	defer cli.ShowProgress(ctx, c.cmd.ErrOrStderr(), func() string {
+		return fmt.Sprintf("making the plan, %s, %s", units.Count(found.Load(), "file"), units.RoughDuration(time.Since(r.Now)))
+	})()
+	if r.Machine != "" {
+		plan, err = c.process.PlanUndo(ctx, c.place, undoplan.Request{Machine: r.Machine, Since: since.Text,
+			SinceTime: since.Time, Path: findAsideRoot(r.Path), Now: r.Now})
+		if err != nil {
+			return cli.Fail("clean up "+top, err, "")
+		}
+		isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost }
+		r.Snapshot = plan.Snapshot
+		r.HasLosses = !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isLost))
+	}
+	for more := true; more; more = r.After != nil {
+		page, err := c.process.JudgeAside(ctx, c.place, *r)
+		if err != nil {
+			return cli.Fail("clean up "+top, err, "")
+		}
+		c.files, r.After = append(c.files, page.Files...), page.Next
+		found.Store(int64(len(c.files)))
+	}
+	c.completeVerdicts(plan)
+	return nil
+}
+
+// findAsideRoot cuts a path before its first name that is set aside: undo has no plan below that.
+func findAsideRoot(p undoplan.Path) undoplan.Path {
+	names := strings.Split(string(p), "/")
+	for i, name := range names {
+		if _, stamp := undoplan.CutStamp(name); stamp != "" {
+			return undoplan.Path(path.Join(names[:i]...))
+		}
+	}
+	return p
+}
+
+// completeVerdicts applies the rules that need all pages, or the plan of undo.
+func (c *cleanUp) completeVerdicts(plan *undoplan.Plan) {
+	unknown, vacated, parked := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, i := range plan.Items {
+		switch i.Outcome {
+		case undoplan.Unknown:
+			unknown[path.Clean(string(i.Path))] = true
+		case undoplan.IsSetAside:
+			vacated[string(i.Path)] = true
+		}
+	}
+	for _, i := range plan.Items { // after restore-files, a copy has the old name
+		if i.Outcome == undoplan.MovesBack && !vacated[string(i.Path)] {
+			parked[string(i.From)] = true
+		}
+	}
+	names := map[uint64]uint32{}
+	for _, f := range c.files {
+		if f.Links > 1 {
+			names[f.Ino]++
+		}
+	}
+	for i := range c.files {
+		switch f := &c.files[i]; {
+		case f.Verdict == undoplan.IsOpen || f.Ino == 0:
+		case c.discard && isDirectory(f):
+			f.Verdict = undoplan.IsDirectory
+		case c.discard:
+			if f.Verdict.Spares() {
+				f.Verdict = undoplan.IsDiscarded
+			}
+		case liesInAny(f.Path, parked):
+			f.Verdict, f.Machine = undoplan.IsUnfinished, ""
+		case f.Verdict == undoplan.IsDamage && liesInAny(f.Path, unknown):
+			f.Verdict, f.Machine = undoplan.IsUnknown, ""
+		case (f.Verdict == undoplan.IsOnlyCopy || f.Verdict == undoplan.MayHoldRemains) &&
+			f.Links > max(1, names[f.Ino]):
+			f.Verdict = undoplan.HasLink
+		}
+	}
+	c.dropHoldingDirs()
+}
+
+func isDirectory(f *undoplan.AsideFile) bool { return f.Mode&unix.S_IFMT == unix.S_IFDIR }
+
+// liesInAny reports whether the set has a path, or a directory above it.
+func liesInAny(p undoplan.Path, set map[string]bool) bool {
+	at := string(p)
+	for len(set) > 0 && !set[at] && at != "." {
+		at = path.Dir(at)
+	}
+	return set[at]
+}
+
+// dropHoldingDirs takes the directories around spared files out of the plan.
+func (c *cleanUp) dropHoldingDirs() {
+	holding := map[string]bool{}
+	for _, f := range c.files {
+		for dir := path.Dir(string(f.Path)); f.Verdict.Spares() && !holding[dir]; dir = path.Dir(dir) {
+			holding[dir] = true
+		}
+	}
+	c.files = slices.DeleteFunc(c.files, func(f undoplan.AsideFile) bool {
+		return isDirectory(&f) && holding[string(f.Path)]
+	})
+}
+
+// confirmAndRemove shows the plan, asks, and carries the plan out.
+func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
+	out := c.cmd.OutOrStdout()
+	if c.asJSON {
+		out = c.cmd.ErrOrStderr()
+	}
+	if err := c.printPlan(out); err != nil {
+		return err
+	}
+	planned, _ := c.countFiles()
+	if c.dry {
+		fmt.Fprintln(out, "nothing was changed (--dry-run)")
+	} else if planned > 0 {
+		if err := c.askToProceed(ctx, out); err != nil {
+			return err
+		}
+		if err := c.removeFiles(ctx, out, uint64(planned)); err != nil {
+			return err
+		}
+		fmt.Fprintln(out, "done")
+	}
+	c.done = !c.dry
+	if _, spared := c.countFiles(); spared > 0 {
+		return c.fail(cli.ExitFailure, units.Count(spared, "file")+" must stay, see above",
+			"give the ones that you need other names; 'lcfs clean-up --help' says how to remove the rest")
+	}
+	return nil
+}
+
+func (c *cleanUp) askToProceed(ctx context.Context, out io.Writer) error {
+	var st unix.Statfs_t
+	switch {
+	case unix.Statfs(c.place.Mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0:
+		return c.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
+	case c.yes:
+	case !term.IsTerminal(int(os.Stdin.Fd())):
+		return c.fail(cli.ExitUsage, "there is no terminal to ask for confirmation", "run it with --yes")
+	case !cli.Confirm(ctx, out, "Remove these files?"):
+		return c.fail(cli.ExitFailure, "nothing was changed", "")
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+package fs
+
+import (
+	"context"
+	"slices"
+
+	"lcfs/fs/internal/aside"
+	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/edits"
+	"lcfs/fs/internal/metadata"
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
+)
+
+func init() {
+	undoplan.JudgeAside = func(ctx context.Context, v any, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
+		return v.(*Volume).judgeAside(ctx, q)
+	}
+	undoplan.FindOpen = func(ctx context.Context, v any, numbers []uint64) (map[uint64]string, error) {
+		inos, open := make([]lcfs.Ino, len(numbers)), map[uint64]string{}
+		for i, n := range numbers {
+			inos[i] = lcfs.Ino(n)
+		}
+		found, err := v.(*Volume).findOpenFiles(ctx, inos)
+		for ino, machine := range found {
+			open[uint64(ino)] = machine
+		}
+		return open, err
+	}
+}
+
+// judgeAside returns one page of verdicts for 'lcfs clean-up'.
+func (v *Volume) judgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
+	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
+		opened := make([]*Snapshot, len(all))
+		cfg := aside.Config{AsideRequest: q, Present: v.ops, Top: v.top, Snapshots: all, Edits: v.newEditReader(),
+			FindOpen: v.findOpenFiles}
+		cfg.OpenSnapshot = func(ctx context.Context, i int) (_ diff.Moment, err error) {
+			opened[i], err = v.snapshots.Find(ctx, all[i].Name)
+			return opened[i], err
+		}
+		cfg.SameContent = func(ctx context.Context, i int, was, is Attr) (bool, error) {
+			return v.hasSameContent(ctx, opened[i], was, is)
+		}
+		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
+			return nil, err
+		}
+		return aside.Judge(ctx, cfg)
+	})
+}
+
+// findOpenFiles returns a machine for each of the inodes that a mount has open or mapped. Kind
+// Unsupported: the leader runs an older release. Kind Busy: a mount is silent, so the result may
+// lack its files.
+func (v *Volume) findOpenFiles(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
+	const op, page = "find open files", 4096
+	machines, err := v.newEditReader().ListMachines(ctx)
+	if err != nil {
+		return nil, err
+	}
+	open := map[lcfs.Ino]string{}
+	var silent error
+	for part := range slices.Chunk(inos, page) {
+		found, err := v.session.FindOpen(ctx, part)
+		if lcfs.KindOf(err) == lcfs.Unsupported {
+			err = lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release").WithRemedy("upgrade all masters")
+		}
+		if err != nil {
+			return nil, err
+		}
+		for i, ino := range part {
+			if found.Machines[i] != 0 {
+				open[ino] = machines.Name(edits.MachineID(found.Machines[i]))
+			} else if metadata.IsOpen(v.db, ino) {
+				open[ino] = machines.Name(edits.MachineID(found.Own))
+			}
+		}
+		if found.Silent != 0 {
+			silent = lcfs.Errorf(op, lcfs.Busy, "a mount of %s does not answer, and may have files open",
+				machines.Name(edits.MachineID(found.Silent))).
+				WithRemedy("wake that machine, or wait: its session ends after an hour, or with 'lcfs key remove'")
+		}
+	}
+	return open, silent
+}

@@ -1,0 +1,298 @@
+package aside
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/edits"
+	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	none = -1 // as the index of a snapshot
+	// zoneSpread is the most by which the time zones of two machines differ.
+	zoneSpread = 26 * time.Hour
+)
+
+type linkKey struct {
+	dir, ino lcfs.Ino
+	name     string
+}
+
+type inodeAt struct {
+	snapshot int
+	ino      lcfs.Ino
+}
+
+// judge holds the facts about the names of one page.
+type judge struct {
+	*walker
+	culprit []edits.MachineID
+	base    int
+
+	open     map[lcfs.Ino]string
+	attrs    map[lcfs.Ino]ops.Attr
+	links    map[linkKey]*edits.Edit
+	changes  map[lcfs.Ino][]*edits.Edit // of the content, the oldest first
+	old      map[inodeAt]ops.Attr
+	faulty   map[inodeAt]bool // the snapshot none is the present
+	creators map[lcfs.Ino]edits.MachineID
+}
+
+func (w *walker) judgeNames() (err error) {
+	j := &judge{walker: w, base: none, links: map[linkKey]*edits.Edit{}, changes: map[lcfs.Ino][]*edits.Edit{},
+		old: map[inodeAt]ops.Attr{}, faulty: map[inodeAt]bool{}, creators: map[lcfs.Ino]edits.MachineID{}}
+	if w.Machine != "" {
+		if j.culprit, err = w.Machines.Find(w.Machine); err != nil {
+			return err
+		}
+		j.base = slices.IndexFunc(w.Snapshots, func(s snapshotfs.Info) bool { return s.Name == w.Snapshot })
+		if j.base == none {
+			return lcfs.Errorf("find a snapshot", lcfs.NotFound, "snapshot %s has been deleted", w.Snapshot)
+		}
+	}
+	if len(w.names) == 0 {
+		return nil
+	}
+	if err := j.readPresent(); err != nil {
+		return err
+	}
+	for _, n := range w.names {
+		j.dateName(n)
+	}
+	if err := j.readSnapshots(); err != nil {
+		return err
+	}
+	for _, n := range w.names {
+		a, lives := j.attrs[n.Ino]
+		if !n.shown || !lives && !j.faulty[inodeAt{none, n.Ino}] {
+			continue
+		}
+		f := undoplan.AsideFile{Links: a.Nlink, File: undoplan.File{Path: undoplan.Path(n.path), Dir: uint64(n.dir),
+			Version: undoplan.Version{Ino: uint64(n.Ino), Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode}}}
+		if err := j.judgeFile(n, &f); err != nil {
+			return err
+		}
+		w.page.Files = append(w.page.Files, f)
+	}
+	return nil
+}
+
+// readPresent asks for the open files first: a file that is closed by then has its edits.
+func (j *judge) readPresent() (err error) {
+	var inos, files, subjects []lcfs.Ino
+	for _, n := range j.names {
+		if inos, subjects = append(inos, n.Ino), append(subjects, n.dir); !isDir(n.Entry) {
+			files = append(files, n.Ino)
+		}
+		if j.creators[n.Ino], err = j.Edits.FindCreator(j.ctx, n.Ino); err != nil {
+			return err
+		}
+		j.links[linkKey{n.dir, n.Ino, n.Name}] = nil
+	}
+	if j.open, err = j.FindOpen(j.ctx, files); err != nil {
+		return err
+	}
+	if j.attrs, err = j.readAttrs(none, j.Present, inos); err != nil {
+		return err
+	}
+	var since uint64
+	if j.base != none {
+		since = j.Snapshots[j.base].Number
+	}
+	subjects = slices.Compact(slices.Sorted(slices.Values(append(subjects, files...))))
+	list, err := j.Edits.Read(j.ctx, since, subjects...)
+	for _, e := range list.Edits {
+		key := linkKey{e.Dir, e.Ino, e.Name}
+		if _, wanted := j.links[key]; wanted && e.Kind == edits.Link {
+			j.links[key] = &e
+		} else if e.Kind == edits.Content {
+			j.changes[e.Ino] = append(j.changes[e.Ino], &e)
+		}
+	}
+	if list.Forgotten[0] > 0 { // the write of another machine may be missing
+		j.culprit = nil
+	}
+	return err
+}
+
+func (j *judge) readAttrs(snapshot int, m diff.Moment, inos []lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+	return diff.ReadAttrsDespite(j.ctx, m, inos,
+		func(err error) bool { return diff.IsOmitted(err) || lcfs.KindOf(err) == lcfs.Corrupt },
+		func(ino lcfs.Ino, _ error) { j.faulty[inodeAt{snapshot, ino}] = true })
+}
+
+// dateName finds out when a name was set aside, and whether it has arrived after that.
+func (j *judge) dateName(n *name) {
+	a, link := j.attrs[n.Ino], j.links[linkKey{n.dir, n.Ino, n.Name}]
+	if n.parent != nil {
+		n.since, n.arrival = n.parent.since, n.parent.arrival
+		// A rename changes only the ctime. The names in a directory change its mtime, too.
+		since := n.since.time.UnixNano()
+		if link != nil && n.since.precedes(link) {
+			n.arrival = link
+		} else if link == nil && (a.Btime >= since || a.IsDir() && a.Ctime >= since && a.Ctime != a.Mtime) {
+			n.arrival = cmp.Or(n.arrival, &edits.Edit{Machine: j.creators[n.Ino]})
+		}
+	}
+	if _, stamp := undoplan.CutStamp(n.Name); stamp != "" {
+		at, _ := time.ParseInLocation(undoplan.AsideLayout, stamp, j.Now.Location())
+		if at.After(j.Now.Add(zoneSpread)) { // no run has given this name
+			n.arrival = cmp.Or(link, &edits.Edit{Machine: j.creators[n.Ino]})
+		}
+		if at = at.Add(time.Second); link != nil {
+			at = link.Time
+		}
+		// later changes raise the ctime
+		n.since = asideSince{top: n.Ino, stamp: stamp, link: link, time: time.Unix(0, min(a.Ctime, at.UnixNano()))}
+	}
+}
+
+// precedes reports whether an edit may be from after the setting aside. If the rename has no edit,
+// the inode was still private, or the rename is older than all edits.
+func (s asideSince) precedes(e *edits.Edit) bool { return s.link == nil || e.Order >= s.link.Order }
+
+// findLateChange returns the edit by which a file has changed since it was set aside, or nil.
+func (j *judge) findLateChange(n *name) *edits.Edit {
+	if list := j.changes[n.Ino]; len(list) > 0 && n.since.precedes(list[len(list)-1]) {
+		return list[len(list)-1]
+	} else if len(list) > 0 || j.links[linkKey{n.dir, n.Ino, n.Name}] != nil { // it is not private
+		return nil
+	}
+	a := j.attrs[n.Ino]
+	changed := a.Ctime
+	if n.Ino == n.since.top || a.Nlink > 1 { // the run itself may have changed the ctime
+		changed = a.Mtime
+	}
+	if changed < n.since.time.UnixNano() || changed > a.Ctime {
+		return nil
+	}
+	return &edits.Edit{Machine: j.creators[n.Ino]}
+}
+
+// findSnapshot returns the newest snapshot up to a number, or none.
+func (j *judge) findSnapshot(number uint64) int {
+	i, _ := slices.BinarySearchFunc(j.Snapshots, number+1,
+		func(s snapshotfs.Info, number uint64) int { return cmp.Compare(s.Number, number) })
+	return i - 1
+}
+
+// history describes the writes to a file. Touches do not count.
+type history struct {
+	writer  edits.MachineID // of the present version
+	foreign *edits.Edit     // the last write that is not the culprit's
+	below   int             // the newest snapshot before the culprit's last run of writes, or none
+	copyIn  int             // the last snapshot before the setting aside, unless a write has followed it
+}
+
+func (j *judge) readHistory(n *name) history {
+	h := history{writer: j.creators[n.Ino], below: none, copyIn: len(j.Snapshots) - 1}
+	if n.since.link != nil {
+		h.copyIn = j.findSnapshot(n.since.link.Snapshot)
+	}
+	for n.since.link == nil && h.copyIn != none && !j.Snapshots[h.copyIn].Taken.Before(n.since.time) {
+		h.copyIn--
+	}
+	for _, e := range j.changes[n.Ino] {
+		if e.OnlyTimes {
+			continue
+		}
+		before := j.findSnapshot(e.Snapshot)
+		if h.writer = e.Machine; before >= h.copyIn {
+			h.copyIn = none
+		}
+		if !slices.Contains(j.culprit, e.Machine) {
+			h.foreign, h.below = e, none
+		} else if h.below == none {
+			h.below = before
+		}
+	}
+	return h
+}
+
+// readSnapshots reads each file in the few snapshots on which its verdict depends.
+func (j *judge) readSnapshots() error {
+	wanted := map[int][]lcfs.Ino{}
+	for _, n := range j.names {
+		if !isDir(n.Entry) {
+			h := j.readHistory(n)
+			for _, snapshot := range slices.Compact([]int{h.below, j.base, h.copyIn}) {
+				wanted[snapshot] = append(wanted[snapshot], n.Ino)
+			}
+		}
+	}
+	delete(wanted, none)
+	for snapshot, inos := range wanted {
+		m, err := j.OpenSnapshot(j.ctx, snapshot)
+		if err != nil {
+			return err
+		}
+		attrs, err := j.readAttrs(snapshot, m, inos)
+		if err != nil {
+			return err
+		}
+		for ino, a := range attrs {
+			j.old[inodeAt{snapshot, ino}] = a
+		}
+	}
+	return nil
+}
+
+// judgeFile applies the rules of doc.go.
+func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
+	h, late := j.readHistory(n), j.findLateChange(n)
+	_, isOld := j.old[inodeAt{j.base, n.Ino}]
+	isOwn := !isOld && slices.Contains(j.culprit, j.creators[n.Ino])
+	f.Machine = j.Machines.Name(h.writer)
+	switch machine, isOpen := j.open[n.Ino]; {
+	case isOpen:
+		f.Verdict, f.Machine = undoplan.IsOpen, machine
+	case j.faulty[inodeAt{none, n.Ino}] || j.base != none && j.faulty[inodeAt{j.base, n.Ino}]:
+		f.Verdict, f.Machine = undoplan.IsUnknown, ""
+	case n.arrival != nil:
+		f.Verdict, f.Machine = undoplan.HasArrived, j.Machines.Name(n.arrival.Machine)
+	case isDir(n.Entry):
+		f.Verdict, f.Machine = undoplan.IsDirectory, ""
+	case late != nil:
+		f.Verdict, f.Machine = undoplan.HasChanged, j.Machines.Name(late.Machine)
+	case j.Until != "" && n.since.stamp > j.Until || !j.isDamage(n.Ino, h, isOwn):
+		return j.findCopy(n.Ino, h, f)
+	case j.HasLosses:
+		f.Verdict = undoplan.MayHoldRemains
+	default:
+		f.Verdict = undoplan.IsDamage
+	}
+	return nil
+}
+
+// isDamage reports whether a file holds only the culprit's work, and versions that snapshots have.
+func (j *judge) isDamage(ino lcfs.Ino, h history, isOwn bool) bool {
+	if h.foreign == nil && isOwn {
+		return true
+	}
+	_, isSaved := j.old[inodeAt{h.below, ino}]
+	return isSaved && (h.foreign == nil || h.foreign.Snapshot < j.Snapshots[h.below].Number)
+}
+
+// findCopy compares the bytes, because edits say only who has written.
+func (j *judge) findCopy(ino lcfs.Ino, h history, f *undoplan.AsideFile) error {
+	f.Verdict = undoplan.IsOnlyCopy
+	if h.below != none && !j.isDamage(ino, h, false) { // name the machine whose work lies below
+		f.Machine = j.Machines.Name(cmp.Or(h.foreign, &edits.Edit{Machine: j.creators[ino]}).Machine)
+	}
+	was, ok := j.old[inodeAt{h.copyIn, ino}]
+	is := j.attrs[ino]
+	if !ok || was.Size != is.Size {
+		return nil
+	}
+	same, err := j.SameContent(j.ctx, h.copyIn, was, is)
+	if same {
+		f.Verdict, f.CopyIn = undoplan.HasCopy, j.Snapshots[h.copyIn].Name
+	}
+	return err
+}

@@ -1,0 +1,196 @@
+package undo
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
+	"lcfs/test/harness"
+)
+
+// TestCleanUp runs the commands that undo and restore-files print.
+func TestCleanUp(t *testing.T) {
+	m := newTeam(t, cluster.Config{})
+	m.tryOpenFiles()
+	m.tryArrivals()
+	m.tryOnlyVersions()
+	m.tryTouch()
+	m.tryLinks()
+	m.tryInterruptedUndo()
+}
+
+var printedCleanUp = regexp.MustCompile(`(?m)^  lcfs (clean-up .*)`)
+
+// cleanUpCommand returns the clean-up that a run has printed.
+func (m *team) cleanUpCommand(said, flags string) *exec.Cmd {
+	m.Helper()
+	found := printedCleanUp.FindStringSubmatch(said)
+	if found == nil {
+		m.Fatalf("no clean-up is printed:\n%s", said)
+	}
+	lcfs := m.Command()
+	cmd := exec.Command("sh", "-c", `exec "$0" `+found[1]+" --json "+flags, lcfs.Path)
+	cmd.Env = lcfs.Env
+	return cmd
+}
+
+// listCleanUp runs a clean-up, and returns "ACTION REASON MACHINE" for each file, sorted.
+func (m *team) listCleanUp(cmd *exec.Cmd) (list []string) {
+	m.Helper()
+	var r struct {
+		Changes []struct{ Action, Reason, Machine string }
+		Counts  struct{ Spare int }
+		Failed  []any
+	}
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if json.Unmarshal(out, &r) != nil || r.Failed != nil || (err == nil) != (r.Counts.Spare == 0) {
+		m.Fatalf("lcfs clean-up: %v\n%s", err, &said)
+	}
+	for _, c := range r.Changes {
+		list = append(list, strings.TrimSpace(c.Action+" "+c.Reason+" "+c.Machine))
+	}
+	slices.Sort(list)
+	return list
+}
+
+// runCleanUp waits until the printed clean-up plans as wanted, and runs it. The kernel tells a
+// mount of a close only after the call has returned.
+func (m *team) runCleanUp(said, flags string, want ...string) {
+	m.Helper()
+	harness.Await(m, "the files to be closed", func() bool {
+		got := m.listCleanUp(m.cleanUpCommand(said, flags+" --dry-run"))
+		return !slices.ContainsFunc(got, func(line string) bool {
+			return strings.HasPrefix(line, "spare open") && !slices.Contains(want, line)
+		})
+	})
+	if got := m.listCleanUp(m.cleanUpCommand(said, flags+" --yes")); !slices.Equal(got, want) {
+		m.Errorf("the clean-up lists %q, want %q, after:\n%s", got, want, said)
+	}
+}
+
+// damageDir makes a directory, takes a snapshot, and runs a script as laptop.
+func (m *team) damageDir(dir, before, damage string) (since string) {
+	m.must(os.Mkdir(m.path("alice", dir), 0o755))
+	m.runScript("alice", dir, before)
+	since = m.takeSnapshot()
+	m.runScript("laptop", dir, damage)
+	return since
+}
+
+// undoAnyway returns the words of an undo, whatever its plan leaves.
+func (m *team) undoAnyway(dir, since string) string {
+	return m.runUndo("alice", dir, since, "--yes").said
+}
+
+// tryOpenFiles has a service keep a replaced file open, here and on another machine.
+func (m *team) tryOpenFiles() {
+	for member, machine := range map[string]string{"alice": "creator", "bob": "bob"} {
+		dir := "open " + member
+		since := m.damageDir(dir, "put log 1; put mapped 1; put idle 1", "put log x; put mapped x; put idle x")
+		log, err := os.OpenFile(m.path(member, dir+"/log"), os.O_WRONLY|os.O_APPEND, 0)
+		m.must(err)
+		said := m.undoAnyway(dir, since)
+		unmap := m.mapFile(m.findAside(member, dir+"/mapped.until-*"))
+		m.runCleanUp(said, "", "remove damage laptop", "spare open "+machine, "spare open "+machine)
+		m.runCleanUp(said, "--discard", "spare open "+machine, "spare open "+machine)
+		_, err = log.WriteString("2")
+		m.must(err)
+		m.must(log.Close())
+		unmap()
+		m.runCleanUp(said, "", "remove damage laptop", "spare changed "+machine)
+		m.expectWords(dir, "idle=1 log=1 log~=x2 mapped=1")
+		m.runCleanUp(said, "--discard", "remove discarded "+machine)
+		m.runCleanUp(said, "")
+	}
+}
+
+// findAside returns the one path that fits a pattern.
+func (m *team) findAside(member, pattern string) string {
+	found, err := filepath.Glob(m.path(member, pattern))
+	if m.must(err); len(found) != 1 {
+		m.Fatalf("%s fits %q", pattern, found)
+	}
+	return found[0]
+}
+
+// mapFile maps a file, and closes it. Nothing touches the mapping.
+func (m *team) mapFile(path string) (unmap func()) {
+	f, err := os.Open(path)
+	m.must(err)
+	mapping, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
+	m.must(err)
+	m.must(f.Close())
+	return func() { m.must(unix.Munmap(mapping)) }
+}
+
+// tryArrivals has a shell move a folder into its working directory, which is set aside.
+func (m *team) tryArrivals() {
+	const dir = "arrivals"
+	since := m.damageDir(dir, "", "mkdir -p archive/deep/er; put archive/deep/er/note x; put archive/deep/open x")
+	m.runScript("bob", dir, "mkdir thesis; put thesis/chapter work")
+	cwd, err := os.Open(m.path("bob", dir+"/archive"))
+	m.must(err)
+	said := m.undoAnyway(dir, since)
+	m.runScript("bob", dir, fmt.Sprintf("mv thesis /proc/%d/fd/%d/", os.Getpid(), cwd.Fd()))
+	m.must(cwd.Close())
+	open, err := os.Open(m.findAside("bob", dir+"/archive*/deep/open"))
+	m.must(err)
+	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob", "spare open bob")
+	m.must(open.Close()) // the first run has changed the times of its directory
+	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob")
+	m.expectWords(dir, "archive~/ archive~/thesis/ archive~/thesis/chapter=work")
+}
+
+// tryOnlyVersions damages work that no snapshot has.
+func (m *team) tryOnlyVersions() {
+	const dir = "only"
+	since := m.damageDir(dir, "put appended 1; put old 1", "put old x")
+	m.runScript("bob", dir, "put appended work; put packed work")
+	m.runScript("laptop", dir, "printf x >>appended; cat packed >8f3a; rm packed")
+	said := m.undoAnyway(dir, since)
+	m.runCleanUp(said, "", "spare only_copy bob", "spare remains laptop", "spare remains laptop")
+	m.runCleanUp(said, "--accept-losses", "remove damage laptop", "remove damage laptop", "spare only_copy bob")
+	m.expectWords(dir, "appended=1 appended~=workx old=1")
+}
+
+// tryTouch has laptop only touch a file. The work in it must outlast the undo and the clean-up.
+func (m *team) tryTouch() {
+	const dir = "touch"
+	since := m.damageDir(dir, "put report 1", "put note x")
+	m.runScript("bob", dir, "put report work")
+	m.runScript("laptop", dir, "touch report")
+	m.listCleanUp(m.cleanUpCommand(m.undoAnyway(dir, since), "--accept-losses --yes"))
+	m.runScript("bob", dir, "grep -qx work report*")
+}
+
+// tryLinks sets aside both names of one file, and one name of another.
+func (m *team) tryLinks() {
+	const dir, stamp = "links", ".until-2020-01-01_00.00.00"
+	m.damageDir(dir, "", "")
+	m.runScript("bob", dir, "mkdir d; put a 1; ln a d/b; put c 2; ln c e")
+	m.runScript("alice", dir, fmt.Sprintf("for f in a d/b e; do mv $f $f%s; done", stamp))
+	said := "  lcfs clean-up " + m.path("alice", dir)
+	m.runCleanUp(said, "", "remove link bob", "spare only_copy bob", "spare only_copy bob")
+	m.runCleanUp(said, "--discard", "remove discarded bob", "remove discarded bob")
+	m.expectWords(dir, "c=2 d/")
+}
+
+// tryInterruptedUndo parks a good file as an undo does while two files change places.
+func (m *team) tryInterruptedUndo() {
+	const dir = "parked"
+	since := m.damageDir(dir, "put a 1; put b 2", "mv a c; mv b a; mv c b")
+	m.runScript("alice", dir, "mv a a.until-2020-01-01_00.00.00")
+	m.runCleanUp("  lcfs clean-up "+m.path("alice", dir), "--by laptop --since "+since, "spare unfinished")
+}
