@@ -154,7 +154,8 @@ func TestUnsentChangesBesideUser(t *testing.T) {
 	})
 }
 
-// Sync looks for files at once. It fails beside a locked file, and beside an empty one.
+// Sync looks for files at once. It fails beside a locked file, an empty one, and one that the disk
+// does not show.
 func TestSyncBesideUnsentFile(t *testing.T) {
 	withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
 		l.setCut(true)
@@ -177,6 +178,12 @@ func TestSyncBesideUnsentFile(t *testing.T) {
 		}
 		must(l, os.WriteFile(path, nil, 0o600))
 		wantFailure()
+		for _, broken := range []string{path, l.cfg.UnsentDir} {
+			must(l, errors.Join(os.RemoveAll(broken), os.Symlink(broken, broken)))
+			if err := l.v.Sync(bg); err == nil || !strings.Contains(err.Error(), "cannot be read") {
+				l.Errorf("Sync without %s: %v", broken, err)
+			}
+		}
 		must(l, l.shutDown())
 	})
 }

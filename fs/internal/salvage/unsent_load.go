@@ -125,15 +125,16 @@ func (k *Salvager) beginTry(err error, next *loadTry) {
 }
 
 // HurryUnsent has SaveUnsent look and try at once, and waits for the result. It fails while
-// Config.Unsent has any file other than own, even one that another mount has locked.
+// Config.Unsent has any file other than own, even one that another mount has locked, and if that
+// directory cannot be read.
 func (k *Salvager) HurryUnsent(ctx context.Context, own string) error {
-	left := k.listUnsent(own)
+	left, unreadable := k.listUnsent(own)
 	for polls := lockPatience / lockPoll; len(left) > 0; polls-- {
 		err := k.hurryTry(ctx)
 		if filedata.LacksRoom(err) || lcfs.KindOf(err) == lcfs.Interrupted {
 			return err
 		}
-		if left = k.listUnsent(own); len(left) == 0 {
+		if left, unreadable = k.listUnsent(own); len(left) == 0 {
 			break
 		}
 		f := left[max(0, slices.IndexFunc(left, func(f unsent.Summary) bool { return f.Problem != "" }))]
@@ -146,19 +147,20 @@ func (k *Salvager) HurryUnsent(ctx context.Context, own string) error {
 				WithRemedy("follow the line 'unsent' of 'lcfs status', or move that file away to give them up")
 		}
 	}
-	return nil
+	return unreadable
 }
 
-// listUnsent lists the files in Config.Unsent, except own. It finds none if the disk fails.
-func (k *Salvager) listUnsent(own string) []unsent.Summary {
+// listUnsent lists the files in Config.Unsent, except own.
+func (k *Salvager) listUnsent(own string) ([]unsent.Summary, error) {
 	var list []unsent.Summary
-	if unsent.AwaitDisk(func() (err error) {
+	if err := unsent.AwaitDisk(func() (err error) {
 		list, err = unsent.List(k.cfg.Unsent.Path)
 		return err
-	}) != nil {
-		return nil
+	}); err != nil {
+		return nil, lcfs.Errorf(saving, lcfs.IO, "%s may have unsent changes of an earlier mount, and cannot be read (%v)",
+			k.cfg.Unsent.Path, err).WithRemedy("repair that directory or its disk")
 	}
-	return slices.DeleteFunc(list, func(f unsent.Summary) bool { return f.Path == own })
+	return slices.DeleteFunc(list, func(f unsent.Summary) bool { return f.Path == own }), nil
 }
 
 func (k *Salvager) hurryTry(ctx context.Context) error {

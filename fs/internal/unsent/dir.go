@@ -1,6 +1,7 @@
 package unsent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -197,8 +198,9 @@ type Summary struct {
 func List(dir string) (list []Summary, err error) {
 	paths, err := (&Dir{Path: dir, Disk: disk.OS{}}).ListPaths()
 	for _, path := range paths {
-		info, err := os.Stat(path)                                                  // a mount may have just saved it
-		if err == nil && (info.Size() > 0 || !strings.HasSuffix(path, tmpSuffix)) { // as in Claim
+		info, failed := os.Stat(path)
+		err = cmp.Or(err, ignoreMissing(failed))                                       // a mount may have just saved it
+		if failed == nil && (info.Size() > 0 || !strings.HasSuffix(path, tmpSuffix)) { // as in Claim
 			problem, _ := os.ReadFile(path + problemSuffix) // most files have none
 			list = append(list, Summary{path, info.Size(), info.ModTime().UTC(),
 				string(problem[:min(len(problem), maxProblem)])})

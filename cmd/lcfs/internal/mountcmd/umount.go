@@ -57,8 +57,10 @@ until they are gone.`,
 				return cli.Fail("unmount "+args[0], err, "")
 			}
 			var ended string
-			if files, _ := fs.ListUnsent(filepath.Join(p.IdentityDir, keydir.UnsentDir)); len(files) > 0 {
+			if files, err := fs.ListUnsent(filepath.Join(p.IdentityDir, keydir.UnsentDir)); len(files) > 0 {
 				ended = "unsent changes wait on this machine: see 'lcfs status'"
+			} else if err != nil {
+				ended = "unsent changes of earlier mounts may wait on this machine: see 'lcfs status'"
 			}
 			if u.Refusal != "" {
 				ended = "the masters had ended the mount (" + cli.EscapeMessage(u.Refusal) + ")"

@@ -157,7 +157,7 @@ func (d *departure) confirmPlan(context.Context) error {
 	}
 	for _, dir := range d.keyDirs {
 		printList(cmd, "The key in "+dir+" is moved aside.")
-		if files, _ := volume.ListUnsent(filepath.Join(dir, keydir.UnsentDir)); len(files) > 0 {
+		if files, err := volume.ListUnsent(filepath.Join(dir, keydir.UnsentDir)); len(files) > 0 || err != nil {
 			printList(cmd, "Unsent changes go with that key and never reach the volume, unless you mount it first.")
 		}
 		if hasRootKey(dir) {
