@@ -141,6 +141,7 @@ func Bound(ctx context.Context, path string) bool {
 
 // RemoveDead unmounts the mount at path if its process has died, and reports whether it did.
 func RemoveDead(ctx context.Context, path string) bool {
+	freeKilledHolders() // their mounts may have left the mount table
 	at, below, err := findPlace(path)
 	if err != nil || at.point == "" || below != "" || findProcessServing(ctx, at) != nil {
 		// a live mount may be waiting for its masters, and then statfs would hang

@@ -192,6 +192,9 @@ func (s *worker) describeExit() string {
 	return fmt.Sprint("ended with status ", s.status.ExitStatus())
 }
 
+// Name is the name of a holder in ps and top. Its worker has the program's name.
+const Name = "lcfs-holder"
+
 // SetName sets the name that ps and top show for this process. A process that was started through a
 // descriptor has the descriptor's number as its name.
 func SetName(name string) {

@@ -20,14 +20,11 @@ import (
 	"lcfs/cmd/lcfs/internal/process"
 )
 
-// holderName is the name of a holder in ps and top. Its worker has the program's name.
-const holderName = "lcfs-holder"
-
 // runHolder makes this process the holder of a mount. The worker gets the same command line and
 // standard input. runHolder returns only if it has given up; otherwise the
 // process ends as its last worker did.
 func (o *mountOptions) runHolder(cmd *cobra.Command) error {
-	holder.SetName(holderName)
+	holder.SetName(holder.Name)
 	process.LiftLimits(io.Discard) // the checks warn
 	cfg := holder.Config{Command: counterpartCommand(holder.HolderFDFlag), Background: o.readyFD > 0,
 		Log: process.NewLog(cmd), Room: process.CgroupRoom,
