@@ -55,6 +55,8 @@ func TestRestoreFiles(t *testing.T) {
 	h.run(t, "restore-files", point+"/docs", "--from", "latest", "--dry-run")
 	restoreSameTime(t, h, point)
 	chooseBesideName(t, h, point)
+	restoreMovedPaths(t, h, point)
+	restoreKilled(t, h, point)
 	for _, c := range []struct{ path, from, want string }{
 		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
 		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
@@ -109,6 +111,59 @@ func chooseBesideName(t *testing.T, h *home, point string) {
 			t.Errorf("%s .snapshots/2h ends with %v, and says\n%s", c.command, err, says)
 		}
 	}
+}
+
+// restoreMovedPaths restores paths that lead to other files than they did.
+func restoreMovedPaths(t *testing.T, h *home, point string) {
+	t.Helper()
+	shell := func(script string) { h.shell(t, `set -e; cd "$1"; `+script, point) }
+	restore := func(path string) string {
+		return h.run(t, "restore-files", point+path, "--from", "noon", "--yes")
+	}
+	shell(`mkdir -p thesis scrap far/away run-1 run-2; ln -s run-1 best; ln -s run-2 same
+		for d in thesis scrap far/away run-1 run-2; do echo $d >$d/f; done
+		mkdir pair; echo 1 >outside; ln outside pair/a; ln outside pair/b`)
+	h.run(t, "snapshot", "create", "noon")
+	shell(`mv thesis aside; mv scrap thesis; mv far/away near; echo bad >near/f; chmod 700 near
+		ln -sfn run-2 best; echo work >run-2/f`)
+	restore("/thesis")
+	wantText(t, restore("/near"), point+"/near gets the files of its old path, "+point+"/far/away\n")
+	for _, path := range []string{"/best/", "/best/f"} {
+		wantText(t, h.refused(t, 1, "restore-files", point+path, "--from", "noon", "--yes"), "@/mnt/best, which has changed")
+	}
+	restore("/best")
+	shell(`test "$(cat thesis/f near/f best/f run-2/f | xargs)" = "thesis far/away run-1 work"
+		test $(stat -c %a near) = $(stat -c %a far)`)
+	restore("/same/")
+	shell(`test "$(cat run-2/f)" = run-2; cp -p outside new; mv new pair/a`)
+	restore("/pair")
+	shell(`test pair/a -ef outside -a pair/b -ef outside`)
+}
+
+// restoreKilled kills a restore of a database's directory at each step. Each run gets further.
+func restoreKilled(t *testing.T, h *home, point string) {
+	t.Helper()
+	shell := func(script string) { h.shell(t, `set -e; cd "$1"; `+script, point) }
+	shell(`mkdir -p shop/sub; cd shop; echo old >db; echo 1 >a; ln a b; ln a sub/c; ln -s a link; echo 2 >mode`)
+	h.run(t, "snapshot", "create", "open")
+	shell(`cd shop; echo new >db; echo journal >db-journal; rm -r a sub link; echo 3 >sub; chmod 600 mode`)
+	restore := []string{"restore-files", point + "/shop", "--from", "open", "--yes"}
+	wantText(t, h.run(t, append(restore, "--dry-run")...), "  new, stays  "+point+"/shop/db-journal\n")
+	says, _ := h.command("restore-files", point+"/shop/db", "--from", "open", "--dry-run").CombinedOutput()
+	wantText(t, string(says), "shop/db-journal is not restored")
+	for round := 0; ; round++ {
+		cmd := h.command(append(restore, "--exact")...)
+		cmd.Env = append(cmd.Env, "LCFS_FAULT=undo."+[]string{"drafted", "stepped"}[round%2]+"=kill")
+		says, err := cmd.CombinedOutput()
+		if err == nil && round >= 4 {
+			break
+		} else if cmd.ProcessState.ExitCode() == 1 || err == nil || round > 20 {
+			t.Fatalf("round %d ends with %v:\n%s", round, err, says)
+		}
+		shell(`cd shop; test "$(cat db)" = new -o ! -e db-journal`)
+	}
+	shell(`cd shop; diff -r --no-dereference -x '*.until-*' . .snapshots/open; test a -ef b -a a -ef sub/c
+		test "$(cat db.*until-* db-journal.until-* | xargs)" = "new journal"`)
 }
 
 // interruptQuestion presses Ctrl-C when a command asks for confirmation.
@@ -179,7 +234,9 @@ func TestRestoreFilesElsewhere(t *testing.T) {
 	_, err = person.WriteString("y\n")
 	must(t, err)
 	rest, _ := said.ReadString(0)
-	t.Logf("%s%s: %v", asked, strings.TrimSpace(rest), cmd.Wait())
+	if err := cmd.Wait(); err == nil || !strings.Contains(rest, "differs     "+his+": its type differs") {
+		t.Errorf("it does not list the difference: %s%s%v", asked, rest, err)
+	}
 
 	var st syscall.Stat_t
 	must(t, syscall.Lstat(letter, &st))

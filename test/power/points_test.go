@@ -62,7 +62,7 @@ var convertPoints = []string{"convert.created", "convert.filled", "convert.excha
 // csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.
 var csiPoints = []string{"csi.drafted", "csi.copied", "csi.filled", "csi.published", "csi.trashed"}
 
-// undoPoints are passed by 'lcfs undo'; test/undo kills that command there.
+// undoPoints are passed by 'lcfs undo' and 'lcfs restore-files', which tests kill there.
 var undoPoints = []string{"undo.drafted", "undo.stepped"}
 
 // unsentPoints are passed by mounts that end without their servers, and by the next ones; see

@@ -31,6 +31,9 @@ func checkXattrName(name string) error {
 
 // GetXattr returns an extended attribute. Kinds NoAttr; Unsupported or Invalid for a bad name.
 func (x *xattrReader) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (value []byte, err error) {
+	if isDigest(name) {
+		return x.computeDigest(ctx, ino, name)
+	}
 	if err := checkXattrName(name); err != nil && !isACL(name) {
 		return nil, err
 	}

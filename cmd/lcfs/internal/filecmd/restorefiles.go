@@ -3,30 +3,26 @@ package filecmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/internal/units"
-	"lcfs/internal/when"
-	"lcfs/pkg/lcfs"
 )
 
 // filesShown is the number of files that are listed before the command asks for confirmation.
@@ -34,51 +30,38 @@ const filesShown = 30
 
 // restoreFiles holds the options and the state of one run of 'lcfs restore-files'.
 type restoreFiles struct {
-	cmd         *cobra.Command
-	chosen      map[string]when.Snapshot // by mount point
-	from, dir   string
-	dry, yes    bool
-	out, warn   io.Writer
-	now         time.Time
-	interactive bool
-	lacking     map[string]bool // errors for the projects that the snapshot lacks
-	compared    treecopy.Comparisons
-	asJSON      bool
-	report      restoreReport
-}
-
-// restoreReport is the JSON form of a plan, or of its outcome.
-type restoreReport struct {
-	Snapshot  string         `json:"snapshot"`
-	DryRun    bool           `json:"dry_run"`
-	Changes   []restoredFile `json:"changes"`
-	Unchanged int            `json:"unchanged"`
-}
-
-type restoredFile struct {
-	Path   string `json:"path"`
-	Action string `json:"action"`
-}
-
-var restoreActions = map[treecopy.Outcome]string{
-	treecopy.Back: "restore", treecopy.Replaced: "replace", treecopy.Permitted: "permissions",
+	cmd                     *cobra.Command
+	from, dir               string
+	dry, yes, exact, asJSON bool
+	out, warn               io.Writer
+	now                     time.Time
+	interactive             bool
+	chosen                  map[string]string // the snapshot for each mount point
+	paths                   []restorePath
+	restorer                *treecopy.Restorer
+	lacking                 map[string]bool // errors for the projects that the snapshot lacks
+	report                  restoreReport
 }
 
 func restoreFilesCommand() *cobra.Command {
-	r := &restoreFiles{chosen: map[string]when.Snapshot{}}
+	r := &restoreFiles{chosen: map[string]string{}, lacking: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "restore-files PATH… --from WHEN", Short: "Bring back files and directories from a snapshot",
 		Long: `Restores files and directories from the last snapshot that is not after WHEN. WHEN is a time (14:00,
-yesterday, 2026-12-20, "2026-12-20 14:00"), an age (30m, 2h, 3d, 1w), the name of a snapshot, or "latest". The command
-first shows its plan, and asks for confirmation.
+yesterday, 2026-12-20, "2026-12-20 14:00"), an age (30m, 2h, 3d, 1w), the name of a snapshot, or "latest". A name that
+reads as a time needs the form .snapshots/NAME. The command first shows its plan, and asks for confirmation.
 
 Nothing is deleted or overwritten. If a file has other content now, the present file is kept beside the restored one,
-with ".until-" and the time added to its name. A file with the same content gets its old mode and owner back. Files
-that are not in the snapshot stay as they are. Restored files share their bytes with the snapshot. To look at the old
-files first, open .snapshots in the directory that they are or were in.`,
+with ".until-" and the time added to its name. A file with the same content gets its old mode, owner, access control
+lists and extended attributes back. Files that are not in the snapshot are listed, and stay; --exact sets them aside,
+too. A database needs that, as a newer journal would corrupt it. If PATH is a symbolic link, only the link is restored.
+
+In the end, the command compares the files with the snapshot. If one still differs, it is listed, and the exit status is
+1. Restored files share their bytes with the snapshot. To look at the old files first, open .snapshots in the directory
+that they are or were in.`,
 		Example: `  lcfs restore-files report.txt --from 14:00
   lcfs restore-files /mnt/data/project --from yesterday --dry-run
-  lcfs restore-files . --from before-the-upgrade --yes`,
+  lcfs restore-files . --from before-the-upgrade --exact --yes`,
 		Args: cli.ArgsBetween(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if i := slices.IndexFunc(args, isMissingWord); r.from == "" && len(args) == 2 && i >= 0 {
@@ -97,7 +80,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 				r.out, r.report = r.warn, restoreReport{DryRun: r.dry, Changes: []restoredFile{}}
 			}
 			err := r.run(cmd.Context(), args)
-			if r.asJSON && (err == nil || len(r.report.Changes) > 0) {
+			if r.asJSON && (err == nil || len(r.report.Changes)+len(r.report.Differs) > 0) {
 				err = cmp.Or(err, cli.PrintJSON(cmd.OutOrStdout(), r.report))
 			}
 			return err
@@ -106,6 +89,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 	cmd.Flags().StringVar(&r.from, "from", "", "snapshot, time, or how long ago")
 	cmd.Flags().BoolVarP(&r.dry, "dry-run", "n", false, "only show the plan")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVar(&r.exact, "exact", false, "also set aside the files that the snapshot lacks")
 	cmd.Flags().StringVar(&r.dir, "snapshots", ".snapshots", "name of the directory that has the snapshots")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
 	return cmd
@@ -117,32 +101,25 @@ func isMissingWord(arg string) bool {
 	return err != nil && !strings.Contains(arg, "/")
 }
 
-// snapshotPath is a file or directory in a snapshot, located through a directory that still exists.
-type snapshotPath struct {
-	now  string
-	past string   // the snapshot's directory, relative to now
-	rest []string // the path below past; empty: the whole directory
-}
-
-func (r *restoreFiles) run(ctx context.Context, paths []string) error {
-	var all []snapshotPath
-	for _, path := range paths {
-		f, name, err := r.locateInSnapshot(path)
+func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
+	for _, arg := range args {
+		p, err := r.locateInSnapshot(arg)
 		if errors.Is(err, daemon.ErrNotMounted) {
-			return target.NotMountedError(path)
+			return target.NotMountedError(arg)
 		}
 		if err != nil {
-			err = target.ExplainNoSnapshots(ctx, "bring back "+path, path, err)
-			return cli.Fail("bring back "+path, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
+			err = target.ExplainNoSnapshots(ctx, "bring back "+arg, arg, err)
+			return cli.Fail("bring back "+arg, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
 		}
-		if len(all) == 0 {
-			r.report.Snapshot = name
-			fmt.Fprintf(r.out, "from snapshot %s:\n", cli.Escape(name))
-		}
-		all = append(all, f)
+		r.paths = append(r.paths, p)
 	}
-	r.lacking, r.compared = map[string]bool{}, treecopy.Comparisons{}
-	if err := r.confirmAndRestore(ctx, all); err != nil || len(r.lacking) == 0 {
+	r.report.Snapshot = r.paths[0].snapshot
+	r.printSources(ctx)
+	r.restorer = &treecopy.Restorer{SetsAside: r.exact, Now: r.now}
+	if r.restorer.Fault, err = process.ReadFaults(); err != nil {
+		return err
+	}
+	if err := r.confirmAndRestore(ctx, listTargets(r.paths)); err != nil || len(r.lacking) == 0 {
 		return err
 	}
 	return cli.Fail("bring back files", fmt.Errorf("the snapshot lacks %s, see above", units.Count(len(r.lacking), "project")),
@@ -150,96 +127,45 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 }
 
 // confirmAndRestore shows the plan, asks, and carries the plan out.
-func (r *restoreFiles) confirmAndRestore(ctx context.Context, all []snapshotPath) error {
-	plan := treecopy.Plan{}
-	counts, err := r.planOrRestore(ctx, all, plan, true)
-	if err != nil || countChanges(counts) == 0 {
-		return err
+func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy.Target) error {
+	plan, failed := r.compare(ctx, targets)
+	if ctx.Err() != nil {
+		return cli.Fail("bring back files", errors.New("interrupted"), "nothing was changed")
 	}
-	if r.dry {
-		_, err = fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
+	r.report.Unchanged = plan.Unchanged
+	for _, path := range plan.Newer {
+		r.report.Newer = append(r.report.Newer, newRestoredFile(path))
+	}
+	for i := 0; i < len(plan.Changes) && r.dry && r.asJSON; i++ {
+		r.report.Changes = append(r.report.Changes, describeChange(plan.Changes[i]))
+	}
+	r.printPlan(plan)
+	r.warnOfJournals(targets)
+	switch {
+	case failed > 0:
+		return cli.Fail("bring back files", fmt.Errorf("%s cannot be compared, so nothing was changed",
+			units.Count(failed, "file")), "see above")
+	case len(plan.Changes) == 0:
+		return nil
+	case r.dry:
+		_, err := fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
 		return err
 	}
 	if err := r.askToProceed(ctx); err != nil {
 		return err
 	}
-	_, err = r.planOrRestore(ctx, all, plan, false)
-	return err
+	failed = r.runPlan(ctx, plan)
+	return r.checkResult(ctx, targets, failed)
 }
 
-// locateInSnapshot locates path in the chosen snapshot, and returns the snapshot's name. It looks
-// first in the snapshots of path itself, wherever that directory was at the time, and then in those
-// of the parent directories.
-func (r *restoreFiles) locateInSnapshot(path string) (f snapshotPath, name string, err error) {
-	mount, below, err := daemon.MountOf(path)
-	if err != nil {
-		return f, "", err
+// compare returns the differences from the snapshot, and counts the files that it cannot compare.
+func (r *restoreFiles) compare(ctx context.Context, targets []treecopy.Target) (plan *treecopy.Plan, failed int) {
+	for mount := range r.chosen {
+		_ = fs.SyncAll(mount) // for changes through mappings; the mount knows of all others
 	}
-	s, err := r.chooseSnapshot(mount)
-	if err != nil {
-		return f, "", err
-	}
-	name, path = s.Name, filepath.Join(mount, below)
-	none := fmt.Errorf("snapshot %s does not have it", name)
-	for dir := path; ; dir = filepath.Dir(dir) {
-		f = snapshotPath{now: dir, past: filepath.Join(r.dir, name)}
-		if rest := strings.Trim(strings.TrimPrefix(path, dir), "/"); rest != "" {
-			f.rest = strings.Split(rest, "/")
-		}
-		if _, err := os.Lstat(filepath.Join(append([]string{f.now, f.past}, f.rest...)...)); err == nil {
-			return f, name, nil
-		} else if errors.Is(err, os.ErrPermission) {
-			none = cli.WithoutPath(err)
-		}
-		if dir == mount || dir == "/" {
-			past := filepath.Join(mount, r.dir, name)
-			if meant, ok := strings.CutPrefix(cli.NearestPath(filepath.Join(past, below)), past); ok {
-				none = lcfs.WithRemedy(none, "did you mean %s?", cli.QuoteForShell(mount+meant))
-			}
-			return f, "", none
-		}
-	}
-}
-
-// chooseSnapshot returns the snapshot that --from selects in a mount.
-func (r *restoreFiles) chooseSnapshot(mount string) (when.Snapshot, error) {
-	if s, known := r.chosen[mount]; known {
-		return s, nil
-	}
-	dir, taken := filepath.Join(mount, r.dir), map[string]time.Time{}
-	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
-	if err == nil {
-		err = json.Unmarshal(list, &taken)
-	}
-	if err != nil {
-		return when.Snapshot{}, &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(),
-			Remedy: "use a mount without --snapshots=off; if 'lcfs snapshot schedule' shows another name, give that with --snapshots",
-			Status: cli.ExitFailure}
-	}
-	latest, _ := os.Readlink(filepath.Join(dir, "latest")) // after a wrong clock, its date is not the newest
-	var all []when.Snapshot
-	for name, at := range taken {
-		if name != latest {
-			all = append(all, when.Snapshot{Name: name, Taken: at})
-		}
-	}
-	slices.SortFunc(all, func(a, b when.Snapshot) int { return a.Taken.Compare(b.Taken) })
-	if latest != "" {
-		all = append(all, when.Snapshot{Name: latest, Taken: cmp.Or(taken[latest], time.Now())})
-	}
-	from := when.UpTo(r.from, r.now)
-	target.WarnOfName(r.cmd, from, all)
-	i, err := from.Choose(all)
-	if err != nil {
-		return when.Snapshot{}, cli.Fail("find a snapshot", err, "")
-	}
-	r.chosen[mount] = all[i]
-	return all[i], nil
-}
-
-// countChanges counts the files that the restore changes.
-func countChanges(counts [4]int) int {
-	return counts[treecopy.Back] + counts[treecopy.Replaced] + counts[treecopy.Permitted]
+	finish := r.beginPass(ctx)
+	plan = r.restorer.Compare(ctx, targets)
+	return plan, finish()
 }
 
 func (r *restoreFiles) askToProceed(ctx context.Context) error {
@@ -256,59 +182,62 @@ func (r *restoreFiles) askToProceed(ctx context.Context) error {
 	return nil
 }
 
-// planOrRestore walks over all files to restore. With dry it shows the plan; without, it carries
-// the plan out.
-func (r *restoreFiles) planOrRestore(ctx context.Context, all []snapshotPath, plan treecopy.Plan,
-	dry bool) (counts [4]int, err error) {
-	c, finish := newCopier(ctx, r.warn)
-	c.Whole = true
-	r.skipMissingProjects(c)
-	const kept = ".until-"
-	now := r.now.Format("2006-01-02_15.04.05")
-	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Compared: r.compared, Kept: kept, Now: now}
-	restorer.Told = func(o treecopy.Outcome, path string) {
-		counts[o]++
-		if r.asJSON && dry == r.dry && o != treecopy.Stays {
-			r.report.Changes = append(r.report.Changes, restoredFile{path, restoreActions[o]})
+// runPlan makes the changes durable, and returns the number of failures.
+func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed int) {
+	var counts restoreCounts
+	finish := r.beginPass(ctx)
+	r.restorer.Run(ctx, plan, func(c *treecopy.Change) {
+		if counts[c.Outcome]++; r.asJSON {
+			r.report.Changes = append(r.report.Changes, describeChange(c))
 		}
-		if n := countChanges(counts); o == treecopy.Stays || !dry || n > filesShown && !r.dry {
-			return
+	})
+	for mount := range r.chosen {
+		top, err := treecopy.Open(mount)
+		if err == nil {
+			err = top.Sync()
+			top.Close()
 		}
-		switch o {
-		case treecopy.Back:
-			fmt.Fprintln(r.out, "  comes back  "+cli.Escape(path))
-		case treecopy.Permitted:
-			fmt.Fprintln(r.out, "  mode, owner "+cli.Escape(path))
-		default:
-			fmt.Fprintln(r.out, "  to replace  "+cli.Escape(path)+", which stays as "+cli.Escape(filepath.Base(path))+kept+now)
+		if err != nil {
+			r.restorer.Failed(err)
 		}
 	}
-	for _, f := range all {
-		if e := restorePath(ctx, restorer, f); e != nil {
-			c.Failed(e)
-		}
+	failed = finish()
+	r.printCounts("%d brought back, %d replaced, %d with mode and owner of then, %d as they were", ", %d set aside", counts)
+	return failed
+}
+
+// checkResult compares the files with the snapshot again, and lists those that still differ.
+func (r *restoreFiles) checkResult(ctx context.Context, targets []treecopy.Target, failed int) error {
+	again := "run the command again with --from " + target.QuoteSnapshot(r.report.Snapshot)
+	rest, unknown := r.compare(ctx, targets)
+	if ctx.Err() != nil {
+		return cli.Fail("bring back files", errors.New("interrupted"), again)
 	}
-	failed := finish()
-	r.report.Unchanged = counts[treecopy.Stays]
-	if dry && ctx.Err() != nil {
-		return counts, cli.Fail("bring back files", errors.New("interrupted"), "nothing was changed")
+	for _, c := range rest.Changes {
+		f := newRestoredFile(c.Path)
+		f.Reason = c.Reason
+		r.report.Differs = append(r.report.Differs, f)
 	}
-	summary := "%d to bring back, %d to replace, %d to get mode and owner, %d as they were\n"
-	if !dry {
-		summary = "%d brought back, %d replaced, %d with mode and owner of then, %d as they were\n"
-	}
-	fmt.Fprintf(r.out, summary, counts[treecopy.Back], counts[treecopy.Replaced], counts[treecopy.Permitted],
-		counts[treecopy.Stays])
+	r.printLines(len(rest.Changes), func(i int) (label, text string) {
+		return "differs", rest.Changes[i].Path + ": " + rest.Changes[i].Reason
+	})
 	switch {
-	case ctx.Err() != nil:
-		return counts, cli.Fail("bring back files", errors.New("interrupted"), "run the command again to resume")
-	case failed > 0 && dry:
-		return counts, cli.Fail("bring back files", fmt.Errorf("%d files cannot be compared, so nothing was changed", failed),
-			"see above")
-	case failed > 0:
-		return counts, cli.Fail("bring back files", fmt.Errorf("%d files were left as they are, or lack attributes", failed), "see above")
+	case len(rest.Changes) > 0:
+		return cli.Fail("bring back files", fmt.Errorf("the result differs from the snapshot in %s, see above",
+			units.Count(len(rest.Changes), "file")),
+			"stop the programs that change them, become root for files of other users, and "+again)
+	case failed+unknown > 0:
+		return cli.Fail("bring back files", fmt.Errorf("%s failed, see above", units.Count(failed+unknown, "step")), again)
 	}
-	return counts, nil
+	return nil
+}
+
+// beginPass gives the restorer a new copier. finish returns the number of its failures.
+func (r *restoreFiles) beginPass(ctx context.Context) (finish func() int) {
+	r.restorer.Copier, finish = newCopier(ctx, r.warn)
+	r.restorer.Whole = true
+	r.skipMissingProjects(r.restorer.Copier)
+	return finish
 }
 
 // skipMissingProjects names each project that the snapshot lacks once, and lets the restore go on.
@@ -325,26 +254,4 @@ func (r *restoreFiles) skipMissingProjects(c *treecopy.Copier) {
 			fmt.Fprintln(r.warn, "lcfs: "+text)
 		}
 	}
-}
-
-func restorePath(ctx context.Context, r *treecopy.Restorer, f snapshotPath) error {
-	now, err := treecopy.Open(f.now)
-	if err != nil {
-		return err
-	}
-	defer now.Close()
-	past, err := now.Dir(f.past) // relative to now, even if f.now has been renamed
-	if err != nil {
-		return err
-	}
-	defer past.Close()
-	if len(f.rest) == 0 {
-		return r.All(ctx, past, now)
-	}
-	err = r.Path(ctx, past, now, f.rest)
-	if errors.Is(err, unix.ENOTDIR) {
-		return fmt.Errorf("%s: a file has replaced one of its parent directories: move that file away first",
-			filepath.Join(append([]string{f.now}, f.rest...)...))
-	}
-	return err
 }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -187,11 +185,8 @@ func (c *Copier) copyHardLinked(from sourceFile, to *Dir, as string, top bool) e
 	c.mu.Lock()
 	f := c.links[key]
 	if f == nil {
-		f = &firstCopy{made: make(chan struct{}), path: to.path(as)}
-		if to.above != nil {
-			f.path, f.deep, f.name = to.Path, to, as
-		}
-		c.links[key] = f
+		f = new(locateCopy(inode{}, to, as))
+		f.made, c.links[key] = make(chan struct{}), f
 		c.mu.Unlock()
 		defer close(f.made)
 		err := c.copyNonDirectory(from, to, as, top)
@@ -210,14 +205,25 @@ func (c *Copier) copyHardLinked(from sourceFile, to *Dir, as string, top bool) e
 	return c.copyNonDirectory(from, to, as, top) // the link failed, perhaps at the limit of links
 }
 
-// noteRename records that a copy was renamed, so that later hard links find it.
-func (c *Copier) noteRename(from, to string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, f := range c.links {
-		if below, ok := strings.CutPrefix(f.path+"/", from+"/"); ok {
-			f.path = filepath.Join(to, below)
-		}
+func locateCopy(is inode, dir *Dir, name string) firstCopy {
+	if dir.above != nil {
+		return firstCopy{is: is, path: dir.Path, deep: dir, name: name}
+	}
+	return firstCopy{is: is, path: dir.path(name)}
+}
+
+// noteCopy records that f is the copy of a file with several names. No copy may be running.
+func (c *Copier) noteCopy(of inode, f firstCopy) {
+	f.made = make(chan struct{})
+	close(f.made)
+	c.links[of] = &f
+}
+
+// noteRename records the new name of a copy, so that later hard links find it. No copy may be
+// running.
+func (c *Copier) noteRename(of inode, dir *Dir, from, to string) {
+	if f, old := c.links[of], locateCopy(inode{}, dir, from); f != nil && f.path == old.path && f.name == old.name {
+		c.noteCopy(of, locateCopy(f.is, dir, to))
 	}
 }
 
@@ -274,6 +280,9 @@ func (c *Copier) copyNonDirectory(from sourceFile, to *Dir, as string, top bool)
 		return err
 	}
 	defer made.Close()
+	if top {
+		removeInheritedACLs(procFDPath(made))
+	}
 	return to.pathError("set attributes of", as, copyAttributes(from, src, made))
 }
 

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,9 +19,8 @@ type Dir struct {
 	above *Dir
 	name  string
 
-	depth  int      // below the directory of Open
-	plain  bool     // new files inherit nothing here, and no other user can change that; false if unknown
-	marked []string // cached result of namesContaining; nil before the first call
+	depth int  // below the directory of Open
+	plain bool // new files inherit nothing here, and no other user can change that; false if unknown
 }
 
 // Open opens the directory at path.
@@ -197,17 +194,6 @@ func (d *Dir) Names() ([]string, error) {
 	}
 	defer again.Close()
 	return again.listNames()
-}
-
-// namesContaining lists the names that contain mark, and caches the list. Callers must always pass
-// the same mark, and must not also call listNames.
-func (d *Dir) namesContaining(mark string) []string {
-	if d.marked == nil {
-		all, _ := d.listNames()
-		d.marked = slices.DeleteFunc(append([]string{}, all...),
-			func(name string) bool { return !strings.Contains(name, mark) })
-	}
-	return d.marked
 }
 
 // stat returns the attributes of name, or nil if name does not exist.

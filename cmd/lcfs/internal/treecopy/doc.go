@@ -10,8 +10,10 @@
 //
 // GiveToGroup changes the group of a tree in place, for the CSI driver.
 //
-// A restore trusts that a file is unchanged only if it is the same inode with the same time of
-// change. If only size and time of modification are the same, it compares the bytes (same.go).
+// A Restorer compares a tree with a snapshot (restore.go), and makes the planned changes with the
+// checks and steps of an Undoer (restore_run.go). Two files have the same bytes only if the mount
+// shows the same digest of their extents, or if reading them proves it (same.go). Times and sizes
+// only prove a difference.
 //
 // A path is resolved once. From then on a Dir holds each directory open, and all names are relative
 // to a Dir. A file or directory is opened only if it is still the inode that was examined, and

@@ -44,7 +44,7 @@ func TestSourceExchanged(t *testing.T) {
 				is, err := target.statExisting("mine")
 				must(t, err)
 				exchange(nil)
-				_ = (&Restorer{Copier: c, Told: func(Outcome, string) {}}).restorePermissions(mine, target, is)
+				_ = matchPermissions(mine, sourceFile{dir: target, name: "mine", Stat_t: is})
 				must(t, os.Rename(to+"/mine", to+"/copy"))
 			default:
 				must(t, c.Copy(t.Context(), source, "closed", target, "closed"))

@@ -3,285 +3,279 @@ package treecopy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
-	"strings"
+	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/fault"
 )
 
-// Outcome is the action that a Restorer takes for a file.
+// Outcome is the action that a Restorer takes for a name.
 type Outcome int
 
 // The outcomes. A Restorer never deletes or overwrites a file.
 const (
-	Stays     Outcome = iota // the file is unchanged
-	Back                     // the file is missing and comes back; a directory, with its content
-	Replaced                 // the content differs; the present file is kept under another name
-	Permitted                // the content is the same; the file gets its owner and mode back
+	Back      Outcome = iota // the file is missing and comes back; a directory, with its content
+	Replaced                 // the present file is another one, and is set aside
+	Permitted                // the file gets its owner, mode and extended attributes back
+	SetAside                 // the snapshot lacks the name
 )
 
-// Restorer restores files from a snapshot. If the process is killed, the next run resumes the work.
+// Restorer restores files from a snapshot. Compare makes a plan, Run carries it out, and a second
+// Compare proves the result. If the process is killed, the next one resumes the work.
 type Restorer struct {
 	*Copier
-	Dry bool // only report, change nothing
-	// Kept and Now are appended to the name of a replaced file. Kept must be the same in every run.
-	Kept, Now string
-	Told      func(o Outcome, path string)
-	// Plan is filled by a dry run. A real run with the same Plan makes only the planned changes.
-	Plan     Plan
-	Compared Comparisons // may be nil
+	SetsAside bool       // also the names that the snapshot lacks
+	Now       time.Time  // for the names of the files that are set aside
+	Fault     *fault.Set // the process can die at the points of an Undoer
+
+	equal map[[2]version]bool // the pairs of files that were read, and had the same bytes
 }
 
-// Plan holds the changes that a dry run has reported.
-type Plan map[named]fate
+// Plan lists the differences between the present and a snapshot.
+type Plan struct {
+	Changes   []*Change
+	Newer     []string // the paths that the snapshot lacks, unless the plan sets them aside
+	Unchanged int      // files that are as in the snapshot, without directories
 
-type named struct {
-	dir  inode
-	name string
+	parents []*Change           // the missing directories above the targets, outermost first
+	keepers map[inode]firstCopy // by a snapshot's file with several names: the file for them all
 }
 
-type fate struct {
+// Change is a name that differs from the snapshot.
+type Change struct {
 	Outcome
-	is inode // the file that has the name now, if any
+	Path   string
+	Reason string // one of the differences
+	Aside  string // the new name of the present file, for Replaced and SetAside
+
+	in      *dirPair
+	name    string
+	was, is *unix.Stat_t // nil: the name is free at that moment
+	makes   *dirPair     // for a missing parent
 }
 
-// planOrCheckChange adds a change to the plan in a dry run. In a real run it refuses a change that
-// is not in the plan.
-func (r *Restorer) planOrCheckChange(o Outcome, now *Dir, name string, is *unix.Stat_t) error {
-	if r.Plan == nil {
-		return nil
+// comparison is the state of one call of Compare.
+type comparison struct {
+	*Restorer
+	Plan
+	last    []*Change // permissions that would forbid the other changes
+	above   map[Target]*dirPair
+	claimed map[inode]inode // by a present file with several names: its file in the snapshot
+	copies  []*Change       // the content is right, but the file is not the original, and has links
+}
+
+// Compare compares the targets with the snapshot, and changes nothing. No target may lie below
+// another one. Files that cannot be compared go to Failed. Once ctx ends, the plan is incomplete.
+func (r *Restorer) Compare(ctx context.Context, targets []Target) *Plan {
+	c := &comparison{Restorer: r, above: map[Target]*dirPair{}, claimed: map[inode]inode{}}
+	c.keepers = map[inode]firstCopy{}
+	for _, t := range targets {
+		if err := c.compareTarget(ctx, t); err != nil {
+			r.Failed(err)
+		}
 	}
-	var dir unix.Stat_t
-	if err := unix.Fstat(int(now.f.Fd()), &dir); err != nil {
-		return now.pathError("stat", "", err)
+	for _, change := range c.copies { // after the originals, which may have names elsewhere
+		c.compareLinks(change)
 	}
-	key, will := named{inode{dir.Dev, dir.Ino}, name}, fate{Outcome: o}
-	if is != nil {
-		will.is = inode{is.Dev, is.Ino}
+	c.Changes = append(c.Changes, c.last...)
+	for _, change := range slices.Concat(c.parents, c.Changes) {
+		if change.Outcome == Replaced || change.Outcome == SetAside || change.makes != nil {
+			change.Aside = change.in.reserveAside(change.name, r.Now)
+		}
 	}
-	if r.Dry {
-		r.Plan[key] = will
-	} else if r.Plan[key] != will {
-		return now.pathError("bring back", name, errors.New("it has changed since it was shown: run this again"))
+	return &c.Plan
+}
+
+func (c *comparison) compareTarget(ctx context.Context, t Target) error {
+	in, err := c.findParent(t)
+	if err != nil {
+		return err
+	}
+	past, now, err := in.open()
+	if err != nil {
+		return err
+	}
+	defer closeDirs(past, now)
+	return c.compareName(ctx, in, past, now, filepath.Base(t.Below))
+}
+
+// findParent returns the directory that has a target's name, and plans to make it if it is missing.
+func (c *comparison) findParent(t Target) (*dirPair, error) {
+	t.Below = filepath.Dir(t.Below)
+	if p := c.above[t]; p != nil {
+		return p, nil
+	}
+	if t.Below == "." {
+		p, err := t.findTop()
+		c.above[t] = p
+		return p, err
+	}
+	in, err := c.findParent(t)
+	if err != nil {
+		return nil, err
+	}
+	past, now, err := in.open()
+	if err != nil {
+		return nil, err
+	}
+	defer closeDirs(past, now)
+	change, err := in.examine(past, now, filepath.Base(t.Below))
+	if err != nil {
+		return nil, err
+	}
+	p := in.newSubdir(change)
+	if change.is == nil {
+		change.makes, c.parents = p, append(c.parents, change)
+	} else if !isDir(change.is) {
+		return nil, fmt.Errorf("%s is no directory any more: restore it as a whole, or move it away", change.Path)
+	}
+	c.above[t] = p
+	return p, nil
+}
+
+func isDir(st *unix.Stat_t) bool { return st != nil && st.Mode&unix.S_IFMT == unix.S_IFDIR }
+
+func inodeOf(st *unix.Stat_t) inode { return inode{st.Dev, st.Ino} }
+
+// compareName compares a name of the snapshot with the present. now is nil if it is missing.
+func (c *comparison) compareName(ctx context.Context, in *dirPair, past, now *Dir, name string) error {
+	change, err := in.examine(past, now, name)
+	if err != nil {
+		return err
+	}
+	from, is := change.findFiles(past, now)
+	if isDir(change.was) && isDir(change.is) {
+		return c.compareDirs(ctx, change, from, is)
+	}
+	if isDir(change.was) {
+		if dir, err := past.Dir(name); err == nil {
+			dir.Close()
+		} else if errors.Is(err, ErrLacking) {
+			return err
+		}
+	}
+	if change.is == nil {
+		c.addChange(change, Back, "it is missing")
+	} else if reason := c.compareContent(ctx, from, is); reason != "" {
+		c.addChange(change, Replaced, reason)
+	} else if change.Reason, err = comparePermissions(from, is); err != nil {
+		return err
+	} else if !isOriginal(from.Stat_t, is.Stat_t) && (from.Nlink > 1 || is.Nlink > 1) {
+		c.copies = append(c.copies, change)
+	} else {
+		c.compareLinks(change)
 	}
 	return nil
 }
 
-// Path restores the file or directory at the path rest, with its missing parent directories. past
-// is a directory in the snapshot, and now is the same directory in the present.
-func (r *Restorer) Path(ctx context.Context, past, now *Dir, rest []string) error {
-	name := rest[0]
-	was, err := past.stat(name)
-	if err == nil && was == nil {
-		err = past.pathError("find", name, unix.ENOENT)
-	}
-	if err != nil {
-		return err
-	}
-	if len(rest) == 1 {
-		return r.restoreEntry(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now)
-	}
-	is, err := now.stat(name)
-	if err != nil {
-		return err
-	}
-	if is == nil {
-		return r.restoreBelowMissingDir(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now, rest)
-	}
-	return r.withBothDirs(sourceFile{dir: past, name: name, Stat_t: was}, now, is, func(past, now *Dir) error {
-		return r.Path(ctx, past, now, rest[1:])
-	})
+func (c *comparison) addChange(change *Change, o Outcome, reason string) {
+	change.Outcome, change.Reason = o, reason
+	c.Changes = append(c.Changes, change)
 }
 
-// withBothDirs opens a directory in the snapshot and in the present, and calls do.
-func (r *Restorer) withBothDirs(from sourceFile, now *Dir, is *unix.Stat_t, do func(past, now *Dir) error) error {
-	p, err := from.dir.openExpectedDir(from.name, from.Stat_t)
-	if err != nil {
-		return err
+// compareLinks judges a file with the right content. Names must share a file exactly if they did in
+// the snapshot, so the first name decides which present file stands for the snapshot's.
+func (c *comparison) compareLinks(change *Change) {
+	was, is := inodeOf(change.was), inodeOf(change.is)
+	keeper, isKept := c.keepers[was]
+	owner, isClaimed := c.claimed[is]
+	switch {
+	case isKept && keeper.is != is:
+		c.addChange(change, Replaced, "it was a hard link to "+keeper.path)
+		return
+	case isClaimed && owner != was:
+		c.addChange(change, Replaced, "it has become a hard link to another file")
+		return
+	case change.Reason == "":
+		c.Unchanged++
+	case !isOriginal(change.was, change.is) && change.is.Nlink > change.was.Nlink:
+		c.addChange(change, Replaced, change.Reason) // the permissions are also those of another file
+		return
+	default:
+		c.addChange(change, Permitted, change.Reason)
 	}
-	defer p.Close()
-	n, err := now.openExpectedDir(from.name, is)
-	if err != nil {
-		return err
+	if change.is.Nlink > 1 {
+		c.claimed[is] = was
 	}
-	defer n.Close()
-	return do(p, n)
+	if change.was.Nlink > 1 && !isKept {
+		c.keepers[was] = locateCopy(is, change.in.dir, change.name)
+	}
 }
 
-// restoreBelowMissingDir implements Path if the first directory of rest is missing. It recreates
-// that directory without its other content.
-func (r *Restorer) restoreBelowMissingDir(ctx context.Context, from sourceFile, now *Dir, rest []string) error {
-	if err := r.planOrCheckChange(Back, now, from.name, nil); err != nil {
-		return err
-	}
-	if r.Dry {
-		r.Told(Back, now.path(filepath.Join(rest...)))
-		return nil
-	}
+// compareDirs compares a directory that exists at both moments, and all below it.
+func (c *comparison) compareDirs(ctx context.Context, change *Change, from, is sourceFile) (err error) {
 	past, err := from.dir.openExpectedDir(from.name, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer past.Close()
-	made, err := now.createDir(from.name)
+	old, err := past.listNames()
 	if err != nil {
 		return err
 	}
-	defer made.Close()
-	removeInheritedACLs(procFDPath(made.f))
-	if err := copyAttributes(from, past.f, made.f); err != nil {
-		return made.pathError("set attributes of", "", err)
-	}
-	all := *r
-	all.Plan = nil // the plan has no entries below a missing directory
-	return all.Path(ctx, past, made, rest[1:])
-}
-
-// All restores the whole content of a directory.
-func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
-	names, err := past.listNames()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if ctx.Err() != nil {
+	if is.Dev != change.in.is.dev {
+		if len(old) == 0 {
 			return nil
 		}
-		was, err := past.stat(name)
-		if err == nil && was != nil {
-			err = r.restoreEntry(ctx, sourceFile{dir: past, name: name, Stat_t: was}, now)
-		}
-		if err != nil {
-			r.Failed(err)
-		}
+		return is.dir.pathError("compare", is.name, errors.New("another filesystem is mounted there"))
 	}
-	return nil
-}
-
-func (r *Restorer) restoreEntry(ctx context.Context, from sourceFile, now *Dir) error {
-	is, err := now.stat(from.name)
+	now, err := is.dir.openExpectedDir(is.name, is.Stat_t)
 	if err != nil {
 		return err
 	}
-	const types = unix.S_IFMT
-	if from.Mode&types == unix.S_IFDIR && (is == nil || is.Mode&types != unix.S_IFDIR) {
-		if past, err := from.dir.Dir(from.name); err == nil {
-			past.Close()
-		} else if errors.Is(err, ErrLacking) {
-			return err
-		}
-	}
-	if is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR {
-		err := r.withBothDirs(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
-		if err != nil || hasSamePermissions(from, is) {
-			return err
-		}
-		return r.restorePermissions(from, now, is)
-	}
-	same := is != nil && r.hasSameContent(ctx, from, sourceFile{dir: now, name: from.name, Stat_t: is})
-	switch {
-	case ctx.Err() != nil: // the comparison may be incomplete
-		return nil
-	case same && !hasSamePermissions(from, is):
-		return r.restorePermissions(from, now, is)
-	case same:
-		r.Told(Stays, now.path(from.name))
-		return nil
-	case is != nil:
-		return r.replaceFile(ctx, from, now, is)
-	}
-	if err := r.planOrCheckChange(Back, now, from.name, nil); err != nil {
+	defer now.Close()
+	if change.Reason, err = comparePermissions(from, is); err != nil {
 		return err
 	}
-	if !r.Dry {
-		if err := r.copyEntry(ctx, from, now, from.name, true); err != nil {
-			return err
+	// A directory that was closed is closed again before its files come back.
+	if change.Outcome = Permitted; change.Reason != "" && from.Mode&0o700 == 0o700 {
+		c.Changes = append(c.Changes, change)
+	} else if change.Reason != "" {
+		defer func() { c.last = append(c.last, change) }()
+	}
+	in := change.in.newSubdir(change)
+	in.dir = now
+	slices.Sort(old)
+	if err := c.findNewer(in, now, old); err != nil {
+		return err
+	}
+	for i := 0; i < len(old) && ctx.Err() == nil; i++ {
+		if err := c.compareName(ctx, in, past, now, old[i]); err != nil {
+			c.Failed(err)
 		}
 	}
-	r.Told(Back, now.path(from.name))
 	return nil
 }
 
-// hasSamePermissions reports whether a file has the owner and mode that it had.
-func hasSamePermissions(from sourceFile, is *unix.Stat_t) bool {
-	return from.Mode == is.Mode && from.Uid == is.Uid && from.Gid == is.Gid
-}
-
-// restorePermissions restores the owner and mode of a file.
-func (r *Restorer) restorePermissions(from sourceFile, now *Dir, is *unix.Stat_t) error {
-	if err := r.planOrCheckChange(Permitted, now, from.name, is); err != nil {
-		return err
-	}
-	if !r.Dry {
-		src, err := from.dir.openExpectedFile(from.name, from.Stat_t, unix.O_PATH)
-		if err != nil {
-			return err
-		}
-		defer src.Close()
-		f, err := now.openExpectedFile(from.name, is, unix.O_PATH)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		if err := copyPermissions(from, src, f); err != nil {
-			return now.pathError("set attributes of", from.name, err)
-		}
-	}
-	r.Told(Permitted, now.path(from.name))
-	return nil
-}
-
-// replaceFile creates the old file under the name that the present file is to get, and then
-// exchanges the two, so that the name always exists. A directory is exchanged empty, and filled
-// afterwards.
-func (r *Restorer) replaceFile(ctx context.Context, from sourceFile, now *Dir, is *unix.Stat_t) error {
-	if err := r.planOrCheckChange(Replaced, now, from.name, is); err != nil {
-		return err
-	}
-	if r.Dry {
-		r.Told(Replaced, now.path(from.name))
-		return nil
-	}
-	kept, dir := from.name+r.Kept+r.Now, int(now.f.Fd())
-	var made *Dir
-	var err error
-	if left := r.findLeftoverCopy(ctx, from, now); left != "" {
-		err = now.pathError("rename", left, unix.Renameat2(dir, left, dir, kept, unix.RENAME_NOREPLACE))
-	} else if from.Mode&unix.S_IFMT == unix.S_IFDIR {
-		if made, err = now.createDir(kept); err == nil {
-			defer made.Close()
-		}
-	} else {
-		err = r.copyEntry(ctx, from, now, kept, true)
-	}
+// findNewer finds the names that are neither in the sorted list old, nor set aside. They go first,
+// so that a killed run leaves no old database beside a new journal.
+func (c *comparison) findNewer(in *dirPair, now *Dir, old []string) error {
+	names, err := now.listNames()
 	if err != nil {
 		return err
 	}
-	if err := unix.Renameat2(dir, kept, dir, from.name, unix.RENAME_EXCHANGE); err != nil {
-		return now.pathError("replace", from.name, err)
-	}
-	r.noteRename(now.path(kept), now.path(from.name))
-	r.Told(Replaced, now.path(from.name))
-	if made == nil {
-		return nil
-	}
-	made.Path = now.path(from.name)
-	return r.copyDirContent(ctx, from, made, true)
-}
-
-// findLeftoverCopy returns the name of a copy of the old file that a killed run created but did not
-// exchange, or "".
-func (r *Restorer) findLeftoverCopy(ctx context.Context, from sourceFile, now *Dir) string {
-	if from.Mode&unix.S_IFMT == unix.S_IFDIR || from.Nlink > 1 || r.Kept == "" {
-		return ""
-	}
-	for _, name := range now.namesContaining(r.Kept) {
-		if strings.HasPrefix(name, from.name+r.Kept) {
-			if is, err := now.stat(name); err == nil && is != nil && hasSamePermissions(from, is) &&
-				r.hasSameContent(ctx, from, sourceFile{dir: now, name: name, Stat_t: is}) {
-				return name
-			}
+	slices.Sort(names)
+	for _, name := range names {
+		_, stamp := undoplan.CutStamp(name)
+		if _, found := slices.BinarySearch(old, name); found || stamp != "" {
+			continue
+		}
+		if !c.SetsAside {
+			c.Newer = append(c.Newer, now.path(name))
+		} else if is, err := now.stat(name); err != nil {
+			return err
+		} else if is != nil {
+			c.addChange(&Change{Path: now.path(name), in: in, name: name, is: is}, SetAside, "the snapshot lacks it")
 		}
 	}
-	return ""
+	return nil
+}
+
+func (c *Change) findFiles(past, now *Dir) (from, is sourceFile) {
+	return sourceFile{dir: past, name: c.name, Stat_t: c.was}, sourceFile{dir: now, name: c.name, Stat_t: c.is}
 }

@@ -168,33 +168,24 @@ func TestRestore(t *testing.T) {
 	must(t, os.MkdirAll(now+"/sub/script/new", 0o755))
 	must(t, os.WriteFile(now+"/sparse", []byte("other content"), 0o600))
 	must(t, os.WriteFile(now+"/new", []byte("new"), 0o600))
-	plan := Plan{}
-	for _, dry := range []bool{true, false} {
-		before := describeTree(t, now)
-		outcomes := map[string]Outcome{}
-		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Dry: dry, Plan: plan, Kept: ".kept",
-			Told: func(o Outcome, path string) {
-				if o != Stays {
-					outcomes[strings.TrimPrefix(path, now)] = o
-				}
-			}}
-		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, now)))
-		if want := (map[string]Outcome{"/sub/symlink": Back, "/sub/deep": Back, "/sub/script": Replaced,
-			"/sparse": Replaced, "/sub": Permitted}); !maps.Equal(outcomes, want) {
-			t.Errorf("dry %v: %v, not %v", dry, outcomes, want)
-		}
-		if dry {
-			wantTree(t, describeTree(t, now), before)
-		}
+	before := describeTree(t, now)
+	r := newRestorer(t)
+	plan := r.Compare(t.Context(), findTargets(dir, "."))
+	wantOutcomes(t, plan, now, map[string]Outcome{"sub/symlink": Back, "sub/deep": Back, "sub/script": Replaced,
+		"sparse": Replaced, "sub": Permitted})
+	wantTree(t, describeTree(t, now), before)
+	if !slices.Equal(plan.Newer, []string{now + "/new"}) {
+		t.Errorf("the snapshot lacks %q", plan.Newer)
 	}
+	restoreAndProve(t, r, findTargets(dir, "."))
 	after := describeTree(t, now)
-	for path, content := range map[string]string{"/sparse.kept": `"other content"`, "/new": `"new"`,
-		"/sub/script.kept/new": "mode 40", "/sub/deep/link": `"content"`} {
+	for path, content := range map[string]string{"/sparse" + kept: `"other content"`, "/new": `"new"`,
+		"/sub/script" + kept + "/new": "mode 40", "/sub/deep/link": `"content"`} {
 		if !strings.Contains(after[path], content) {
 			t.Errorf("%s is %q", path, after[path])
 		}
 	}
-	for _, path := range []string{"/sparse", "/sub/script", "/sub/symlink", "/file"} {
+	for _, path := range []string{"/sparse", "/sub/script", "/sub/symlink", "/file", "/sub/deep/link"} {
 		if after[path] != want[path] {
 			t.Errorf("%s\n is %s\nnot %s", path, after[path], want[path])
 		}
@@ -214,8 +205,7 @@ func TestRestoreLinks(t *testing.T) {
 	for _, name := range []string{"/a", "/b", "/c", "/sub"} {
 		must(t, os.WriteFile(dir+"/now"+name, []byte("other content"), 0o640))
 	}
-	r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Kept: ".kept", Told: func(Outcome, string) {}}
-	must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
+	restoreAndProve(t, newRestorer(t), findTargets(dir, "."))
 	for _, name := range names {
 		var st unix.Stat_t
 		must(t, unix.Lstat(dir+"/now"+name, &st))
@@ -232,16 +222,11 @@ func TestRestorePath(t *testing.T) {
 	must(t, os.WriteFile(dir+"/past/a/b/file", []byte("content"), 0o640))
 	must(t, os.WriteFile(dir+"/past/a/other", nil, 0o640))
 	must(t, os.Mkdir(dir+"/now", 0o755))
-	plan := Plan{}
-	for _, dry := range []bool{true, false} {
-		var told []string
-		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Dry: dry, Plan: plan,
-			Told: func(o Outcome, path string) { told = append(told, fmt.Sprint(o, path)) }}
-		must(t, r.Path(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now"), []string{"a", "b", "file"}))
-		if want := fmt.Sprint(Back, dir+"/now/a/b/file"); len(told) != 1 || told[0] != want {
-			t.Errorf("dry %v: told %q", dry, told)
-		}
-	}
+	must(t, os.WriteFile(dir+"/past/a/b/second", nil, 0o640))
+	must(t, os.Chmod(dir+"/past/a", 0o550))
+	t.Cleanup(func() { _, _ = os.Chmod(dir+"/past/a", 0o750), os.Chmod(dir+"/now/a", 0o750) })
+	plan := restoreAndProve(t, newRestorer(t), findTargets(dir, "a/b/file", "a/b/second"))
+	wantOutcomes(t, plan, dir+"/now", map[string]Outcome{"a/b/file": Back, "a/b/second": Back})
 	want := describeTree(t, dir+"/past")
 	delete(want, "/a/other")
 	got := describeTree(t, dir+"/now")
@@ -260,10 +245,9 @@ func TestRestorePath(t *testing.T) {
 func TestRestoreKilled(t *testing.T) {
 	const in = "LCFS_TEST_RESTORE"
 	if dir := os.Getenv(in); dir != "" {
-		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Kept: ".until-",
-			Now: fmt.Sprint(time.Now().UnixNano()), Told: func(Outcome, string) {}}
-		r.Whole = true
-		must(t, r.All(context.Background(), openDir(t, dir+"/past"), openDir(t, dir+"/now")))
+		r := newRestorer(t)
+		r.Now, r.Whole = time.Now(), true
+		restoreAndProve(t, r, findTargets(dir, "."))
 		return
 	}
 	const files = 200

@@ -286,8 +286,13 @@ func (u *Undoer) checkContent(f sourceFile, planned map[uint64]undoplan.Version)
 
 // createFile runs a step that creates a name. The file gets that name only when it is complete.
 func (u *Undoer) createFile(s undoplan.Step, from, to sourceFile) error {
+	return u.installDraft(s, to, u.createDraft(s, from, to.dir))
+}
+
+// installDraft gives the file s.Aside the name to. If that fails, or if its creation has ended with
+// the error err, installDraft removes the file.
+func (u *Undoer) installDraft(s undoplan.Step, to sourceFile, err error) error {
 	dir, aside := to.dir, string(s.Aside)
-	err := u.createDraft(s, from, dir)
 	if errors.Is(err, unix.EEXIST) {
 		return err
 	}
