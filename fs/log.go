@@ -6,6 +6,7 @@ import (
 
 	"lcfs/fs/internal/changelog"
 	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
@@ -21,13 +22,14 @@ type (
 
 // Log returns the changes at or below a path, which need not exist any more. Error kinds:
 //   - NotFound: the path, the snapshot or the machine is unknown.
-//   - Limit: too many files have changed since the newest snapshot.
+//   - Limit: too many files have changed since the newest snapshot. The text names the machines.
 //   - Unsupported: the mount shows no snapshots, or a master runs an older release.
 //   - Busy: snapshots were deleted during each of several tries.
 func (v *Volume) Log(ctx context.Context, q LogQuery) (Log, error) {
+	ctx = metadata.ForFewInodes(ctx)
 	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (Log, error) {
 		return changelog.Read(ctx, changelog.Volume{Top: v.top, Snapshots: all, Edits: v.newEditReader(),
-			Open: v.openMoments, ListChanged: v.changedInodes}, q)
+			Open: v.openMoments, PlanSearch: v.planSearch}, q)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
@@ -22,6 +23,7 @@ type volumeVersion interface {
 // it compares from with the present. path names the directory at either moment; if it names one at
 // both, the moment to has precedence. Kind NotFound: a snapshot or the directory does not exist.
 func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference, error) {
+	ctx = metadata.ForFewInodes(ctx)
 	before, err := v.Snapshot(ctx, from)
 	if err != nil {
 		return nil, err
@@ -44,12 +46,12 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	if err != nil {
 		return nil, err
 	}
-	changed, err := v.changedInodes(ctx, first, last)
+	search, err := v.planSearch(ctx, first, last, dirs[:]...)
 	if err != nil {
 		return nil, err
 	}
 	same := func(ctx context.Context, a Attr) (bool, error) { return sameBytes(ctx, bytes, a) }
-	return diff.Compare(ctx, before, after, same, changed, dirs)
+	return diff.Compare(ctx, before, after, same, search, dirs)
 }
 
 // resolveDirAtMoments returns the directory that path names at each of two moments, or 0 where
@@ -80,6 +82,33 @@ func resolveDirAtMoments(ctx context.Context, at [2]volumeVersion, top lcfs.Ino,
 		}
 	}
 	return dirs, nil
+}
+
+// planSearch is diff.Span.PlanSearch between the snapshots numbered from and to; 0 is the present.
+func (v *Volume) planSearch(ctx context.Context, from, to uint64, below ...lcfs.Ino) (_ diff.Search, err error) {
+	span := diff.Span{Master: v.session, Numbers: [2]uint64{from, to}}
+	for i, number := range span.Numbers {
+		if span.Moments[i], err = v.findMoment(ctx, number); err != nil {
+			return diff.Search{}, err
+		}
+	}
+	return span.PlanSearch(ctx, below...)
+}
+
+// findDirs is diff.FindDirs in the whole volume, at the snapshot with a number; 0 is the present.
+func (v *Volume) findDirs(ctx context.Context, snapshot uint64, inos []lcfs.Ino) (map[lcfs.Ino][]lcfs.Ino, error) {
+	m, err := v.findMoment(ctx, snapshot)
+	if err != nil {
+		return nil, err
+	}
+	return diff.FindDirs(ctx, v.session, m, snapshot, v.db.RootIno(), inos)
+}
+
+func (v *Volume) findMoment(ctx context.Context, snapshot uint64) (diff.Moment, error) {
+	if snapshot == 0 {
+		return v.ops, nil
+	}
+	return v.snapshots.FindByNumber(ctx, snapshot)
 }
 
 // changedInodes returns the inodes that changed between the snapshots numbered from and to (0 = the

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/fs/internal/undo"
 	"lcfs/internal/undoplan"
@@ -16,6 +17,7 @@ import (
 // PlanUndo plans how to undo one machine's changes, for 'lcfs undo'. It changes nothing. The error
 // kinds are those of Log.
 func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Plan, error) {
+	ctx = metadata.ForFewInodes(ctx)
 	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (*undoplan.Plan, error) {
 		first, err := when.When{Text: q.Since, Time: q.SinceTime}.Choose(snapshotfs.ListDates(all))
 		if err != nil {
@@ -39,7 +41,7 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 func (v *Volume) prepareUndo(ctx context.Context, q undoplan.Request, infos []SnapshotInfo) (cfg undo.Config,
 	err error) {
 	cfg = undo.Config{Edits: v.newEditReader(), Top: v.top, Path: string(q.Path), Now: q.Now,
-		ListChanged: v.changedInodes}
+		ListChanged: v.changedInodes, PlanSearch: v.planSearch, FindDirs: v.findDirs}
 	if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 		return cfg, err
 	}

@@ -123,6 +123,8 @@ var revealingProbes = []string{
 	`find_ruling{projects:$PROJECT}`, `stat_fs{project:$PROJECT}`, `set_lock{what:TEST lock{ino:$FILE length:1}}`,
 	`list_snapshots{}`, `list_edits{}`, `list_edits{since:$SNAPSHOT only:$FILE}`, `find_creators{inodes:$FILE}`,
 	`list_machines{}`, `find_open{inodes:$ORPHAN}`,
+	`find_names{dirs:$ROOT deep:true limit:99 inodes:$FILE}`,
+	`find_names{snapshot:$SNAPSHOT dirs:$DIR limit:99 from:$SNAPSHOT}`,
 }
 
 // meddlingProbes would change something in a member's own volume, or tell nothing.
@@ -130,7 +132,7 @@ var meddlingProbes = []string{
 	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
-	`drop_temporary{tag:1}`, `hello{}`, `flush_mounts{}`,
+	`drop_temporary{tag:1}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,
 	`command{close_chunk{chunk:$CHUNK}}`, `command{new_range{inodes:1}}`, `command{create_project{}}`,
 	`command{set_project{project:$PROJECT files:1}}`, `command{delete_project{project:$PROJECT}}`,
 	`command{reserve_room{project:$PROJECT need{files:1} want{files:1}}}`,
@@ -166,7 +168,7 @@ func (h *household) isRevealedBy(d *wire.Down) bool {
 			return true
 		}
 	}
-	return d.GetLock() != nil || d.GetStatFs().GetFreeInodes() > 0 ||
+	return d.GetLock() != nil || d.GetStatFs().GetFreeInodes() > 0 || len(d.GetFoundNames().GetNames()) > 0 ||
 		slices.Contains(slices.Concat(d.GetOlder().GetInodes(), d.GetChanges().GetInodes()), uint64(h.file))
 }
 

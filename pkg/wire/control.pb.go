@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89, 0}
 }
 
 type EnrolRequest struct {
@@ -629,6 +629,7 @@ type Up struct {
 	//	*Up_ListMachines
 	//	*Up_FlushMounts
 	//	*Up_FindOpen
+	//	*Up_FindNames
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -928,6 +929,15 @@ func (x *Up) GetFindOpen() *FindOpen {
 	return nil
 }
 
+func (x *Up) GetFindNames() *FindNames {
+	if x != nil {
+		if x, ok := x.Body.(*Up_FindNames); ok {
+			return x.FindNames
+		}
+	}
+	return nil
+}
+
 type isUp_Body interface {
 	isUp_Body()
 }
@@ -1040,6 +1050,10 @@ type Up_FindOpen struct {
 	FindOpen *FindOpen `protobuf:"bytes,41,opt,name=find_open,json=findOpen,proto3,oneof"`
 }
 
+type Up_FindNames struct {
+	FindNames *FindNames `protobuf:"bytes,39,opt,name=find_names,json=findNames,proto3,oneof"` // Down.kind: Stale; older masters: Unsupported
+}
+
 func (*Up_Hello) isUp_Body() {}
 
 func (*Up_KeepAlive) isUp_Body() {}
@@ -1094,6 +1108,8 @@ func (*Up_FlushMounts) isUp_Body() {}
 
 func (*Up_FindOpen) isUp_Body() {}
 
+func (*Up_FindNames) isUp_Body() {}
+
 type Down struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the Up that this answers; 0 = unasked
@@ -1128,6 +1144,7 @@ type Down struct {
 	//	*Down_Machines
 	//	*Down_MountsFlushed
 	//	*Down_OpenFiles
+	//	*Down_FoundNames
 	//	*Down_Lock
 	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
@@ -1432,6 +1449,15 @@ func (x *Down) GetOpenFiles() *OpenFiles {
 	return nil
 }
 
+func (x *Down) GetFoundNames() *FoundNames {
+	if x != nil {
+		if x, ok := x.Body.(*Down_FoundNames); ok {
+			return x.FoundNames
+		}
+	}
+	return nil
+}
+
 func (x *Down) GetLock() *Lock {
 	if x != nil {
 		if x, ok := x.Body.(*Down_Lock); ok {
@@ -1554,6 +1580,10 @@ type Down_OpenFiles struct {
 	OpenFiles *OpenFiles `protobuf:"bytes,41,opt,name=open_files,json=openFiles,proto3,oneof"`
 }
 
+type Down_FoundNames struct {
+	FoundNames *FoundNames `protobuf:"bytes,39,opt,name=found_names,json=foundNames,proto3,oneof"`
+}
+
 type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: a conflicting lock, if there is one
 }
@@ -1611,6 +1641,8 @@ func (*Down_Machines) isDown_Body() {}
 func (*Down_MountsFlushed) isDown_Body() {}
 
 func (*Down_OpenFiles) isDown_Body() {}
+
+func (*Down_FoundNames) isDown_Body() {}
 
 func (*Down_Lock) isDown_Body() {}
 
@@ -5364,21 +5396,254 @@ func (x *ChangesReply) GetNext() []byte {
 	return nil
 }
 
+// FindNames has the leader search directories for the names of certain inodes. It recalls no lease.
+type FindNames struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // in which to search; 0: the present
+	Dirs     []uint64               `protobuf:"varint,2,rep,packed,name=dirs,proto3" json:"dirs,omitempty"`  // a stack of at most 4,096; the search begins with the last one
+	After    []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`        // FoundNames.after of the previous page
+	Deep     bool                   `protobuf:"varint,4,opt,name=deep,proto3" json:"deep,omitempty"`         // push the subdirectories on the stack
+	Limit    uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`       // the page ends after about so many rows, at most 32,768
+	// The wanted inodes, at most 32,768. If there are none, those that Changes would list are wanted.
+	Inodes        []uint64 `protobuf:"varint,6,rep,packed,name=inodes,proto3" json:"inodes,omitempty"`
+	From          uint64   `protobuf:"varint,7,opt,name=from,proto3" json:"from,omitempty"`
+	To            uint64   `protobuf:"varint,8,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindNames) Reset() {
+	*x = FindNames{}
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindNames) ProtoMessage() {}
+
+func (x *FindNames) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindNames.ProtoReflect.Descriptor instead.
+func (*FindNames) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *FindNames) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *FindNames) GetDirs() []uint64 {
+	if x != nil {
+		return x.Dirs
+	}
+	return nil
+}
+
+func (x *FindNames) GetAfter() []byte {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *FindNames) GetDeep() bool {
+	if x != nil {
+		return x.Deep
+	}
+	return false
+}
+
+func (x *FindNames) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *FindNames) GetInodes() []uint64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return nil
+}
+
+func (x *FindNames) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *FindNames) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+type FoundNames struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []*FoundName           `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	Dirs          []uint64               `protobuf:"varint,2,rep,packed,name=dirs,proto3" json:"dirs,omitempty"`  // the rest of the stack; empty: that was all
+	After         []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`        // a sealed name in the last of `dirs`, up to which it has been searched
+	Searched      uint32                 `protobuf:"varint,4,opt,name=searched,proto3" json:"searched,omitempty"` // rows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundNames) Reset() {
+	*x = FoundNames{}
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundNames) ProtoMessage() {}
+
+func (x *FoundNames) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundNames.ProtoReflect.Descriptor instead.
+func (*FoundNames) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *FoundNames) GetNames() []*FoundName {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *FoundNames) GetDirs() []uint64 {
+	if x != nil {
+		return x.Dirs
+	}
+	return nil
+}
+
+func (x *FoundNames) GetAfter() []byte {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *FoundNames) GetSearched() uint32 {
+	if x != nil {
+		return x.Searched
+	}
+	return 0
+}
+
+type FoundName struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Ino           uint64                 `protobuf:"varint,2,opt,name=ino,proto3" json:"ino,omitempty"`
+	IsDir         bool                   `protobuf:"varint,3,opt,name=is_dir,json=isDir,proto3" json:"is_dir,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundName) Reset() {
+	*x = FoundName{}
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundName) ProtoMessage() {}
+
+func (x *FoundName) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundName.ProtoReflect.Descriptor instead.
+func (*FoundName) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *FoundName) GetDir() uint64 {
+	if x != nil {
+		return x.Dir
+	}
+	return 0
+}
+
+func (x *FoundName) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+func (x *FoundName) GetIsDir() bool {
+	if x != nil {
+		return x.IsDir
+	}
+	return false
+}
+
 // ListEdits asks which machines have changed the volume since a snapshot. The pages begin with the
 // newest snapshot. So a snapshot that is freed meanwhile may repeat edits, but hides none.
 type ListEdits struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Since         uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`      // a snapshot that the mount can read; 0: all edits
-	Only          []uint64               `protobuf:"varint,2,rep,packed,name=only,proto3" json:"only,omitempty"` // if any: only rows with these numbers in EditRow.ino, at most 4,096
-	After         []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`       // Edits.next of the previous page
-	Until         uint64                 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`      // only edits before this snapshot; 0: up to the present
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Since uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`      // a snapshot that the mount can read; 0: all edits
+	Only  []uint64               `protobuf:"varint,2,rep,packed,name=only,proto3" json:"only,omitempty"` // if any: only rows with these numbers in EditRow.ino, at most 4,096
+	After []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`       // Edits.next of the previous page
+	Until uint64                 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`      // only edits before this snapshot; 0: up to the present
+	// If any: only the rows of names that one of these inodes, at most 32,768, has got or lost. Older
+	// masters ignore this.
+	Named         []uint64 `protobuf:"varint,5,rep,packed,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListEdits) Reset() {
 	*x = ListEdits{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5655,7 @@ func (x *ListEdits) String() string {
 func (*ListEdits) ProtoMessage() {}
 
 func (x *ListEdits) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5668,7 @@ func (x *ListEdits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEdits.ProtoReflect.Descriptor instead.
 func (*ListEdits) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListEdits) GetSince() uint64 {
@@ -5434,6 +5699,13 @@ func (x *ListEdits) GetUntil() uint64 {
 	return 0
 }
 
+func (x *ListEdits) GetNamed() []uint64 {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
 type Edits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*EditRow             `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`    // may be empty on any page
@@ -5447,7 +5719,7 @@ type Edits struct {
 
 func (x *Edits) Reset() {
 	*x = Edits{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5459,7 +5731,7 @@ func (x *Edits) String() string {
 func (*Edits) ProtoMessage() {}
 
 func (x *Edits) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5472,7 +5744,7 @@ func (x *Edits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edits.ProtoReflect.Descriptor instead.
 func (*Edits) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Edits) GetRows() []*EditRow {
@@ -5518,7 +5790,7 @@ type EditRow struct {
 
 func (x *EditRow) Reset() {
 	*x = EditRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5530,7 +5802,7 @@ func (x *EditRow) String() string {
 func (*EditRow) ProtoMessage() {}
 
 func (x *EditRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5543,7 +5815,7 @@ func (x *EditRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditRow.ProtoReflect.Descriptor instead.
 func (*EditRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *EditRow) GetSnapshot() uint64 {
@@ -5603,7 +5875,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5615,7 +5887,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5628,7 +5900,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Edit) GetKind() uint32 {
@@ -5691,7 +5963,7 @@ type FindCreators struct {
 
 func (x *FindCreators) Reset() {
 	*x = FindCreators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5703,7 +5975,7 @@ func (x *FindCreators) String() string {
 func (*FindCreators) ProtoMessage() {}
 
 func (x *FindCreators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5716,7 +5988,7 @@ func (x *FindCreators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCreators.ProtoReflect.Descriptor instead.
 func (*FindCreators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FindCreators) GetInodes() []uint64 {
@@ -5735,7 +6007,7 @@ type Creators struct {
 
 func (x *Creators) Reset() {
 	*x = Creators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +6019,7 @@ func (x *Creators) String() string {
 func (*Creators) ProtoMessage() {}
 
 func (x *Creators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +6032,7 @@ func (x *Creators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Creators.ProtoReflect.Descriptor instead.
 func (*Creators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Creators) GetMachines() []uint64 {
@@ -5780,7 +6052,7 @@ type ListMachines struct {
 
 func (x *ListMachines) Reset() {
 	*x = ListMachines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +6064,7 @@ func (x *ListMachines) String() string {
 func (*ListMachines) ProtoMessage() {}
 
 func (x *ListMachines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +6077,7 @@ func (x *ListMachines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMachines.ProtoReflect.Descriptor instead.
 func (*ListMachines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListMachines) GetAfter() uint64 {
@@ -5825,7 +6097,7 @@ type Machines struct {
 
 func (x *Machines) Reset() {
 	*x = Machines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +6109,7 @@ func (x *Machines) String() string {
 func (*Machines) ProtoMessage() {}
 
 func (x *Machines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +6122,7 @@ func (x *Machines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machines.ProtoReflect.Descriptor instead.
 func (*Machines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Machines) GetMachines() []*Machine {
@@ -5878,7 +6150,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6162,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6175,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Machine) GetId() uint64 {
@@ -5936,7 +6208,7 @@ type FlushMounts struct {
 
 func (x *FlushMounts) Reset() {
 	*x = FlushMounts{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6220,7 @@ func (x *FlushMounts) String() string {
 func (*FlushMounts) ProtoMessage() {}
 
 func (x *FlushMounts) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6233,7 @@ func (x *FlushMounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushMounts.ProtoReflect.Descriptor instead.
 func (*FlushMounts) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 type MountsFlushed struct {
@@ -5973,7 +6245,7 @@ type MountsFlushed struct {
 
 func (x *MountsFlushed) Reset() {
 	*x = MountsFlushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6257,7 @@ func (x *MountsFlushed) String() string {
 func (*MountsFlushed) ProtoMessage() {}
 
 func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6270,7 @@ func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountsFlushed.ProtoReflect.Descriptor instead.
 func (*MountsFlushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MountsFlushed) GetWithout() []string {
@@ -6019,7 +6291,7 @@ type FindOpen struct {
 
 func (x *FindOpen) Reset() {
 	*x = FindOpen{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6031,7 +6303,7 @@ func (x *FindOpen) String() string {
 func (*FindOpen) ProtoMessage() {}
 
 func (x *FindOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6044,7 +6316,7 @@ func (x *FindOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOpen.ProtoReflect.Descriptor instead.
 func (*FindOpen) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FindOpen) GetInodes() []uint64 {
@@ -6065,7 +6337,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +6349,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +6362,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *OpenFiles) GetMachines() []uint64 {
@@ -6127,7 +6399,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6139,7 +6411,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6152,7 +6424,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -6201,7 +6473,7 @@ type Temporary struct {
 
 func (x *Temporary) Reset() {
 	*x = Temporary{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6213,7 +6485,7 @@ func (x *Temporary) String() string {
 func (*Temporary) ProtoMessage() {}
 
 func (x *Temporary) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6226,7 +6498,7 @@ func (x *Temporary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
 func (*Temporary) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Temporary) GetTag() uint64 {
@@ -6250,7 +6522,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6262,7 +6534,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6275,7 +6547,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -6331,7 +6603,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6343,7 +6615,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6356,7 +6628,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -6389,7 +6661,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6401,7 +6673,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6414,7 +6686,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Redo) GetData() []byte {
@@ -6441,7 +6713,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6453,7 +6725,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6466,7 +6738,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -6509,7 +6781,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +6793,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +6806,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -6563,7 +6835,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6575,7 +6847,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6588,7 +6860,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -6633,7 +6905,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6645,7 +6917,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6658,7 +6930,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Server) GetId() string {
@@ -6716,7 +6988,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6728,7 +7000,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6741,7 +7013,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -6775,7 +7047,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6787,7 +7059,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6800,7 +7072,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -6829,7 +7101,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6841,7 +7113,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6854,7 +7126,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -6895,7 +7167,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6907,7 +7179,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6920,7 +7192,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -6984,7 +7256,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6996,7 +7268,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7009,7 +7281,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -7042,7 +7314,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7054,7 +7326,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7067,7 +7339,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -7090,7 +7362,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7102,7 +7374,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7115,7 +7387,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -7160,7 +7432,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7172,7 +7444,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7185,7 +7457,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Report) GetId() uint64 {
@@ -7349,7 +7621,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7361,7 +7633,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7374,7 +7646,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -7499,7 +7771,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7511,7 +7783,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7524,7 +7796,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -7555,7 +7827,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7567,7 +7839,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7580,7 +7852,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -7627,7 +7899,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7639,7 +7911,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7652,7 +7924,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -7728,7 +8000,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7740,7 +8012,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7753,7 +8025,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -7830,7 +8102,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7842,7 +8114,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7855,7 +8127,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -7892,7 +8164,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7904,7 +8176,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7917,7 +8189,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -7965,7 +8237,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7977,7 +8249,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7990,7 +8262,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -8019,7 +8291,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8031,7 +8303,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8044,7 +8316,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -8094,7 +8366,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8106,7 +8378,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8119,7 +8391,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Order) GetId() uint64 {
@@ -8323,7 +8595,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8335,7 +8607,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8348,7 +8620,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -8396,7 +8668,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8408,7 +8680,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8421,7 +8693,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -8444,7 +8716,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8456,7 +8728,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8469,7 +8741,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -8503,7 +8775,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8515,7 +8787,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8528,7 +8800,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -8560,7 +8832,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8572,7 +8844,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8585,7 +8857,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -8648,7 +8920,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8932,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8945,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -8709,7 +8981,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8721,7 +8993,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8734,7 +9006,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -8761,7 +9033,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8773,7 +9045,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8786,7 +9058,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -8808,7 +9080,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8820,7 +9092,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8833,7 +9105,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -8909,7 +9181,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8921,7 +9193,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8934,7 +9206,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -8955,7 +9227,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8967,7 +9239,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8980,7 +9252,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -9014,7 +9286,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9026,7 +9298,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9039,7 +9311,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -9067,7 +9339,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9079,7 +9351,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9092,7 +9364,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -9118,7 +9390,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9130,7 +9402,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9143,7 +9415,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -9161,7 +9433,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9173,7 +9445,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9186,7 +9458,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -9198,7 +9470,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9210,7 +9482,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9223,7 +9495,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -9241,7 +9513,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9253,7 +9525,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9266,7 +9538,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 type RecordOffsiteRequest struct {
@@ -9282,7 +9554,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9294,7 +9566,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9307,7 +9579,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -9359,7 +9631,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9371,7 +9643,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9384,7 +9656,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -9433,7 +9705,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9445,7 +9717,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9458,7 +9730,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -9484,7 +9756,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9496,7 +9768,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9509,7 +9781,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -9538,7 +9810,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9550,7 +9822,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9563,7 +9835,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -9659,7 +9931,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9943,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9956,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -9741,7 +10013,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9753,7 +10025,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9766,7 +10038,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -9798,7 +10070,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9810,7 +10082,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9823,7 +10095,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 type IdentifyClusterReply struct {
@@ -9836,7 +10108,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9848,7 +10120,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9861,7 +10133,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -9886,7 +10158,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9898,7 +10170,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9911,7 +10183,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 // OffsiteLock has the incarnation as in offsite.Copy. A new incarnation ends the lock.
@@ -9925,7 +10197,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9937,7 +10209,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9950,7 +10222,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -9976,7 +10248,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9988,7 +10260,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10001,7 +10273,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -10024,7 +10296,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10036,7 +10308,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10049,7 +10321,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -10093,7 +10365,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10105,7 +10377,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10118,7 +10390,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -10158,7 +10430,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10170,7 +10442,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10183,7 +10455,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -10202,7 +10474,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10214,7 +10486,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10227,7 +10499,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -10247,7 +10519,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10259,7 +10531,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10272,7 +10544,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -10298,7 +10570,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10310,7 +10582,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10323,7 +10595,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -10346,7 +10618,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10358,7 +10630,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10371,7 +10643,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -10420,7 +10692,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10432,7 +10704,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10445,7 +10717,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -10471,7 +10743,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10483,7 +10755,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10496,7 +10768,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -10520,7 +10792,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10532,7 +10804,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10545,7 +10817,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -10587,7 +10859,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10599,7 +10871,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10612,7 +10884,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -10648,7 +10920,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10660,7 +10932,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10673,7 +10945,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -10709,7 +10981,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10721,7 +10993,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10734,7 +11006,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -10768,7 +11040,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10780,7 +11052,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10793,7 +11065,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -10818,7 +11090,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10830,7 +11102,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10843,7 +11115,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 // A name can be used again, so a repeated request must have the number.
@@ -10856,7 +11128,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10868,7 +11140,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10881,7 +11153,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -10904,7 +11176,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10916,7 +11188,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10929,7 +11201,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -10970,7 +11242,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10982,7 +11254,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10995,7 +11267,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -11021,7 +11293,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11033,7 +11305,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11046,7 +11318,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -11065,7 +11337,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11077,7 +11349,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11090,7 +11362,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -11108,7 +11380,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11120,7 +11392,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11133,7 +11405,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 type ListTokensReply struct {
@@ -11145,7 +11417,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11157,7 +11429,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11170,7 +11442,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -11195,7 +11467,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11207,7 +11479,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11220,7 +11492,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListedToken) GetId() string {
@@ -11277,7 +11549,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11289,7 +11561,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11302,7 +11574,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -11345,7 +11617,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11357,7 +11629,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11370,7 +11642,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -11407,7 +11679,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11419,7 +11691,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11432,7 +11704,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -11473,7 +11745,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11485,7 +11757,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11498,7 +11770,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -11526,7 +11798,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11538,7 +11810,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11551,7 +11823,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -11577,7 +11849,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11589,7 +11861,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11602,7 +11874,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -11621,7 +11893,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11633,7 +11905,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11646,7 +11918,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -11666,7 +11938,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11678,7 +11950,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11691,7 +11963,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -11714,7 +11986,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11726,7 +11998,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11739,7 +12011,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -11773,7 +12045,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11785,7 +12057,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11798,7 +12070,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -11824,7 +12096,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11836,7 +12108,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11849,7 +12121,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -11869,7 +12141,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11881,7 +12153,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11894,7 +12166,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -11919,7 +12191,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11931,7 +12203,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11944,7 +12216,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -11958,7 +12230,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11970,7 +12242,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11983,7 +12255,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -12010,7 +12282,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12022,7 +12294,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12035,7 +12307,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -12062,7 +12334,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12074,7 +12346,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12087,7 +12359,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -12117,7 +12389,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12129,7 +12401,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12142,7 +12414,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -12185,7 +12457,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12197,7 +12469,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12210,7 +12482,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -12238,7 +12510,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12250,7 +12522,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12263,7 +12535,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -12289,7 +12561,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12301,7 +12573,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12314,7 +12586,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -12335,7 +12607,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12347,7 +12619,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12360,7 +12632,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -12398,7 +12670,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12410,7 +12682,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12423,7 +12695,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -12471,7 +12743,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12483,7 +12755,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12496,7 +12768,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -12526,7 +12798,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12538,7 +12810,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12551,7 +12823,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -12583,7 +12855,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12867,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12880,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 type ScrubRequest struct {
@@ -12619,7 +12891,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12631,7 +12903,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12644,7 +12916,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -12662,7 +12934,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12674,7 +12946,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12687,7 +12959,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -12746,7 +13018,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12758,7 +13030,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12771,7 +13043,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -12813,7 +13085,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12825,7 +13097,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12838,7 +13110,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -12875,7 +13147,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12887,7 +13159,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12900,7 +13172,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -12935,7 +13207,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12947,7 +13219,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12960,7 +13232,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -12998,7 +13270,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13010,7 +13282,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13023,7 +13295,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -13076,7 +13348,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13088,7 +13360,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13101,7 +13373,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -13119,7 +13391,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13131,7 +13403,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13144,7 +13416,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -13224,7 +13496,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xa3\v\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xd8\v\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -13260,9 +13532,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rfind_creators\x18$ \x01(\v2\x15.lcfs.v1.FindCreatorsH\x00R\ffindCreators\x12<\n" +
 	"\rlist_machines\x18% \x01(\v2\x15.lcfs.v1.ListMachinesH\x00R\flistMachines\x129\n" +
 	"\fflush_mounts\x18& \x01(\v2\x14.lcfs.v1.FlushMountsH\x00R\vflushMounts\x120\n" +
-	"\tfind_open\x18) \x01(\v2\x11.lcfs.v1.FindOpenH\x00R\bfindOpenB\x06\n" +
-	"\x04body\"\xee\n" +
+	"\tfind_open\x18) \x01(\v2\x11.lcfs.v1.FindOpenH\x00R\bfindOpen\x123\n" +
 	"\n" +
+	"find_names\x18' \x01(\v2\x12.lcfs.v1.FindNamesH\x00R\tfindNamesB\x06\n" +
+	"\x04body\"\xa6\v\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -13296,7 +13569,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bmachines\x18% \x01(\v2\x11.lcfs.v1.MachinesH\x00R\bmachines\x12?\n" +
 	"\x0emounts_flushed\x18& \x01(\v2\x16.lcfs.v1.MountsFlushedH\x00R\rmountsFlushed\x123\n" +
 	"\n" +
-	"open_files\x18) \x01(\v2\x12.lcfs.v1.OpenFilesH\x00R\topenFiles\x12#\n" +
+	"open_files\x18) \x01(\v2\x12.lcfs.v1.OpenFilesH\x00R\topenFiles\x126\n" +
+	"\vfound_names\x18' \x01(\v2\x13.lcfs.v1.FoundNamesH\x00R\n" +
+	"foundNames\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
 	"\x04body\"\xf7\x04\n" +
@@ -13606,12 +13881,32 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\":\n" +
 	"\fChangesReply\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\fR\x04next\"a\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"\xb7\x01\n" +
+	"\tFindNames\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x12\n" +
+	"\x04dirs\x18\x02 \x03(\x04R\x04dirs\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\x12\x12\n" +
+	"\x04deep\x18\x04 \x01(\bR\x04deep\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06inodes\x18\x06 \x03(\x04R\x06inodes\x12\x12\n" +
+	"\x04from\x18\a \x01(\x04R\x04from\x12\x0e\n" +
+	"\x02to\x18\b \x01(\x04R\x02to\"|\n" +
+	"\n" +
+	"FoundNames\x12(\n" +
+	"\x05names\x18\x01 \x03(\v2\x12.lcfs.v1.FoundNameR\x05names\x12\x12\n" +
+	"\x04dirs\x18\x02 \x03(\x04R\x04dirs\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\fR\x05after\x12\x1a\n" +
+	"\bsearched\x18\x04 \x01(\rR\bsearched\"F\n" +
+	"\tFoundName\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x10\n" +
+	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12\x15\n" +
+	"\x06is_dir\x18\x03 \x01(\bR\x05isDir\"w\n" +
 	"\tListEdits\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04only\x18\x02 \x03(\x04R\x04only\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
-	"\x05until\x18\x04 \x01(\x04R\x05until\"\xd2\x01\n" +
+	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x14\n" +
+	"\x05named\x18\x05 \x03(\x04R\x05named\"\xd2\x01\n" +
 	"\x05Edits\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +
@@ -14231,7 +14526,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 191)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 194)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -14294,137 +14589,140 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*ListSnapshots)(nil),            // 58: lcfs.v1.ListSnapshots
 	(*Changes)(nil),                  // 59: lcfs.v1.Changes
 	(*ChangesReply)(nil),             // 60: lcfs.v1.ChangesReply
-	(*ListEdits)(nil),                // 61: lcfs.v1.ListEdits
-	(*Edits)(nil),                    // 62: lcfs.v1.Edits
-	(*EditRow)(nil),                  // 63: lcfs.v1.EditRow
-	(*Edit)(nil),                     // 64: lcfs.v1.Edit
-	(*FindCreators)(nil),             // 65: lcfs.v1.FindCreators
-	(*Creators)(nil),                 // 66: lcfs.v1.Creators
-	(*ListMachines)(nil),             // 67: lcfs.v1.ListMachines
-	(*Machines)(nil),                 // 68: lcfs.v1.Machines
-	(*Machine)(nil),                  // 69: lcfs.v1.Machine
-	(*FlushMounts)(nil),              // 70: lcfs.v1.FlushMounts
-	(*MountsFlushed)(nil),            // 71: lcfs.v1.MountsFlushed
-	(*FindOpen)(nil),                 // 72: lcfs.v1.FindOpen
-	(*OpenFiles)(nil),                // 73: lcfs.v1.OpenFiles
-	(*Snapshots)(nil),                // 74: lcfs.v1.Snapshots
-	(*Temporary)(nil),                // 75: lcfs.v1.Temporary
-	(*Snapshot)(nil),                 // 76: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 77: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 78: lcfs.v1.Redo
-	(*Servers)(nil),                  // 79: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 80: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 81: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 82: lcfs.v1.Server
-	(*Grant)(nil),                    // 83: lcfs.v1.Grant
-	(*Recall)(nil),                   // 84: lcfs.v1.Recall
-	(*Returned)(nil),                 // 85: lcfs.v1.Returned
-	(*Lock)(nil),                     // 86: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 87: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 88: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 89: lcfs.v1.LockLease
-	(*Report)(nil),                   // 90: lcfs.v1.Report
-	(*Attach)(nil),                   // 91: lcfs.v1.Attach
-	(*Inventory)(nil),                // 92: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 93: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 94: lcfs.v1.Held
-	(*Usage)(nil),                    // 95: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 96: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 97: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 98: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 99: lcfs.v1.Damaged
-	(*Order)(nil),                    // 100: lcfs.v1.Order
-	(*Attached)(nil),                 // 101: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 102: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 103: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 104: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 105: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 106: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 107: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 108: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 109: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 110: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 111: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 112: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 113: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 114: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 115: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 116: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 117: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 118: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 119: lcfs.v1.OffsiteOutcome
-	(*RecordOffsiteReply)(nil),       // 120: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 121: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 122: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 123: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 124: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 125: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 126: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 127: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 128: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 129: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 130: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 131: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 132: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 133: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 134: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 135: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 136: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 137: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 138: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 139: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 140: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 141: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 142: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 143: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 144: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 145: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 146: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 147: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 148: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 149: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 150: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 151: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 152: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 153: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 154: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 155: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 156: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 157: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 158: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 159: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 160: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 161: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 162: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 163: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 164: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 165: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 166: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 167: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 168: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 169: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 170: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 171: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 172: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 173: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 174: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 175: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 176: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 177: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 178: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 179: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 180: lcfs.v1.Tally
-	(*Operations)(nil),               // 181: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 182: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 183: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 184: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 185: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 186: lcfs.v1.DashboardReply
-	nil,                              // 187: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 188: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 189: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 190: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 191: lcfs.v1.SetReply.ValuesEntry
+	(*FindNames)(nil),                // 61: lcfs.v1.FindNames
+	(*FoundNames)(nil),               // 62: lcfs.v1.FoundNames
+	(*FoundName)(nil),                // 63: lcfs.v1.FoundName
+	(*ListEdits)(nil),                // 64: lcfs.v1.ListEdits
+	(*Edits)(nil),                    // 65: lcfs.v1.Edits
+	(*EditRow)(nil),                  // 66: lcfs.v1.EditRow
+	(*Edit)(nil),                     // 67: lcfs.v1.Edit
+	(*FindCreators)(nil),             // 68: lcfs.v1.FindCreators
+	(*Creators)(nil),                 // 69: lcfs.v1.Creators
+	(*ListMachines)(nil),             // 70: lcfs.v1.ListMachines
+	(*Machines)(nil),                 // 71: lcfs.v1.Machines
+	(*Machine)(nil),                  // 72: lcfs.v1.Machine
+	(*FlushMounts)(nil),              // 73: lcfs.v1.FlushMounts
+	(*MountsFlushed)(nil),            // 74: lcfs.v1.MountsFlushed
+	(*FindOpen)(nil),                 // 75: lcfs.v1.FindOpen
+	(*OpenFiles)(nil),                // 76: lcfs.v1.OpenFiles
+	(*Snapshots)(nil),                // 77: lcfs.v1.Snapshots
+	(*Temporary)(nil),                // 78: lcfs.v1.Temporary
+	(*Snapshot)(nil),                 // 79: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 80: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 81: lcfs.v1.Redo
+	(*Servers)(nil),                  // 82: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 83: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 84: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 85: lcfs.v1.Server
+	(*Grant)(nil),                    // 86: lcfs.v1.Grant
+	(*Recall)(nil),                   // 87: lcfs.v1.Recall
+	(*Returned)(nil),                 // 88: lcfs.v1.Returned
+	(*Lock)(nil),                     // 89: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 90: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 91: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 92: lcfs.v1.LockLease
+	(*Report)(nil),                   // 93: lcfs.v1.Report
+	(*Attach)(nil),                   // 94: lcfs.v1.Attach
+	(*Inventory)(nil),                // 95: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 96: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 97: lcfs.v1.Held
+	(*Usage)(nil),                    // 98: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 99: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 100: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 101: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 102: lcfs.v1.Damaged
+	(*Order)(nil),                    // 103: lcfs.v1.Order
+	(*Attached)(nil),                 // 104: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 105: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 106: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 107: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 108: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 109: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 110: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 111: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 112: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 113: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 114: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 115: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 116: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 117: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 118: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 119: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 120: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 121: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 122: lcfs.v1.OffsiteOutcome
+	(*RecordOffsiteReply)(nil),       // 123: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 124: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 125: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 126: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 127: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 128: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 129: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 130: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 131: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 132: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 133: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 134: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 135: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 136: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 137: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 138: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 139: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 140: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 141: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 142: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 143: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 144: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 145: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 146: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 147: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 148: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 149: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 150: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 151: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 152: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 153: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 154: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 155: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 156: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 157: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 158: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 159: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 160: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 161: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 162: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 163: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 164: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 165: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 166: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 167: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 168: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 169: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 170: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 171: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 172: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 173: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 174: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 175: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 176: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 177: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 178: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 179: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 180: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 181: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 182: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 183: lcfs.v1.Tally
+	(*Operations)(nil),               // 184: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 185: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 186: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 187: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 188: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 189: lcfs.v1.DashboardReply
+	nil,                              // 190: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 191: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 192: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 193: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 194: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -14433,14 +14731,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	27,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	48,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	85,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	88,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	49,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	77,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	80,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	51,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	87,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	88,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	89,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	89,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	90,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	91,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	92,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	92,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	53,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	58,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	57,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -14448,225 +14746,228 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	45,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
 	43,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
 	40,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	75,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
-	75,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
-	61,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
-	65,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
-	67,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
-	70,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
-	72,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
-	11,  // 28: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 29: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	15,  // 30: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	22,  // 31: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	47,  // 32: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	50,  // 33: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	79,  // 34: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	83,  // 35: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	84,  // 36: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	78,  // 37: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	29,  // 38: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	52,  // 39: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	54,  // 40: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	74,  // 41: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	56,  // 42: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	60,  // 43: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	46,  // 44: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	44,  // 45: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	41,  // 46: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	42,  // 47: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	62,  // 48: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
-	66,  // 49: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
-	68,  // 50: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
-	71,  // 51: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
-	73,  // 52: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
-	86,  // 53: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	89,  // 54: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	86,  // 55: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	80,  // 56: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 57: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	180, // 58: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	14,  // 59: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	18,  // 60: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	19,  // 61: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	21,  // 62: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	21,  // 63: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	17,  // 64: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
-	22,  // 65: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
-	23,  // 66: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	24,  // 67: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	20,  // 68: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
-	26,  // 69: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	25,  // 70: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	28,  // 71: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	30,  // 72: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	31,  // 73: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	32,  // 74: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	33,  // 75: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	34,  // 76: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	35,  // 77: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	36,  // 78: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	38,  // 79: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	21,  // 80: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	37,  // 81: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	37,  // 82: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	37,  // 83: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	37,  // 84: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	22,  // 85: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	39,  // 86: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	55,  // 87: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	63,  // 88: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	187, // 89: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	64,  // 90: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	69,  // 91: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	76,  // 92: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	76,  // 93: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	76,  // 94: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	82,  // 95: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	80,  // 96: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	82,  // 97: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 98: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	86,  // 99: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	86,  // 100: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	91,  // 101: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	92,  // 102: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	95,  // 103: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	97,  // 104: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	98,  // 105: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	99,  // 106: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	93,  // 107: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	95,  // 108: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	80,  // 109: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 110: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	94,  // 111: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	25,  // 112: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	96,  // 113: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 114: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	101, // 115: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	103, // 116: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	105, // 117: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	106, // 118: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	79,  // 119: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	109, // 120: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	107, // 121: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	108, // 122: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	102, // 123: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	104, // 124: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	26,  // 125: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	25,  // 126: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	74,  // 127: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	188, // 128: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	76,  // 129: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	189, // 130: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	119, // 131: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	24,  // 132: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 133: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 134: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	79,  // 135: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 136: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 137: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	147, // 138: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	152, // 139: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	155, // 140: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	155, // 141: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	190, // 142: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	191, // 143: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	174, // 144: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 145: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	79,  // 146: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	181, // 147: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	184, // 148: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 149: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 150: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 151: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 152: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	90,  // 153: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	137, // 154: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	139, // 155: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	148, // 156: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	148, // 157: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	150, // 158: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	141, // 159: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	143, // 160: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	145, // 161: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	153, // 162: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	153, // 163: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	153, // 164: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	156, // 165: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	125, // 166: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	127, // 167: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	129, // 168: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	131, // 169: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	133, // 170: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	135, // 171: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	158, // 172: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	160, // 173: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	162, // 174: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	164, // 175: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	166, // 176: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	168, // 177: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	178, // 178: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	172, // 179: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	175, // 180: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	175, // 181: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	170, // 182: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	110, // 183: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	112, // 184: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	114, // 185: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	116, // 186: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	185, // 187: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	118, // 188: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	121, // 189: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	123, // 190: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	182, // 191: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 192: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 193: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 194: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 195: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	100, // 196: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	138, // 197: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	140, // 198: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	149, // 199: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	149, // 200: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	151, // 201: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	142, // 202: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	144, // 203: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	146, // 204: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	154, // 205: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	154, // 206: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	154, // 207: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	157, // 208: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	126, // 209: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	128, // 210: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	130, // 211: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	132, // 212: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	134, // 213: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	136, // 214: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	159, // 215: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	161, // 216: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	163, // 217: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	165, // 218: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	167, // 219: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	169, // 220: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	179, // 221: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	173, // 222: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	176, // 223: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	177, // 224: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	171, // 225: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	111, // 226: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	113, // 227: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	115, // 228: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	117, // 229: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	186, // 230: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	120, // 231: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	122, // 232: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	124, // 233: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	183, // 234: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	192, // [192:235] is the sub-list for method output_type
-	149, // [149:192] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	78,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	78,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	64,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
+	68,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
+	70,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
+	73,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
+	75,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
+	61,  // 28: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
+	11,  // 29: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 30: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	15,  // 31: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	22,  // 32: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	47,  // 33: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	50,  // 34: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	82,  // 35: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	86,  // 36: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	87,  // 37: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	81,  // 38: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	29,  // 39: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	52,  // 40: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	54,  // 41: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	77,  // 42: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	56,  // 43: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	60,  // 44: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	46,  // 45: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	44,  // 46: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	41,  // 47: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	42,  // 48: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	65,  // 49: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
+	69,  // 50: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	71,  // 51: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	74,  // 52: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	76,  // 53: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
+	62,  // 54: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
+	89,  // 55: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	92,  // 56: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	89,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	83,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	183, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	21,  // 64: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	21,  // 65: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	17,  // 66: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
+	22,  // 67: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
+	23,  // 68: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	24,  // 69: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	20,  // 70: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
+	26,  // 71: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	25,  // 72: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	28,  // 73: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	30,  // 74: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	31,  // 75: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	32,  // 76: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	33,  // 77: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	34,  // 78: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	35,  // 79: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	36,  // 80: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	38,  // 81: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	21,  // 82: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	37,  // 83: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	37,  // 84: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	37,  // 85: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	37,  // 86: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	22,  // 87: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	39,  // 88: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
+	66,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	190, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	67,  // 93: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	72,  // 94: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	79,  // 95: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	79,  // 96: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	79,  // 97: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	85,  // 98: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	83,  // 99: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	85,  // 100: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 101: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	89,  // 102: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	89,  // 103: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	94,  // 104: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	95,  // 105: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	98,  // 106: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	100, // 107: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	101, // 108: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	102, // 109: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	96,  // 110: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	98,  // 111: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	83,  // 112: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 113: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	97,  // 114: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	25,  // 115: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	99,  // 116: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 117: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	104, // 118: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	106, // 119: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	108, // 120: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	109, // 121: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	82,  // 122: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	112, // 123: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	110, // 124: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	111, // 125: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	105, // 126: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	107, // 127: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	26,  // 128: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	25,  // 129: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	77,  // 130: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	191, // 131: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	79,  // 132: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	192, // 133: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	122, // 134: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	24,  // 135: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 136: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 137: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 138: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 139: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 140: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	150, // 141: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	155, // 142: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	158, // 143: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	158, // 144: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	193, // 145: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	194, // 146: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	177, // 147: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 148: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 149: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	184, // 150: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	187, // 151: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 152: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 153: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 154: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 155: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	93,  // 156: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	140, // 157: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	142, // 158: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	151, // 159: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	151, // 160: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	153, // 161: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	144, // 162: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	146, // 163: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	148, // 164: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	156, // 165: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	156, // 166: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	156, // 167: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	159, // 168: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	128, // 169: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	130, // 170: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	132, // 171: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	134, // 172: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	136, // 173: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	138, // 174: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	161, // 175: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	163, // 176: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	165, // 177: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	167, // 178: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	169, // 179: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	171, // 180: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	181, // 181: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	175, // 182: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	178, // 183: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	178, // 184: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	173, // 185: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	113, // 186: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	115, // 187: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	117, // 188: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	119, // 189: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	188, // 190: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	121, // 191: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	124, // 192: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	126, // 193: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	185, // 194: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 195: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 196: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 197: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 198: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	103, // 199: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	141, // 200: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	143, // 201: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	152, // 202: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	152, // 203: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	154, // 204: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	145, // 205: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	147, // 206: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	149, // 207: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	157, // 208: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	157, // 209: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	157, // 210: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	160, // 211: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	129, // 212: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	131, // 213: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	133, // 214: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	135, // 215: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	137, // 216: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	139, // 217: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	162, // 218: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	164, // 219: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	166, // 220: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	168, // 221: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	170, // 222: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	172, // 223: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	182, // 224: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	176, // 225: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	179, // 226: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	180, // 227: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	174, // 228: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	114, // 229: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	116, // 230: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	118, // 231: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	120, // 232: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	189, // 233: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	123, // 234: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	125, // 235: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	127, // 236: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	186, // 237: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	195, // [195:238] is the sub-list for method output_type
+	152, // [152:195] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -14702,6 +15003,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_ListMachines)(nil),
 		(*Up_FlushMounts)(nil),
 		(*Up_FindOpen)(nil),
+		(*Up_FindNames)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
@@ -14729,6 +15031,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Machines)(nil),
 		(*Down_MountsFlushed)(nil),
 		(*Down_OpenFiles)(nil),
+		(*Down_FoundNames)(nil),
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
@@ -14747,7 +15050,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[34].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[38].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[49].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[89].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[92].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -14756,7 +15059,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[99].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[102].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -14767,16 +15070,16 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[109].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[111].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[136].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[112].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[114].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[139].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   191,
+			NumMessages:   194,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -47,8 +47,7 @@ func (s *span) listFiles(p place, ends [2]file) []file {
 // bindNames finds the bindings of some names in a directory whose edits are loaded.
 func (s *span) bindNames(ctx context.Context, dir lcfs.Ino, names map[string][2]file) error {
 	if len(s.bindings)+len(names) > maxChanges {
-		return lcfs.Errorf("list changes", lcfs.Limit, "more than %d files have changed", maxChanges).
-			WithRemedy("name a smaller directory")
+		return errTooMany
 	}
 	var inos []lcfs.Ino
 	for name, ends := range names {

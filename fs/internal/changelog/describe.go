@@ -39,6 +39,30 @@ func (s *span) addLine(what string, p place, isDir bool, e *event) *Entry {
 	return &s.lines[len(s.lines)-1].Entry
 }
 
+// describeAll adds the entries of the selected bindings.
+func (s *span) describeAll(ctx context.Context) error {
+	const page = 250 // inodes that even a small cache keeps
+	for part := range slices.Chunk(s.selected, page) {
+		var inos []lcfs.Ino
+		for _, b := range part {
+			if s.mayBeUnrecorded(b) {
+				inos = append(inos, b.ino)
+			}
+		}
+		for _, m := range s.moments { // describeUnrecorded would fetch them one by one
+			if _, err := diff.ReadAttrs(ctx, m, inos...); err != nil {
+				return err
+			}
+		}
+		for _, b := range part {
+			if err := s.describe(ctx, b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // describe adds the entries of a binding.
 func (s *span) describe(ctx context.Context, b *binding) error {
 	from, err := s.locateOtherHalf(ctx, b.link)
@@ -52,7 +76,7 @@ func (s *span) describe(ctx context.Context, b *binding) error {
 	s.describeLink(b, from)
 	s.describeEdits(b)
 	s.describeUnlink(b, to)
-	if b.unlink == nil && len(s.ofInode[b.ino]) == 0 {
+	if s.mayBeUnrecorded(b) {
 		return s.describeUnrecorded(ctx, b)
 	}
 	return nil
@@ -118,13 +142,15 @@ func isCompletedByTouch(e *event, later []*event, end uint64) bool {
 		later[i].Order < end
 }
 
+// mayBeUnrecorded reports whether a binding's inode has a new ctime that no edit explains.
+func (s *span) mayBeUnrecorded(b *binding) bool {
+	return b.unlink == nil && len(s.ofInode[b.ino]) == 0 && s.exists(before, b.ino) && s.exists(after, b.ino) &&
+		s.times[before][b.ino].ctime != s.times[after][b.ino].ctime &&
+		(!s.recorded || b.link == nil || b.link.Order == 0)
+}
+
 // describeUnrecorded adds an entry if an inode without edits differs between the ends of the span.
 func (s *span) describeUnrecorded(ctx context.Context, b *binding) error {
-	ctime := s.times[after][b.ino].ctime
-	if !s.exists(before, b.ino) || !s.exists(after, b.ino) || s.times[before][b.ino].ctime == ctime ||
-		s.recorded && b.link != nil && b.link.Order != 0 { // the Link explains the ctime
-		return nil
-	}
 	changed, err := diff.HasChanged(ctx, s.moments[before], s.moments[after], s.sameBytes, b.ino)
 	if isAbsent(err) { // it was removed a moment ago
 		return nil
@@ -134,7 +160,7 @@ func (s *span) describeUnrecorded(ctx context.Context, b *binding) error {
 	if flux, err := s.isInFlux(ctx, b.ino); flux || err != nil {
 		return err
 	}
-	at := clampTime(ctime, s.ends[before].Taken, s.ends[after].Taken)
+	at := clampTime(s.times[after][b.ino].ctime, s.ends[before].Taken, s.ends[after].Taken)
 	s.addLine(diff.Changed, b.place, b.isDir, &event{Edit: edits.Edit{Ino: b.ino, Time: at}})
 	return nil
 }

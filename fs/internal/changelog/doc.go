@@ -20,9 +20,12 @@
 //
 // # Cost
 //
-// A file costs a few requests for each snapshot. Only a span in which it was removed, or has
-// changed its directory, needs all edits of that span. A directory costs about as much as package
-// diff needs for each span.
+// A file costs a few requests for each snapshot. A directory costs about as much as package diff
+// needs for each span. The mount reads only the edits of the changed inodes below the path. If a
+// name was removed, or a file has crossed the path's border, the masters search the span's edits
+// for the other half of a rename, at about 16,000 edits for a request.
+//
+// A span with too many changes ends the log. Read then counts the remaining edits by machine.
 //
 // The package has no locks and no goroutines.
 package changelog

@@ -1,7 +1,10 @@
 package changelog
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -10,12 +13,15 @@ import (
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
 
 // maxChanges limits the changed names of a span. A log with so many entries gets no further span.
 const maxChanges = 250_000
+
+var errTooMany = lcfs.Errorf("list changes", lcfs.Limit, "more than %d files have changed", maxChanges)
 
 // The values of Entry.What, beside those of diff.Change.What.
 const (
@@ -57,6 +63,8 @@ type Log struct {
 	Truncated bool    `json:"truncated,omitempty"` // the changes before Oldest were too many
 	// Forgotten is edits.List.Forgotten, by the machines' names. It covers the whole volume.
 	Forgotten map[string]int64 `json:"forgotten,omitempty"`
+	// Unlisted counts each machine's edits before Oldest, if Truncated. It covers the whole volume.
+	Unlisted map[string]int64 `json:"unlisted,omitempty"`
 }
 
 // Moment is the present volume or a snapshot of it.
@@ -72,8 +80,8 @@ type Volume struct {
 	Edits     *edits.Reader
 	// Open opens two snapshots by their names; "" is the present.
 	Open func(ctx context.Context, names [2]string) ([2]Moment, diff.SameBytes, error)
-	// ListChanged returns the inodes that have changed between two snapshots; 0 is the present.
-	ListChanged func(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error)
+	// PlanSearch is diff.Span.PlanSearch between two snapshots; 0 is the present.
+	PlanSearch func(ctx context.Context, from, to uint64, below ...lcfs.Ino) (diff.Search, error)
 }
 
 // place is a name in a directory. The zero place has the top directory.
@@ -96,6 +104,7 @@ type reader struct {
 	paths    map[lcfs.Ino]string // of directories
 	lacking  map[lcfs.Ino]bool   // directories that have their entry diff.Unknown
 	found    bool                // the path has existed
+	until    uint64              // the number of log.Oldest, or 0
 	log      Log
 }
 
@@ -120,10 +129,15 @@ func Read(ctx context.Context, v Volume, q Query) (Log, error) {
 	}
 	for i := len(v.Snapshots) - 1; i >= first && !r.log.Truncated; i-- {
 		err := r.readSpan(ctx, i)
-		if err != nil && (lcfs.KindOf(err) != lcfs.Limit || r.log.Oldest == "") {
+		if err != nil && lcfs.KindOf(err) != lcfs.Limit {
 			return Log{}, err
 		}
 		r.log.Truncated = err != nil || len(r.log.Entries) >= maxChanges && i > max(first, 0)
+	}
+	if r.log.Truncated {
+		if err := r.countUnlisted(ctx, v.Snapshots[max(first, 0)].Number); err != nil {
+			return Log{}, err
+		}
 	}
 	if !r.found {
 		if first > 0 {
@@ -159,10 +173,8 @@ func (r *reader) readSpan(ctx context.Context, i int) error {
 	if err := s.search(ctx); err != nil {
 		return err
 	}
-	for _, b := range s.selected {
-		if err := s.describe(ctx, b); err != nil {
-			return err
-		}
+	if err := s.describeAll(ctx); err != nil {
+		return err
 	}
 	slices.SortStableFunc(s.lines, compareLines)
 	for _, l := range slices.Backward(s.lines) {
@@ -171,14 +183,44 @@ func (r *reader) readSpan(ctx context.Context, i int) error {
 		}
 	}
 	for machine, n := range s.forgotten {
-		if r.wantsMachine(machine) {
+		if s.isBroad && r.wantsMachine(machine) {
 			r.log.Forgotten[r.machines.Name(machine)] += n
 		}
 	}
 	if i >= 0 {
-		r.log.Oldest = r.Snapshots[i].Name
+		r.log.Oldest, r.until = r.Snapshots[i].Name, r.Snapshots[i].Number
 	}
 	return nil
+}
+
+// countUnlisted says which machines have made the changes that are too many for the log. If the log
+// has no span at all, an error says so.
+func (r *reader) countUnlisted(ctx context.Context, since uint64) error {
+	counts, err := r.Edits.CountEdits(ctx, since, r.until, r.since)
+	if err != nil {
+		return err
+	}
+	r.log.Unlisted = map[string]int64{}
+	for machine, n := range counts {
+		if r.wantsMachine(machine) {
+			r.log.Unlisted[r.machines.Name(machine)] += n
+		}
+	}
+	if r.log.Oldest != "" {
+		return nil
+	}
+	why, most := "too many files have changed", r.log.Unlisted
+	names := slices.SortedFunc(maps.Keys(most), func(a, b string) int {
+		return cmp.Or(cmp.Compare(most[b], most[a]), cmp.Compare(a, b))
+	})
+	for i, name := range names {
+		if i == 0 {
+			why += fmt.Sprintf(": in the whole volume, %q has made %s", name, units.Count(most[name], "change"))
+		} else {
+			why += fmt.Sprintf(", %q %d", name, most[name])
+		}
+	}
+	return lcfs.Errorf("list changes", lcfs.Limit, "%s", why).WithRemedy("name a smaller directory")
 }
 
 func (r *reader) wantsMachine(id edits.MachineID) bool {

@@ -27,7 +27,7 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 }
 
 func readLog(v *editstest.Volume, words []string, options map[string]string) (Log, error) {
-	volume := Volume{Top: v.Stat(options["top"]).Ino, Edits: v.NewReader(), ListChanged: v.ListChanged,
+	volume := Volume{Top: v.Stat(options["top"]).Ino, Edits: v.NewReader(), PlanSearch: v.PlanSearch,
 		Open: func(_ context.Context, names [2]string) ([2]Moment, diff.SameBytes, error) {
 			was, is := v.FindMoment(names[before]), v.FindMoment(names[after])
 			return [2]Moment{was, is},
@@ -50,6 +50,9 @@ func describeLog(log Log) (lines []string) {
 	}
 	for _, machine := range slices.Sorted(maps.Keys(log.Forgotten)) {
 		lines = append(lines, fmt.Sprintf("forgotten: %d of %s", log.Forgotten[machine], machine))
+	}
+	for _, machine := range slices.Sorted(maps.Keys(log.Unlisted)) {
+		lines = append(lines, fmt.Sprintf("unlisted: %d of %s", log.Unlisted[machine], machine))
 	}
 	last := map[bool]string{false: "(a file", true: "(a directory"}[log.Dir]
 	if log.Truncated {

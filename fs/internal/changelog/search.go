@@ -151,13 +151,11 @@ func (s *span) followRename(ctx context.Context, link *event) error {
 
 // loadOtherHalf loads the events among which findOtherHalf has to search. Without an edit, it finds
 // only a rename within one directory.
-func (s *span) loadOtherHalf(ctx context.Context, e *event) (err error) {
-	switch other := s.findOtherHalf(e); {
-	case e == nil || other != nil && other.Order == e.Order:
+func (s *span) loadOtherHalf(ctx context.Context, e *event) error {
+	switch {
+	case !s.lacksOtherHalf(e):
 	case e.Order != 0:
-		if err = s.loadAllEdits(ctx); lcfs.KindOf(err) == lcfs.Limit {
-			return nil // the rename shows as an added or a removed file
-		}
+		return s.loadOtherHalves(ctx, s.bindings[e.place()])
 	case s.exists(before, e.Ino) && s.exists(after, e.Ino):
 		names, err := s.list(ctx, e.Dir)
 		if err != nil {
@@ -168,7 +166,27 @@ func (s *span) loadOtherHalf(ctx context.Context, e *event) (err error) {
 		})
 		return s.bindNames(ctx, e.Dir, names)
 	}
-	return err
+	return nil
+}
+
+// lacksOtherHalf reports whether an event is not known to be half of a rename in one commit.
+func (s *span) lacksOtherHalf(e *event) bool {
+	other := s.findOtherHalf(e)
+	return e != nil && (other == nil || other.Order != e.Order)
+}
+
+// loadOtherHalves loads the other halves of the edits of some bindings. Each request has the
+// masters search all edits of the span, so it asks for as many as it can.
+func (s *span) loadOtherHalves(ctx context.Context, all []*binding) error {
+	var inos []lcfs.Ino
+	for _, b := range all {
+		for _, e := range []*event{b.link, b.unlink} {
+			if e != nil && e.Order != 0 && !s.hasNamings[e.Ino] && s.lacksOtherHalf(e) {
+				inos = append(inos, e.Ino)
+			}
+		}
+	}
+	return s.loadNamings(ctx, inos...)
 }
 
 // locateOtherHalf is findOtherHalf for a rename within the mount. The result's place has a path.
@@ -186,23 +204,17 @@ func (s *span) locateOtherHalf(ctx context.Context, e *event) (*event, error) {
 // treeSearch is the search below the requested directory.
 type treeSearch struct {
 	*span
-	changed   map[lcfs.Ino]struct{}
-	mustVisit func(dir lcfs.Ino) bool // nil: there is no plan yet
-	listed    int                     // names
+	plan diff.Search
 	// Directories are visited first under the names that they have at the end of the span.
 	present, past []*binding
 }
 
 // searchTrees selects the bindings of all changed names below some directories.
-func (s *span) searchTrees(ctx context.Context, dirs []*binding) error {
-	if err := s.loadAllEdits(ctx); err != nil {
+func (s *span) searchTrees(ctx context.Context, dirs []*binding) (err error) {
+	t := &treeSearch{span: s, present: dirs}
+	if t.plan, err = s.planSearch(ctx, dirs...); err != nil {
 		return err
 	}
-	changed, err := s.ListChanged(ctx, s.ends[before].Number, s.ends[after].Number)
-	if err != nil {
-		return err
-	}
-	t := &treeSearch{span: s, changed: changed, present: dirs}
 	for seen := map[lcfs.Ino]bool{}; len(t.present)+len(t.past) > 0; {
 		var b *binding
 		if len(t.present) > 0 {
@@ -210,35 +222,67 @@ func (s *span) searchTrees(ctx context.Context, dirs []*binding) error {
 		} else {
 			b, t.past = t.past[0], t.past[1:]
 		}
-		// A plan reads all changed inodes of the volume, so a small tree is quicker without one.
-		if t.mustVisit == nil && t.listed >= len(changed) {
-			if t.mustVisit, err = diff.PlanSearch(ctx, s.moments[before], s.moments[after], changed); err != nil {
-				return err
-			}
-		}
-		if !seen[b.ino] && (b.isSelected || t.mustVisit == nil || t.mustVisit(b.ino)) {
+		if !seen[b.ino] {
 			seen[b.ino] = true
 			s.notePath(b.ino, b.place)
+			if err := t.extendPlan(ctx, b); err != nil {
+				return err
+			}
 			if err := t.searchDir(ctx, b.ino); err != nil {
 				return err
 			}
 		}
 	}
-	return nil
+	s.isBroad = true
+	return s.loadOtherHalves(ctx, s.selected)
+}
+
+// planSearch finds the changed inodes below some directories, and loads their edits.
+func (s *span) planSearch(ctx context.Context, dirs ...*binding) (diff.Search, error) {
+	var below []lcfs.Ino
+	for _, b := range dirs {
+		below = append(below, b.ino)
+	}
+	plan, err := s.PlanSearch(ctx, s.ends[before].Number, s.ends[after].Number, below...)
+	if err != nil {
+		return plan, err
+	}
+	inos, _ := plan.ListInodes() // if there are none, each directory loads its own
+	if len(inos) > maxChanges {
+		return plan, errTooMany
+	}
+	return plan, s.loadEdits(ctx, inos...)
+}
+
+// extendPlan searches a directory that has only passed through the tree, or has just arrived.
+func (t *treeSearch) extendPlan(ctx context.Context, b *binding) error {
+	if !b.isSelected || t.plan.MayDiffer(b.ino) || !t.exists(before, b.ino) && !t.exists(after, b.ino) {
+		return nil
+	}
+	further, err := t.planSearch(ctx, b)
+	if err == nil {
+		t.plan.Add(further)
+	}
+	return err
 }
 
 // searchDir selects the bindings of the changed names in a directory, and queues its directories.
 func (t *treeSearch) searchDir(ctx context.Context, dir lcfs.Ino) error {
+	if err := t.loadEdits(ctx, dir); err != nil {
+		return err
+	}
 	names, err := t.list(ctx, dir)
 	if err != nil {
 		return err
 	}
-	t.listed += len(names)
 	for name, ends := range names {
 		f := ends[after]
-		if _, changed := t.changed[f.ino]; !changed && ends[before] == f && t.ofName[dir][name] == nil {
+		if !t.plan.MayDiffer(f.ino) && ends[before] == f && t.ofName[dir][name] == nil {
 			delete(names, name)
-			if f.isDir {
+			if !f.isDir {
+				continue
+			}
+			if t.notePath(f.ino, place{dir, name}); t.plan.MustVisit(f.ino) {
 				t.present = append(t.present, &binding{place: place{dir, name}, file: f})
 			}
 		}

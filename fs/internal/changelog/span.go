@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -28,13 +29,15 @@ type span struct {
 	sameBytes diff.SameBytes
 	times     [2]map[lcfs.Ino]inodeTimes // of the loaded inodes that exist
 
-	recorded    bool // the masters have recorded edits during the whole span
-	hasAllEdits bool // otherwise only those of hasEdits are loaded
-	hasEdits    map[lcfs.Ino]bool
-	ofName      map[lcfs.Ino]map[string][]*event
-	ofInode     map[lcfs.Ino][]*event // Content and Permissions
-	namings     map[lcfs.Ino][]*event // Link and Unlink, by the inode that they name
-	forgotten   map[edits.MachineID]int64
+	recorded   bool // the masters have recorded edits during the whole span
+	hasEdits   map[lcfs.Ino]bool
+	hasNamings map[lcfs.Ino]bool
+	elsewhere  map[edits.Edit]*event // the namings that were loaded without their directory's edits
+	ofName     map[lcfs.Ino]map[string][]*event
+	ofInode    map[lcfs.Ino][]*event // Content and Permissions
+	namings    map[lcfs.Ino][]*event // Link and Unlink, by the inode that they name
+	forgotten  map[edits.MachineID]int64
+	isBroad    bool // the span has searched a tree or all edits, so the forgotten ones may matter
 
 	outside  map[lcfs.Ino]bool // see locate
 	bindings map[place][]*binding
@@ -54,6 +57,7 @@ type file struct {
 func (r *reader) openSpan(ctx context.Context, i int) (s *span, err error) {
 	s = &span{reader: r, times: [2]map[lcfs.Ino]inodeTimes{{}, {}}, hasEdits: map[lcfs.Ino]bool{},
 		ofName: map[lcfs.Ino]map[string][]*event{}, ofInode: map[lcfs.Ino][]*event{},
+		hasNamings: map[lcfs.Ino]bool{}, elsewhere: map[edits.Edit]*event{},
 		namings: map[lcfs.Ino][]*event{}, outside: map[lcfs.Ino]bool{}, bindings: map[place][]*binding{}}
 	s.ends[after].Taken = r.began
 	for end := range s.ends {
@@ -63,7 +67,7 @@ func (r *reader) openSpan(ctx context.Context, i int) (s *span, err error) {
 	}
 	s.moments, s.sameBytes, err = r.Open(ctx, [2]string{s.ends[before].Name, s.ends[after].Name})
 	if i < 0 {
-		s.moments[before], s.hasAllEdits = nil, true
+		s.moments[before] = nil
 	}
 	return s, err
 }
@@ -73,7 +77,7 @@ func (s *span) endsNow() bool { return s.ends[after].Number == 0 }
 // loadEdits loads the edits of some inodes, and of the names in them.
 func (s *span) loadEdits(ctx context.Context, inos ...lcfs.Ino) error {
 	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return ino == 0 || s.hasEdits[ino] })
-	if s.hasAllEdits || len(inos) == 0 {
+	if s.moments[before] == nil || len(inos) == 0 {
 		return nil
 	}
 	list, err := s.Edits.ReadBetween(ctx, s.ends[before].Number, s.ends[after].Number, inos...)
@@ -87,22 +91,32 @@ func (s *span) loadEdits(ctx context.Context, inos ...lcfs.Ino) error {
 	return nil
 }
 
-func (s *span) loadAllEdits(ctx context.Context) error {
-	if s.hasAllEdits {
+// loadNamings loads the Links and Unlinks of some inodes in all directories. If they are too many,
+// it loads none; a rename then shows as an added or a removed file.
+func (s *span) loadNamings(ctx context.Context, inos ...lcfs.Ino) error {
+	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return s.hasNamings[ino] })
+	if len(inos) == 0 {
 		return nil
 	}
-	list, err := s.Edits.ReadBetween(ctx, s.ends[before].Number, s.ends[after].Number)
-	if err != nil {
+	list, err := s.Edits.ReadNamings(ctx, s.ends[before].Number, s.ends[after].Number, inos...)
+	if err != nil && lcfs.KindOf(err) != lcfs.Limit {
 		return err
 	}
-	s.indexEdits(list)
-	s.hasAllEdits, s.forgotten = true, list.Forgotten
+	for _, edit := range list.Edits {
+		if e := (&event{Edit: edit}); !s.hasEdits[e.Dir] {
+			s.elsewhere[edit], s.namings[e.Ino] = e, append(s.namings[e.Ino], e)
+		}
+	}
+	for _, ino := range inos {
+		s.hasNamings[ino] = true
+	}
+	s.isBroad = true
 	return nil
 }
 
 // indexEdits adds the edits that the span does not have yet.
 func (s *span) indexEdits(list edits.List) {
-	s.recorded = list.First != 0 && list.First <= s.ends[before].Number
+	s.recorded, s.forgotten = list.First != 0 && list.First <= s.ends[before].Number, list.Forgotten
 	for _, edit := range list.Edits {
 		switch e := (&event{Edit: edit}); {
 		case e.Dir == 0 && !s.hasEdits[e.Ino]:
@@ -111,8 +125,12 @@ func (s *span) indexEdits(list edits.List) {
 			if s.ofName[e.Dir] == nil {
 				s.ofName[e.Dir] = map[string][]*event{}
 			}
+			if known := s.elsewhere[edit]; known != nil {
+				e = known
+			} else {
+				s.namings[e.Ino] = append(s.namings[e.Ino], e)
+			}
 			s.ofName[e.Dir][e.Name] = append(s.ofName[e.Dir][e.Name], e)
-			s.namings[e.Ino] = append(s.namings[e.Ino], e)
 		}
 	}
 }
@@ -244,8 +262,10 @@ func (s *span) findPlace(ctx context.Context, dir lcfs.Ino) (place, error) {
 			return place{attrs[dir].Parent, list[i].Name}, nil
 		}
 	}
-	if named := s.namings[dir]; len(named) > 0 {
-		return named[len(named)-1].place(), nil
+	if err := s.loadNamings(ctx, dir); err != nil || len(s.namings[dir]) == 0 {
+		return place{}, err
 	}
-	return place{}, nil
+	return slices.MaxFunc(s.namings[dir], func(a, b *event) int {
+		return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Kind, b.Kind))
+	}).place(), nil
 }

@@ -44,7 +44,10 @@ type Change struct {
 	Changed bool   `json:"changed,omitempty"` // for Moved: the file has also changed
 }
 
-const page = 1000 // inodes requested at a time
+const (
+	page     = 1000 // inodes requested at a time
+	compared = 250  // inodes compared at a time; even a small cache keeps them meanwhile
+)
 
 // unmatchedName is a name that exists at only one moment, or has another inode at the other moment.
 type unmatchedName struct {
@@ -54,25 +57,27 @@ type unmatchedName struct {
 	whole bool // a directory whose names were added to the lists, too
 }
 
+// match is an inode that has a name at both moments. from is its old path if it has moved.
+type match struct {
+	path, from string
+	ino        lcfs.Ino
+	dir        bool
+}
+
 type comparison struct {
 	moments   [2]Moment
 	sameBytes SameBytes
-	changed   map[lcfs.Ino]struct{}
-	visit     map[lcfs.Ino]struct{} // directories with a change below them; nil: search all
-	only      [2][]unmatchedName    // names that exist only before, and only after
+	search    Search
+	only      [2][]unmatchedName // names that exist only before, and only after
 	out       []Change
 }
 
 // Compare returns the differences between two moments below a directory, sorted by their paths,
 // which are relative to it. dirs has the directory's inode at each moment, or 0 where it does not
-// exist. changed must include every inode whose record, content or names differ.
-func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, changed map[lcfs.Ino]struct{},
+// exist. search must be valid below both.
+func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, search Search,
 	dirs [2]lcfs.Ino) ([]Change, error) {
-	c := &comparison{moments: [2]Moment{before, after}, sameBytes: sameBytes, changed: changed,
-		visit: map[lcfs.Ino]struct{}{}}
-	if err := c.planSearch(ctx); err != nil {
-		return nil, err
-	}
+	c := &comparison{moments: [2]Moment{before, after}, sameBytes: sameBytes, search: search}
 	if err := c.compareDirs(ctx, "", dirs); err != nil {
 		return nil, err
 	}
@@ -112,97 +117,8 @@ func ReadAttrsDespite(ctx context.Context, m Moment, inos []lcfs.Ino, tolerates 
 	return all, nil
 }
 
-func (c *comparison) readAttrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
-	return ReadAttrs(ctx, c.moments[moment], inos...)
-}
-
 // IsOmitted reports whether a read has failed because a snapshot lacks the project.
 func IsOmitted(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
-
-// planSearch finds the directories to search.
-func (c *comparison) planSearch(ctx context.Context) error {
-	files := map[lcfs.Ino][]lcfs.Ino{} // changed files, by the directory in which they were created
-	for part := range slices.Chunk(slices.Collect(maps.Keys(c.changed)), page) {
-		was, err := c.readAttrs(ctx, 0, part...)
-		if err != nil {
-			return err
-		}
-		is, err := c.readAttrs(ctx, 1, part...)
-		if err != nil {
-			return err
-		}
-		for _, ino := range part {
-			a, before := was[ino]
-			b, after := is[ino]
-			if before && after && !a.IsDir() {
-				if max(a.Nlink, b.Nlink) > 1 { // its other names may be anywhere
-					c.visit = nil
-					return nil
-				}
-				files[b.Parent] = append(files[b.Parent], ino)
-			}
-			for i, there := range []bool{before && a.IsDir(), after && b.IsDir()} {
-				if there {
-					if err := c.markAncestors(ctx, i, ino); err != nil {
-						return err
-					}
-				}
-			}
-		}
-	}
-	for home, inos := range files {
-		if found, err := c.dirHasAll(ctx, home, inos); err != nil {
-			return err
-		} else if !found {
-			c.visit = nil
-			return nil
-		}
-		if err := c.markAncestors(ctx, 1, home); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// dirHasAll reports whether all these files have names in a directory, after the changes.
-func (c *comparison) dirHasAll(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (bool, error) {
-	list, _, err := c.moments[1].List(ctx, dir)
-	if lcfs.KindOf(err) == lcfs.Stale || IsOmitted(err) {
-		return false, nil
-	}
-	there := map[lcfs.Ino]struct{}{}
-	for _, e := range list {
-		there[e.Ino] = struct{}{}
-	}
-	for _, ino := range inos {
-		if _, ok := there[ino]; !ok {
-			return false, err
-		}
-	}
-	return true, err
-}
-
-// markAncestors adds a directory, and its ancestors at the given moment, to the directories to
-// search.
-func (c *comparison) markAncestors(ctx context.Context, moment int, dir lcfs.Ino) error {
-	for dir != 0 {
-		if _, done := c.visit[dir]; done {
-			return nil
-		}
-		c.visit[dir] = struct{}{}
-		a, err := c.readAttrs(ctx, moment, dir)
-		if err != nil {
-			return err
-		}
-		dir = a[dir].Parent // the root is its own parent
-	}
-	return nil
-}
-
-func (c *comparison) mustVisit(dir lcfs.Ino) bool {
-	_, ok := c.visit[dir]
-	return ok || c.visit == nil
-}
 
 // compareDirs compares the directories that have the same path at the two moments; one of them may
 // be 0 for none. path is empty or ends with a slash.
@@ -225,42 +141,49 @@ func (c *comparison) compareDirs(ctx context.Context, path string, dirs [2]lcfs.
 			lists[i][e.Name] = e
 		}
 	}
-	var both []metadata.Entry
+	var both []match
 	for i, list := range lists {
 		for _, e := range list {
 			if other, ok := lists[1-i][e.Name]; !ok || other.Ino != e.Ino {
 				c.only[i] = append(c.only[i], unmatchedName{path: path + e.Name, ino: e.Ino, dir: isDir(&e)})
-			} else if i == 0 {
-				both = append(both, e)
+			} else if i == 0 && (c.search.MayDiffer(e.Ino) || isDir(&e) && c.search.MustVisit(e.Ino)) {
+				both = append(both, match{path: path + e.Name, ino: e.Ino, dir: isDir(&e)})
 			}
 		}
 	}
-	for _, e := range both {
-		if err := c.compareInode(ctx, path+e.Name, "", e.Ino, isDir(&e)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.compareMatches(ctx, both)
 }
 
 func isDir(e *metadata.Entry) bool { return e.Type == meta.TypeDir>>12 }
 
-// compareInode compares an inode that exists at both moments. from is its old path if it has moved.
-func (c *comparison) compareInode(ctx context.Context, path, from string, ino lcfs.Ino, dir bool) error {
-	differs := false
-	if _, may := c.changed[ino]; may {
-		var err error
-		if differs, err = HasChanged(ctx, c.moments[0], c.moments[1], c.sameBytes, ino); err != nil {
+// compareMatches compares inodes, and then the content of the directories among them.
+func (c *comparison) compareMatches(ctx context.Context, all []match) error {
+	for part := range slices.Chunk(all, compared) {
+		var inos []lcfs.Ino
+		for _, m := range part {
+			if c.search.MayDiffer(m.ino) {
+				inos = append(inos, m.ino)
+			}
+		}
+		differs, err := findChanged(ctx, c.moments, c.sameBytes, inos)
+		if err != nil {
 			return err
 		}
+		for _, m := range part {
+			if m.from != "" {
+				c.out = append(c.out, Change{What: Moved, Path: m.path, From: m.from, Dir: m.dir,
+					Changed: differs[m.ino]})
+			} else if differs[m.ino] {
+				c.out = append(c.out, Change{What: Changed, Path: m.path, Dir: m.dir})
+			}
+		}
 	}
-	if from != "" {
-		c.out = append(c.out, Change{What: Moved, Path: path, From: from, Dir: dir, Changed: differs})
-	} else if differs {
-		c.out = append(c.out, Change{What: Changed, Path: path, Dir: dir})
-	}
-	if dir && c.mustVisit(ino) {
-		return c.compareDirs(ctx, path+"/", [2]lcfs.Ino{ino, ino})
+	for _, m := range all {
+		if m.dir && c.search.MustVisit(m.ino) {
+			if err := c.compareDirs(ctx, m.path+"/", [2]lcfs.Ino{m.ino, m.ino}); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -268,16 +191,30 @@ func (c *comparison) compareInode(ctx context.Context, path, from string, ino lc
 // HasChanged reports whether an inode itself has changed. Its location does not count, nor do the
 // names in a directory.
 func HasChanged(ctx context.Context, before, after Moment, sameBytes SameBytes, ino lcfs.Ino) (bool, error) {
-	moments := [2]Moment{before, after}
-	var attrs [2]ops.Attr
+	differs, err := findChanged(ctx, [2]Moment{before, after}, sameBytes, []lcfs.Ino{ino})
+	return differs[ino], err
+}
+
+// findChanged is HasChanged for many inodes.
+func findChanged(ctx context.Context, moments [2]Moment, sameBytes SameBytes,
+	inos []lcfs.Ino) (differs map[lcfs.Ino]bool, err error) {
+	var attrs [2]map[lcfs.Ino]ops.Attr
 	for i, m := range moments {
-		a, err := ReadAttrs(ctx, m, ino)
-		if err != nil {
-			return false, err
+		if attrs[i], err = ReadAttrs(ctx, m, inos...); err != nil {
+			return nil, err
 		}
-		attrs[i] = a[ino]
 	}
-	a, b := &attrs[0], &attrs[1]
+	differs = map[lcfs.Ino]bool{}
+	for _, ino := range inos {
+		if differs[ino], err = compareInode(ctx, moments, sameBytes, ino, attrs[0][ino], attrs[1][ino]); err != nil {
+			return nil, err
+		}
+	}
+	return differs, nil
+}
+
+func compareInode(ctx context.Context, moments [2]Moment, sameBytes SameBytes, ino lcfs.Ino,
+	a, b ops.Attr) (differs bool, _ error) {
 	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Size != b.Size || !a.IsDir() && a.Mtime != b.Mtime {
 		return true, nil
 	}
@@ -287,7 +224,7 @@ func HasChanged(ctx context.Context, before, after Moment, sameBytes SameBytes, 
 	if !a.IsFile() || a.Ctime == b.Ctime {
 		return false, nil
 	}
-	same, err := sameBytes(ctx, *a) // a program may have set the mtime back
+	same, err := sameBytes(ctx, a) // a program may have set the mtime back
 	return !same, err
 }
 
@@ -300,9 +237,9 @@ func haveSameXattrs(ctx context.Context, moments [2]Moment, ino lcfs.Ino) (bool,
 	return maps.Equal(was, is), err
 }
 
-// ReadXattrs returns the extended attributes of an inode.
+// ReadXattrs returns the extended attributes of an inode, after ReadAttrs has read it.
 func ReadXattrs(ctx context.Context, m Moment, ino lcfs.Ino) (map[string]string, error) {
-	names, err := m.ListXattr(ctx, ino)
+	names, err := m.ListXattr(ops.AfterAttrs(ctx), ino)
 	values := map[string]string{}
 	for _, name := range names {
 		value, err := m.GetXattr(ctx, ino, name)
@@ -361,6 +298,7 @@ func (c *comparison) takeMoves(ctx context.Context) (found bool, err error) {
 	for _, n := range c.only[0] {
 		was[n.ino] = append(was[n.ino], n)
 	}
+	var moves []match
 	after := c.only[1]
 	c.only[0], c.only[1] = nil, nil
 	for _, n := range after {
@@ -369,15 +307,12 @@ func (c *comparison) takeMoves(ctx context.Context) (found bool, err error) {
 			c.only[1] = append(c.only[1], n)
 			continue
 		}
-		was[n.ino], found = from[1:], true
-		if err := c.compareInode(ctx, n.path, from[0].path, n.ino, n.dir); err != nil {
-			return found, err
-		}
+		was[n.ino], moves = from[1:], append(moves, match{n.path, from[0].path, n.ino, n.dir})
 	}
 	for _, left := range was {
 		c.only[0] = append(c.only[0], left...)
 	}
-	return found, nil
+	return len(moves) > 0, c.compareMatches(ctx, moves)
 }
 
 // expandDirs adds to the lists the content of directories that exist at only one moment, and
@@ -389,7 +324,7 @@ func (c *comparison) expandDirs(ctx context.Context, moment int) (found bool, er
 		if !n.dir || n.whole {
 			continue
 		}
-		other, err := c.readAttrs(ctx, 1-moment, n.ino)
+		other, err := ReadAttrs(ctx, c.moments[1-moment], n.ino)
 		if err != nil {
 			return found, err
 		}

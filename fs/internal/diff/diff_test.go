@@ -96,7 +96,7 @@ func (t *tree) changeRandomly(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now
 	name := fmt.Sprint("n", rnd.IntN(8))
 	parent, old, ino := t.pickEntry(rnd, rnd.IntN(4) == 0)
 	n := t.inodes[ino]
-	switch what := rnd.IntN(5); {
+	switch what := rnd.IntN(6); {
 	case what < 2 && t.names[into][name] == 0:
 		parent, ino = into, lcfs.Ino(now+10)
 		n = meta.Inode{Ino: ino, Mode: meta.TypeFile, Parent: into, Nlink: 1}
@@ -107,11 +107,15 @@ func (t *tree) changeRandomly(rnd *rand.Rand, changed map[lcfs.Ino]struct{}, now
 	case what < 2 || ino == 0:
 		return
 	case what == 2 && n.IsFile():
-		n.Mtime = now
+		n.Mtime, parent, into = now, ino, ino
 	case what == 3 && len(t.names[ino]) == 0:
 		delete(t.names[parent], old)
 		delete(t.names, ino)
-		n = meta.Inode{}
+		if n.Nlink--; n.Nlink == 0 {
+			n = meta.Inode{}
+		}
+	case what == 5 && n.IsFile() && t.names[into][name] == 0 && rnd.IntN(2) == 0:
+		t.names[into][name], n.Nlink, parent = ino, n.Nlink+1, into
 	case what == 4 && t.names[into][name] == 0 && !t.isWithin(into, ino):
 		delete(t.names[parent], old)
 		t.names[into][name] = ino
@@ -141,7 +145,6 @@ func (t *tree) isWithin(dir, in lcfs.Ino) bool {
 // after, and every file with another content, and is the same as if all directories had been looked
 // into.
 func TestCompare(t *testing.T) {
-	root := [2]lcfs.Ino{lcfs.RootIno, lcfs.RootIno}
 	for seed := range uint64(400) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		before := &tree{map[lcfs.Ino]meta.Inode{lcfs.RootIno: {Ino: lcfs.RootIno, Mode: meta.TypeDir, Nlink: 2}},
@@ -155,20 +158,12 @@ func TestCompare(t *testing.T) {
 			now++
 			after.changeRandomly(rnd, changed, now)
 		}
-		noBytes := func(context.Context, ops.Attr) (bool, error) { return true, nil }
-		got, err := Compare(t.Context(), before, after, noBytes, changed, root)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := &comparison{moments: [2]Moment{before, after}, changed: changed}
-		if err := c.compareDirs(t.Context(), "", root); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.matchNames(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if len(c.out) != len(got) {
-			t.Errorf("seed %d: %d changes, %d if all is looked at:\n%v\n%v", seed, len(got), len(c.out), got, c.out)
+		got := compareTrees(t, before, after, Search{changed: changed}, lcfs.RootIno)
+		_, _, dir := before.pickEntry(rnd, true)
+		for _, below := range []lcfs.Ino{lcfs.RootIno, dir} {
+			if after.names[below] != nil {
+				checkSearches(t, seed, &fakeMaster{trees: [2]*tree{after, before}, changed: changed}, below)
+			}
 		}
 		checkChangesExplain(t, seed, before, after, got)
 		if t.Failed() {

@@ -1,13 +1,26 @@
 // Package diff finds the differences between two moments of a volume: the files that were added,
 // removed, moved or changed.
 //
-// The masters list the inodes that have changed in between (see fs.Volume.Diff). Compare descends
-// only into directories with such an inode below them. So its time grows with the number of
-// changes, not with the size of the volume.
+// Span.PlanSearch finds the changed inodes below a directory, and the directories above them.
+// Compare descends only into these, as do packages changelog and undo.
 //
-// A directory records its parent, and a file records the directory in which it was created. If a
-// changed file has left that directory or has several names, no record says where its names are,
-// and Compare searches all directories.
+// # The search
+//
+// The masters know which inodes have changed, but no row leads from a file to its names. A
+// directory records its parent, and a file only the directory in which it was created. So there are
+// two ways, and PlanSearch takes the cheaper one:
+//
+//   - Down (planBelow): the masters search the tree, 32,768 names for a request, and send only the
+//     names of changed inodes. The changes in the rest of the volume cost nothing.
+//   - Up (planWide): the mount reads all changed inodes of the volume, and has the masters search
+//     the directories that these name. The size of the tree costs nothing. This way fails if a
+//     changed file was moved or linked into another directory before the span.
+//
+// PlanSearch begins with the way down, and tries the way up once it has spent as much as that will
+// cost. With masters of 0.4, the mount lists the directories itself. No answer of a search is
+// authenticated, so a hostile master can hide a change.
+//
+// # The comparison
 //
 // A file with the same attributes at both moments may still have other bytes. Compare has them
 // compared if the file's ctime differs.

@@ -16,6 +16,14 @@ import (
 // lock.
 const installedAtOnce = 100
 
+type fewInodesKey struct{}
+
+// ForFewInodes returns a context for operations that need few inodes of a large directory, or that
+// read them in batches. Only the first page of a listing then comes with its inodes.
+func ForFewInodes(ctx context.Context) context.Context {
+	return context.WithValue(ctx, fewInodesKey{}, true)
+}
+
 // fetchListing reads all names of a directory and the records of their inodes, unless the directory
 // is vast. If other mounts keep changing the directory, fetchListing accepts the third listing
 // without the digest. Each name is still verified by its tag. Names created or removed meanwhile
@@ -44,8 +52,9 @@ func (f *fetcher) fetchListingOnce(ctx context.Context, n *Node, ino lcfs.Ino, a
 	all, most := map[string]entry{}, f.cache.maxNames/2
 	for more := true; more; {
 		page := uint32(min(pageSize, most+1))
-		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true,
-			Subdirs: f.isFar()})
+		inodes := after == nil || ctx.Value(fewInodesKey{}) == nil
+		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: inodes,
+			Subdirs: inodes && f.isFar()})
 		if err != nil || !ok {
 			return true, err
 		}

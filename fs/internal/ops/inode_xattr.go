@@ -58,7 +58,11 @@ func (x *xattrReader) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (
 
 // ListXattr returns the names of all extended attributes.
 func (x *xattrReader) ListXattr(ctx context.Context, ino lcfs.Ino) (list []string, err error) {
-	err = x.db.View(ctx, func(tx *metadata.Tx) error {
+	view := x.db.View
+	if ctx.Value(afterAttrsKey{}) != nil {
+		view = x.db.Peek
+	}
+	err = view(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			list, err = tx.Xattrs(n)
@@ -66,6 +70,13 @@ func (x *xattrReader) ListXattr(ctx context.Context, ino lcfs.Ino) (list []strin
 		return err
 	})
 	return list, err
+}
+
+type afterAttrsKey struct{}
+
+// AfterAttrs returns a context in which ListXattr trusts the record that Attrs has just fetched.
+func AfterAttrs(ctx context.Context) context.Context {
+	return context.WithValue(ctx, afterAttrsKey{}, true)
 }
 
 // Flags of SetXattr, as in setxattr(2).

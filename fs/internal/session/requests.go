@@ -65,6 +65,13 @@ func (cs *calls) Changes(ctx context.Context, from, to uint64, after []byte) (*w
 	return d.GetChanges(), err
 }
 
+// FindNames returns one page of a search for names. Kinds: Stale, a snapshot is gone; Unsupported,
+// the leader runs an older release.
+func (cs *calls) FindNames(ctx context.Context, q *wire.FindNames) (*wire.FoundNames, error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindNames{FindNames: q}})
+	return d.GetFoundNames(), err
+}
+
 // ReadRedo reads committed bytes of a chunk that its replicas may not have yet.
 func (cs *calls) ReadRedo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([]byte, error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_GetRedo{GetRedo: &wire.GetRedo{Chunk: uint64(chunk),

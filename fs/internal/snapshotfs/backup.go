@@ -48,7 +48,7 @@ func (t *Tree) BackupOf(node lcfs.Ino) (number uint64, list lcfs.Ino) {
 
 // RecordTar records that tar has begun to read a snapshot in Backup; see gaps.
 func (t *Tree) RecordTar(ctx context.Context, number uint64) error {
-	s, err := t.all.findByNumber(ctx, number)
+	s, err := t.all.FindByNumber(ctx, number)
 	if err != nil {
 		return err
 	}

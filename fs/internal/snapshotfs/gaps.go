@@ -138,7 +138,7 @@ func (s *Snapshots) backupCtime(ctx context.Context, number uint64, a *ops.Attr)
 // hasVersion reports whether a snapshot still exists, and has a file as it is in a.
 func (s *Snapshots) hasVersion(ctx context.Context, number uint64, a *ops.Attr) (bool, error) {
 	var old ops.Attr
-	at, err := s.findByNumber(ctx, number)
+	at, err := s.FindByNumber(ctx, number)
 	if err == nil {
 		old, err = at.GetAttr(ctx, a.Ino)
 	}

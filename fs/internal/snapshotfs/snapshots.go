@@ -140,8 +140,8 @@ func (s *Snapshots) findBySlot(ctx context.Context, slot uint64) (*Snapshot, err
 	return s.findMatching(ctx, func(i *Info) bool { return i.slot() == slot })
 }
 
-// findByNumber returns the snapshot with this number. Kind Stale: it was deleted.
-func (s *Snapshots) findByNumber(ctx context.Context, number uint64) (*Snapshot, error) {
+// FindByNumber returns the snapshot with this number. Kind Stale: it was deleted.
+func (s *Snapshots) FindByNumber(ctx context.Context, number uint64) (*Snapshot, error) {
 	return s.findMatching(ctx, func(i *Info) bool { return i.Number == number })
 }
 

@@ -61,7 +61,7 @@ func inView[T any](ctx context.Context, t *Tree, node lcfs.Ino,
 	ask func(*viewedSnapshot, lcfs.Ino) (T, error)) (T, error) {
 	id, ino := splitNode(node)
 	e := t.views.find(id)
-	s, err := t.all.findByNumber(ctx, e.number)
+	s, err := t.all.FindByNumber(ctx, e.number)
 	if err != nil {
 		return *new(T), err
 	}

@@ -27,6 +27,10 @@ type Config struct {
 	Now      time.Time
 	// ListChanged returns the inodes that have changed between two snapshots; 0 is the present.
 	ListChanged func(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error)
+	// PlanSearch is diff.Span.PlanSearch between two snapshots; 0 is the present.
+	PlanSearch func(ctx context.Context, from, to uint64, below ...lcfs.Ino) (diff.Search, error)
+	// FindDirs is diff.FindDirs in the whole volume, at a snapshot or the present.
+	FindDirs func(ctx context.Context, snapshot uint64, inos []lcfs.Ino) (map[lcfs.Ino][]lcfs.Ino, error)
 	// SameContent compares a file in a snapshot with a live one of the same type and size.
 	SameContent func(ctx context.Context, moment int, was, is ops.Attr) (bool, error)
 }

@@ -53,7 +53,7 @@ func planQuery(v *editstest.Volume, words []string, options map[string]string) (
 	ctx, now := context.Background(), v.FindMoment("now")
 	snapshots := v.Snapshots()[v.FindMoment(cmp.Or(options["since"], "s1")).Number-1:]
 	cfg := Config{Edits: v.NewReader(), Top: v.Stat(options["top"]).Ino, Path: strings.Join(words[1:], ""),
-		Now: time.Now().UTC(), ListChanged: v.ListChanged,
+		Now: time.Now().UTC(), ListChanged: v.ListChanged, PlanSearch: v.PlanSearch, FindDirs: v.FindDirs,
 		SameContent: func(_ context.Context, moment int, was, is ops.Attr) (bool, error) {
 			return snapshots[moment].HasSameContent(was.Ino, now, is.Ino)
 		}}

@@ -101,7 +101,16 @@ func (t *mountStream) answerAboutEdits(up *wire.Up) {
 		t.sendError(up.Id, lcfs.Errorf(op, lcfs.Limit, "%d inodes in one list, of at most %d", n, state.MaxList))
 		return
 	}
-	d := &wire.Down{Id: up.Id}
+	if len(q.GetNamed()) > 0 {
+		t.sendAfterKeyring(t.findNamings(up))
+	} else {
+		t.sendAfterKeyring(t.readAboutEdits(up))
+	}
+}
+
+func (t *mountStream) readAboutEdits(up *wire.Up) *wire.Down {
+	const op = "list edits"
+	q, d := up.GetListEdits(), &wire.Down{Id: up.Id}
 	t.all.view(func(v *state.View) {
 		switch _, there := v.At(q.GetSince()); {
 		case v.EditsFrom() == 0:
@@ -112,12 +121,12 @@ func (t *mountStream) answerAboutEdits(up *wire.Up) {
 		case q != nil:
 			d.Body = &wire.Down_Edits{Edits: listEdits(v, q)}
 		case up.GetFindCreators() != nil:
-			d.Body = &wire.Down_Creators{Creators: findCreators(v, inodes)}
+			d.Body = &wire.Down_Creators{Creators: findCreators(v, up.GetFindCreators().GetInodes())}
 		default:
 			d.Body = &wire.Down_Machines{Machines: listMachines(v, up.GetListMachines().GetAfter())}
 		}
 	})
-	t.sendAfterKeyring(d)
+	return d
 }
 
 func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {

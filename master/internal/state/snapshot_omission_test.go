@@ -279,6 +279,7 @@ func (w *lackWorkload) checkPart(past *View, c *fullCopy, p inodePart) {
 func (w *lackWorkload) checkChanges(v *View, from, to uint64) {
 	a, b := w.copies[from], w.copies[to]
 	inos, _, _ := v.ChangedInodes(from, to, nil)
+	found := searchChanged(v, from, to)
 	for ino := range w.born {
 		own, names := inodePart{ino, false}, inodePart{ino, true}
 		differs := a.rows[own] != b.rows[own] || a.lacking[names] || b.lacking[names]
@@ -286,6 +287,8 @@ func (w *lackWorkload) checkChanges(v *View, from, to uint64) {
 			w.t.Errorf("inode %d is not listed between %d and %d", ino, from, to)
 		} else if listed && w.nodes[ino] != nil && (a.lacking[own] || b.lacking[own]) {
 			w.t.Errorf("inode %d is listed between %d and %d, one of which lacks it", ino, from, to)
+		} else if a.rows[own] != "" && b.rows[own] != "" && differs && !found[ino] && ino != lcfs.RootIno {
+			w.t.Errorf("the search misses inode %d between %d and %d", ino, from, to)
 		}
 	}
 }

@@ -190,8 +190,10 @@ func (w *workload) freeSnapshots(steps int) {
 // have.
 func (w *workload) checkChanged(from, to uint64, taken map[uint64]map[string]string) {
 	w.t.Helper()
+	var found map[lcfs.Ino]bool
 	changed := map[lcfs.Ino]bool{}
 	w.m.View(func(v *View) {
+		found = searchChanged(v, from, to)
 		for next, more := []byte(nil), true; more; more = next != nil {
 			var inos []lcfs.Ino
 			var ok bool
@@ -213,10 +215,27 @@ func (w *workload) checkChanged(from, to uint64, taken map[uint64]map[string]str
 		return out
 	}
 	for ino, before := range files(from) {
-		if after, there := files(to)[ino]; (!there || after != before) && !changed[ino] {
+		if after, there := files(to)[ino]; (!there || after != before) && !(changed[ino] && found[ino]) {
 			w.t.Errorf("file %d has changed between %d and %d, and is not named", ino, from, to)
 		}
 	}
+	for ino := range found {
+		if !changed[ino] {
+			w.t.Errorf("the search finds %d, which has not changed between %d and %d", ino, from, to)
+		}
+	}
+}
+
+// searchChanged searches the older snapshot for changed inodes, in tiny pages.
+func searchChanged(v *View, from, to uint64) map[lcfs.Ino]bool {
+	s := &NameSearch{Snapshot: from, Dirs: []lcfs.Ino{lcfs.RootIno}, Deep: true, From: from, To: to}
+	for len(s.Dirs) > 0 && v.SearchNames(s, s.Searched+3) {
+	}
+	found := map[lcfs.Ino]bool{}
+	for _, d := range s.Found {
+		found[d.Ino] = true
+	}
+	return found
 }
 
 func (w *workload) checkSnapshots(taken map[uint64]map[string]string) {

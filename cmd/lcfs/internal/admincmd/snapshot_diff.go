@@ -31,8 +31,11 @@ FROM and TO are names of snapshots, "latest", or times and ages as in 'lcfs rest
 The command compares the files below PATH, a directory in a
 mount, which need not exist any more; the default is the working directory, or else the only mount.
 With two arguments, the second is PATH if
-it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
-file with several names may be shown under only one of them. A project whose snapshots were off is shown as "unknown".`,
+it contains a "/" or names a directory. A file with several names may be shown under only one of them. A project whose
+snapshots were off is shown as "unknown".
+
+The time depends on the number of changes and on the directories that have them, not on the size of the volume. But if a
+changed file was ever moved or hard-linked into another directory, the masters search all names below PATH.`,
 		Example: `  lcfs snapshot diff 2026-12-20_14.00
   lcfs snapshot diff before-the-upgrade now /mnt/data/etc
   lcfs snapshot diff 2026-12-19_00.00 2026-12-20_00.00 --json`,

@@ -31,6 +31,7 @@ type logReport struct {
 	Oldest    string           `json:"oldest_snapshot,omitempty"`
 	Truncated bool             `json:"truncated,omitempty"`
 	Forgotten map[string]int64 `json:"forgotten,omitempty"`
+	Unlisted  map[string]int64 `json:"unlisted,omitempty"`
 }
 
 // loggedChange is an entry with the paths that the user sees.
@@ -51,6 +52,10 @@ func logCommand() *cobra.Command {
 the default is the working directory, or else the only mount. The log follows a file that was renamed, or that an
 editor has replaced. It reaches back to the oldest snapshot. Between two snapshots, it shows each machine's last write
 to a file.
+
+The time follows the changes below PATH. If a changed file was ever moved or hard-linked into another directory, the
+masters search all names below PATH; for a removed or moved file, they search the volume's record of changes. Beyond
+about 250,000 changes, the log only counts those of each machine.
 
 SNAPSHOT is the first snapshot that has the version: copy it from .snapshots/SNAPSHOT in the file's directory. "now" is
 the present file, and "-" a version that no snapshot has. MACHINE is a label from 'lcfs key list', or a host name. It is
@@ -134,7 +139,7 @@ func newLogReport(log fs.Log, requested string) logReport {
 		}
 		return rel, []byte(rel)
 	}
-	r := logReport{[]loggedChange{}, map[string]int{}, log.Oldest, log.Truncated, log.Forgotten}
+	r := logReport{[]loggedChange{}, map[string]int{}, log.Oldest, log.Truncated, log.Forgotten, log.Unlisted}
 	for _, e := range log.Entries {
 		c := loggedChange{LogEntry: e}
 		c.Path, c.PathBytes = relate(e.Path)
@@ -202,6 +207,10 @@ func printLogNotes(cmd *cobra.Command, r logReport) {
 		cli.PrintSuccess(cmd, "The log ends at snapshot %s, as it has too many changes; name a smaller directory", r.Oldest)
 	case len(r.Changes) == 0:
 		cli.PrintSuccess(cmd, "No changes found; the search went back to snapshot %s", r.Oldest)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Unlisted)) {
+		cli.PrintSuccess(cmd, "Before that snapshot, %s has made %s in the whole volume", name,
+			units.Count(r.Unlisted[name], "change"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Forgotten)) {
 		cli.PrintSuccess(cmd, "%s has also changed or removed %s somewhere in the volume; the masters had no room to record that",

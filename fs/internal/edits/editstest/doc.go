@@ -25,6 +25,7 @@
 //
 //	attrs, list, xattrs, content  read one moment; a lookup counts as list
 //	edits, all-edits, changed     read the changes since a snapshot
+//	names                         searches directories of a moment, for PlanSearch or FindDirs
 //	creator, machines, flush      have neither a moment nor a path
 //
 // # Failures

@@ -145,9 +145,9 @@ func (v *Volume) ListChanged(_ context.Context, from, to uint64) (map[lcfs.Ino]s
 	ends := [2]*Moment{v.findNumbered(from), v.findNumbered(to)}
 	return answerRequest(ends[0], "changed", nil, func() (map[lcfs.Ino]struct{}, error) {
 		changed := map[lcfs.Ino]struct{}{}
-		for i, end := range ends {
-			for ino, n := range end.inodes {
-				if other := ends[1-i].inodes[ino]; other == nil || other.V != n.V {
+		for _, end := range ends {
+			for ino := range end.inodes {
+				if v.hasChanged(from, to, ino) {
 					changed[ino] = struct{}{}
 				}
 			}
