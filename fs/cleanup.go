@@ -27,6 +27,14 @@ func init() {
 		}
 		return open, err
 	}
+	undoplan.NameMachine = func(ctx context.Context, v any) (string, error) {
+		found, err := v.(*Volume).session.FindOpen(ctx, nil)
+		if err != nil {
+			return "", err
+		}
+		machines, err := v.(*Volume).newEditReader().ListMachines(ctx)
+		return machines.Name(edits.MachineID(found.GetOwn())), err
+	}
 }
 
 // judgeAside returns one page of verdicts for 'lcfs clean-up'.

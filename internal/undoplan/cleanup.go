@@ -11,6 +11,8 @@ var (
 	JudgeAside func(ctx context.Context, volume any, q AsideRequest) (*AsidePage, error)
 	// FindOpen returns a machine for each of the inodes that is open.
 	FindOpen func(ctx context.Context, volume any, inos []uint64) (map[uint64]string, error)
+	// NameMachine returns the name of the mount's own machine.
+	NameMachine func(ctx context.Context, volume any) (string, error)
 )
 
 // AsideRequest asks for the verdicts on the files that are set aside at or below Path, or from it.

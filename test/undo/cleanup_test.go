@@ -26,6 +26,7 @@ func TestCleanUp(t *testing.T) {
 	m.tryOnlyVersions()
 	m.tryTouch()
 	m.tryLinks()
+	m.tryRestoredFiles()
 	m.tryInterruptedUndo()
 }
 
@@ -193,4 +194,22 @@ func (m *team) tryInterruptedUndo() {
 	since := m.damageDir(dir, "put a 1; put b 2", "mv a c; mv b a; mv c b")
 	m.runScript("alice", dir, "mv a a.until-2020-01-01_00.00.00")
 	m.runCleanUp("  lcfs clean-up "+m.path("alice", dir), "--by laptop --since "+since, "spare unfinished")
+}
+
+// tryRestoredFiles takes back this machine's own work, and then that of two machines.
+func (m *team) tryRestoredFiles() {
+	const dir = "restored"
+	since := m.damageDir(dir, "mkdir d; put a 1; put b 1; put d/c 1; put d/e 1; put d/f 1; ln -s a link", "")
+	restore := func(path string) string {
+		return m.MustRun(m, "restore-files", "--exact", "--yes", "--from", since, m.path("alice", dir+"/"+path))
+	}
+	m.runScript("alice", dir, "put a 2; ln -sf b link; cd d; save c 2; mv e moved; rm f; mkdir new; put new/n 2")
+	m.runCleanUp(restore("a"), "", "remove damage creator")
+	m.runCleanUp(restore("link"), "", "remove damage creator")
+	m.runCleanUp(restore("d"), "", "remove copy creator", "remove damage creator", "remove damage creator",
+		"remove directory")
+	m.runScript("alice", dir, "put a 3")
+	m.runScript("bob", dir, "put b 3")
+	m.runCleanUp(restore(""), "", "spare only_copy bob", "spare only_copy creator")
+	m.expectWords(dir, "a=1 a~=3 b=1 b~=3 d/ d/c=1 d/e=1 d/f=1 link>a")
 }

@@ -136,6 +136,11 @@ func (c *Client) FindOpen(ctx context.Context, q Request, inos []uint64) (map[ui
 	return fetch[map[uint64]string](ctx, c, "find-open", q)
 }
 
+// NameMachine is undoplan.NameMachine.
+func (c *Client) NameMachine(ctx context.Context, q Request) (string, error) {
+	return fetch[string](ctx, c, "name-machine", q)
+}
+
 // Diff is fs.Volume.Diff.
 func (c *Client) Diff(ctx context.Context, q Request, from, to string) ([]fs.Difference, error) {
 	q.From, q.To = from, to

@@ -211,6 +211,9 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"find-open": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return undoplan.FindOpen(ctx, v, q.Open)
 	},
+	"name-machine": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) {
+		return undoplan.NameMachine(ctx, v)
+	},
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Damaged(ctx, q.Path, q.Chunks)
 	},

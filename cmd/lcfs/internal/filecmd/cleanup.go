@@ -84,16 +84,6 @@ file.`,
 	return c.cmd
 }
 
-// describeCleanUp returns the command for the files that a run has set aside at a time. machine may
-// be empty.
-func describeCleanUp(machine, snapshot string, at time.Time, top string) string {
-	if machine == "" {
-		return "lcfs clean-up " + cli.QuoteForShell(top)
-	}
-	return fmt.Sprintf("lcfs clean-up --by %s --since %s --until %s %s", cli.QuoteForShell(machine),
-		target.QuoteSnapshot(snapshot), at.Format(undoplan.AsideLayout), cli.QuoteForShell(top))
-}
-
 func (c *cleanUp) fail(status int, why, remedy string) error {
 	return &cli.Failure{What: "clean up", Why: why, Remedy: remedy, Status: status}
 }
@@ -150,6 +140,7 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 		c.files, r.After = append(c.files, page.Files...), page.Next
 		found.Store(int64(len(c.files)))
 	}
+	slices.SortFunc(c.files, func(a, b undoplan.AsideFile) int { return cmp.Compare(a.Path, b.Path) })
 	c.completeVerdicts(plan)
 	return nil
 }

@@ -154,8 +154,13 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	if err := r.askToProceed(ctx); err != nil {
 		return err
 	}
-	failed = r.runPlan(ctx, plan)
-	return r.checkResult(ctx, targets, failed)
+	cleanUps := r.describeCleanUps(ctx, plan)
+	err := r.checkResult(ctx, targets, r.runPlan(ctx, plan))
+	if len(cleanUps) > 0 {
+		fmt.Fprintln(r.out, "Check the result, and that you need nothing of the newer versions. Then remove the files that "+
+			"were set aside:\n  "+strings.Join(cleanUps, "\n  "))
+	}
+	return err
 }
 
 // compare returns the differences from the snapshot, and counts the files that it cannot compare.
