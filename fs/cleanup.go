@@ -40,21 +40,21 @@ func init() {
 // judgeAside returns one page of verdicts for 'lcfs clean-up'.
 func (v *Volume) judgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
 	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
-		opened := make([]*Snapshot, len(all))
-		cfg := aside.Config{AsideRequest: q, Present: v.ops, Top: v.top, Snapshots: all, Edits: v.newEditReader(),
-			FindOpen: v.findOpenFiles}
-		cfg.OpenSnapshot = func(ctx context.Context, i int) (_ diff.Moment, err error) {
-			opened[i], err = v.snapshots.Find(ctx, all[i].Name)
-			return opened[i], err
-		}
-		cfg.SameContent = func(ctx context.Context, i int, was, is Attr) (bool, error) {
-			return v.hasSameContent(ctx, opened[i], was, is)
-		}
+		cfg := v.prepareAside(q, all, v.newEditReader())
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 			return nil, err
 		}
 		return aside.Judge(ctx, cfg)
 	})
+}
+
+func (v *Volume) prepareAside(q undoplan.AsideRequest, all []SnapshotInfo, r *edits.Reader) aside.Config {
+	return aside.Config{AsideRequest: q, Present: v.ops, Top: v.top, Snapshots: all, Edits: r,
+		FindOpen:     v.findOpenFiles,
+		OpenSnapshot: func(ctx context.Context, i int) (diff.Moment, error) { return v.openTree(ctx, all[i].Number) },
+		SameContent: func(ctx context.Context, i int, was, is Attr) (bool, error) {
+			return v.hasSameContent(ctx, [2]uint64{all[i].Number, 0}, [2]Attr{was, is})
+		}}
 }
 
 // findOpenFiles returns a machine for each of the inodes that a mount has open or mapped. Kind

@@ -88,7 +88,7 @@ func resolveDirAtMoments(ctx context.Context, at [2]volumeVersion, top lcfs.Ino,
 func (v *Volume) planSearch(ctx context.Context, from, to uint64, below ...lcfs.Ino) (_ diff.Search, err error) {
 	span := diff.Span{Master: v.session, Numbers: [2]uint64{from, to}}
 	for i, number := range span.Numbers {
-		if span.Moments[i], err = v.findMoment(ctx, number); err != nil {
+		if span.Moments[i], err = v.openTree(ctx, number); err != nil {
 			return diff.Search{}, err
 		}
 	}
@@ -97,18 +97,11 @@ func (v *Volume) planSearch(ctx context.Context, from, to uint64, below ...lcfs.
 
 // findDirs is diff.FindDirs in the whole volume, at the snapshot with a number; 0 is the present.
 func (v *Volume) findDirs(ctx context.Context, snapshot uint64, inos []lcfs.Ino) (map[lcfs.Ino][]lcfs.Ino, error) {
-	m, err := v.findMoment(ctx, snapshot)
+	m, err := v.openTree(ctx, snapshot)
 	if err != nil {
 		return nil, err
 	}
 	return diff.FindDirs(ctx, v.session, m, snapshot, v.db.RootIno(), inos)
-}
-
-func (v *Volume) findMoment(ctx context.Context, snapshot uint64) (diff.Moment, error) {
-	if snapshot == 0 {
-		return v.ops, nil
-	}
-	return v.snapshots.FindByNumber(ctx, snapshot)
 }
 
 // changedInodes returns the inodes that changed between the snapshots numbered from and to (0 = the

@@ -2,7 +2,6 @@ package fs
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 
 	"lcfs/fs/internal/metadata"
@@ -37,46 +36,58 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 	})
 }
 
-// prepareUndo finds the machine, has all mounts flush, and opens the snapshots.
+// prepareUndo finds the machine, and has all mounts flush.
 func (v *Volume) prepareUndo(ctx context.Context, q undoplan.Request, infos []SnapshotInfo) (cfg undo.Config,
 	err error) {
-	cfg = undo.Config{Edits: v.newEditReader(), Top: v.top, Path: string(q.Path), Now: q.Now,
-		ListChanged: v.changedInodes, PlanSearch: v.planSearch, FindDirs: v.findDirs}
+	cfg = undo.Config{Edits: v.newEditReader(), Top: v.top, Whole: v.top == v.RootIno(), Path: string(q.Path),
+		Now: q.Now, Open: v.openTree, PlanSearch: v.planSearch, FindDirs: v.findDirs,
+		CheckNames: v.snapshots.CheckNames, SameContent: v.hasSameContent}
 	if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 		return cfg, err
 	}
 	if cfg.Culprit, err = cfg.Machines.Find(q.Machine); err != nil {
 		return cfg, err
 	}
-	if err := cfg.Edits.Flush(ctx); err != nil {
-		return cfg, err
+	for _, info := range infos {
+		cfg.Moments = append(cfg.Moments, undo.Moment{Name: info.Name, Number: info.Number})
 	}
-	snapshots := make([]*Snapshot, len(infos))
-	for i, info := range infos {
-		if snapshots[i], err = v.snapshots.Find(ctx, info.Name); err != nil {
-			return cfg, err
-		}
-		cfg.Moments = append(cfg.Moments, undo.Moment{Moment: snapshots[i], Name: info.Name, Number: info.Number})
-	}
-	cfg.Moments = append(cfg.Moments, undo.Moment{Moment: v.ops})
-	cfg.SameContent = func(ctx context.Context, moment int, was, is Attr) (bool, error) {
-		return v.hasSameContent(ctx, snapshots[moment], was, is)
-	}
-	return cfg, nil
+	cfg.Moments = append(cfg.Moments, undo.Moment{})
+	cfg.Aside = v.prepareAside(undoplan.AsideRequest{Path: q.Path, Now: q.Now}, infos, cfg.Edits)
+	return cfg, cfg.Edits.Flush(ctx)
 }
 
-// hasSameContent compares a file in a snapshot with a live one of the same type and size.
-func (v *Volume) hasSameContent(ctx context.Context, s *Snapshot, was, is Attr) (bool, error) {
-	switch was.Mode & meta.TypeMask {
-	case meta.TypeFile:
-		return sameFiles(ctx, [2]contentSource{{snapshotfs.MetadataOf(s), s}, {v.db, v.ops}}, [2]Attr{was, is})
-	case meta.TypeSymlink:
-		old, err := s.Readlink(ctx, was.Ino)
-		now, other := v.ops.Readlink(ctx, is.Ino)
-		if lcfs.KindOf(other) == lcfs.Stale {
-			return false, err
-		}
-		return bytes.Equal(old, now), cmp.Or(err, other)
+// openTree returns the snapshot with a number, or the present for 0.
+func (v *Volume) openTree(ctx context.Context, snapshot uint64) (undo.Tree, error) {
+	if snapshot == 0 {
+		return v.ops, nil
 	}
-	return true, nil
+	return v.snapshots.FindByNumber(ctx, snapshot)
+}
+
+// hasSameContent compares two files of one type and size, each in the snapshot with a number; 0 is
+// the present.
+func (v *Volume) hasSameContent(ctx context.Context, snapshots [2]uint64, files [2]Attr) (bool, error) {
+	at := [2]contentSource{{v.db, v.ops}, {v.db, v.ops}}
+	var targets [2][]byte
+	for i, number := range snapshots {
+		readlink := v.ops.Readlink
+		if number != 0 {
+			s, err := v.snapshots.FindByNumber(ctx, number)
+			if err != nil {
+				return false, err
+			}
+			at[i], readlink = contentSource{snapshotfs.MetadataOf(s), s}, s.Readlink
+		}
+		if files[i].Mode&meta.TypeMask == meta.TypeSymlink {
+			var err error
+			targets[i], err = readlink(ctx, files[i].Ino)
+			if err != nil && (number != 0 || lcfs.KindOf(err) != lcfs.Stale) {
+				return false, err
+			}
+		}
+	}
+	if files[0].IsFile() {
+		return sameFiles(ctx, at, files)
+	}
+	return bytes.Equal(targets[0], targets[1]), nil
 }

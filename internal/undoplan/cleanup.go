@@ -37,9 +37,10 @@ type AsidePage struct {
 type AsideFile struct {
 	File
 	Verdict Verdict
-	Links   uint32 `json:",omitempty"`
-	Machine string `json:",omitempty"` // has the file open, or has moved or written it
-	CopyIn  string `json:",omitempty"` // the snapshot, for HasCopy
+	Links   uint32    `json:",omitempty"`
+	Machine string    `json:",omitempty"` // has the file open, or has moved or written it
+	Time    time.Time `json:",omitzero"`  // for HasChanged
+	CopyIn  string    `json:",omitempty"` // the snapshot, for HasCopy
 }
 
 // Verdict says why a file may go, or must stay. The values appear in the JSON of the command.

@@ -2,6 +2,7 @@ package undoplan
 
 import (
 	"encoding/base64"
+	"syscall"
 	"time"
 )
 
@@ -26,9 +27,9 @@ type Plan struct {
 	Taken        time.Time // of that snapshot
 	SnapshotsDir string    // the name under which directories show their snapshots
 
-	Items []Item // for people, sorted by path
+	Items []Item `json:",omitempty"` // for people, sorted by path
 	// Stages run one after another. The steps of one stage do not depend on one another.
-	Stages [][]Step
+	Stages [][]Step `json:",omitempty"`
 	// Forgotten counts the changes in the whole volume that the masters had no room to record, and
 	// that may concern the machine. Most are removals of files that no snapshot has.
 	Forgotten int64
@@ -65,6 +66,28 @@ const (
 	Unknown         Outcome = "unknown"  // the plan knows nothing about this directory
 )
 
+// needsCare reports whether an outcome leaves something to the user.
+func (o Outcome) needsCare() bool { return o == Stays || o == Lost || o == Unknown }
+
+// ListSurprises compares a plan with the one that follows its run. It returns the files that still
+// need a step, as items that stay, and those that need care although the first plan did not say so.
+func ListSurprises(first, next *Plan) (list []Item) {
+	listed := map[Path]bool{}
+	for _, i := range first.Items {
+		if i.Outcome.needsCare() {
+			listed[i.Path] = true
+		}
+	}
+	for _, i := range next.Items {
+		if !i.Outcome.needsCare() {
+			list = append(list, Item{Outcome: Stays, Path: i.Path, IsDir: i.IsDir, Reason: "it needs a further run"})
+		} else if !listed[i.Path] {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
 // Item describes the fate of one name.
 type Item struct {
 	Outcome  Outcome
@@ -75,7 +98,7 @@ type Item struct {
 	Snapshot string    `json:",omitempty"` // has the version from before the machine's change
 	Machine  string    `json:",omitempty"` // for Stays and Lost: the other machine, if there is one
 	Time     time.Time `json:",omitzero"`  // of that machine's change, if it is known
-	Reason   string    `json:",omitempty"` // for Stays and Unknown, without a Machine
+	Reason   string    `json:",omitempty"` // for Stays and Unknown without a Machine, and for lost permissions
 }
 
 // Action is the effect of a Step.
@@ -99,9 +122,21 @@ type Step struct {
 	To     File
 	From   File  `json:",omitzero"`
 	Like   *File `json:",omitempty"`
+	Closed bool  `json:",omitempty"` // the permissions get the mode of CloseMode
 	Aside  Path  `json:",omitempty"` // a name in the directory of To
 	// Inside, unless it is nil, lists all that a directory may contain when it is moved.
 	Inside []Version `json:",omitzero"`
+}
+
+// CloseMode returns a mode that gives rights to the owner alone.
+func CloseMode(mode uint32) uint32 {
+	switch mode & syscall.S_IFMT {
+	case syscall.S_IFLNK:
+		return mode
+	case syscall.S_IFDIR:
+		return mode &^ 0o077
+	}
+	return mode &^ 0o6077
 }
 
 // File is a name, and the file that the plan expects there.

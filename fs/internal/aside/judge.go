@@ -172,7 +172,7 @@ func (j *judge) findLateChange(n *name) *edits.Edit {
 	if changed < n.since.time.UnixNano() || changed > a.Ctime {
 		return nil
 	}
-	return &edits.Edit{Machine: j.creators[n.Ino]}
+	return &edits.Edit{Machine: j.creators[n.Ino], Time: time.Unix(0, changed)}
 }
 
 // findSnapshot returns the newest snapshot up to a number, or none.
@@ -219,7 +219,7 @@ func (j *judge) readHistory(n *name) history {
 func (j *judge) readSnapshots() error {
 	wanted := map[int][]lcfs.Ino{}
 	for _, n := range j.names {
-		if !isDir(n.Entry) {
+		if !isDir(n.Entry) && j.Enters == nil {
 			h := j.readHistory(n)
 			for _, snapshot := range slices.Compact([]int{h.below, j.base, h.copyIn}) {
 				wanted[snapshot] = append(wanted[snapshot], n.Ino)
@@ -259,7 +259,9 @@ func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
 	case isDir(n.Entry):
 		f.Verdict, f.Machine = undoplan.IsDirectory, ""
 	case late != nil:
-		f.Verdict, f.Machine = undoplan.HasChanged, j.Machines.Name(late.Machine)
+		f.Verdict, f.Machine, f.Time = undoplan.HasChanged, j.Machines.Name(late.Machine), late.Time
+	case j.Enters != nil:
+		f.Verdict = undoplan.IsOnlyCopy
 	case j.Until != "" && n.since.stamp > j.Until || !j.isDamage(n.Ino, h, isOwn):
 		return j.findCopy(n.Ino, h, f)
 	case j.HasLosses:

@@ -39,6 +39,9 @@ type Config struct {
 	SameContent func(ctx context.Context, snapshot int, was, is ops.Attr) (bool, error)
 	// FindOpen returns a machine for each of the inodes that is open.
 	FindOpen func(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error)
+	// Enters, if set, limits the search for names that are set aside to some directories, and the
+	// verdicts to the rules 1 and 2.
+	Enters func(dir lcfs.Ino) bool
 
 	pageSize int // for tests
 }
@@ -124,7 +127,7 @@ func (w *walker) enterDir(dir lcfs.Ino, at []string, parent *name, after []strin
 		if isAside && n.shown {
 			w.names, w.cost = append(w.names, n), w.cost+1
 		}
-		if isDir(e) && (len(after) == 0 || e.Name >= after[0]) {
+		if isDir(e) && (isAside || w.Enters == nil || w.Enters(e.Ino)) && (len(after) == 0 || e.Name >= after[0]) {
 			subdirs = append(subdirs, n)
 		}
 	}

@@ -216,6 +216,12 @@ func checkNamesKept(ctx context.Context, m Master, number uint64, dir lcfs.Ino) 
 	return err
 }
 
+// CheckNames returns an error of Kind AccessDenied if a snapshot lacks the names in a directory. It
+// opens no snapshot.
+func (s *Snapshots) CheckNames(ctx context.Context, number uint64, dir lcfs.Ino) error {
+	return checkNamesKept(ctx, s.cfg.Master, number, dir)
+}
+
 // checkDir returns an error of Kind AccessDenied if dir is the top of a project that the snapshot
 // lacks, or lies in one. The root of a further volume is such a top, and is its own parent.
 func (s *Snapshot) checkDir(ctx context.Context, dir lcfs.Ino) error {

@@ -1,78 +1,64 @@
 package undo
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-	"time"
+	"context"
 
-	"lcfs/fs/internal/edits"
+	"lcfs/fs/internal/aside"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 )
 
-// asideSince says when a run has set a file or a directory aside.
-type asideSince struct {
-	top   lcfs.Ino
-	order uint64 // of the rename; 0 if that has no edit
-	time  int64  // by the clocks of the mounts; not before the run began
-}
-
-// checkAside lists the files that were written after an earlier run had set them aside, alone or
-// with their directory. A program on any machine may have kept them open.
-func (p *planner) checkAside(s stray) {
-	a, occupants := p.readAttr(p.present, s.ino), p.listOccupants(s.at.in.inos, s.at.name)
-	if a == nil {
-		return
-	}
-	since := asideSince{top: s.ino, time: a.Ctime}
-	if link := occupants[len(occupants)-1].link; link != nil {
-		since.order = link.Order
-	}
-	stamp := s.at.name[len(s.at.name)-len(undoplan.AsideLayout):]
-	if began, err := time.ParseInLocation(undoplan.AsideLayout, stamp, p.Now.Location()); err == nil {
-		since.time = min(since.time, began.Add(time.Second).UnixNano()) // later changes raise the ctime
-	}
-	p.listLateWrites(s.at, since)
-}
-
-func (p *planner) listLateWrites(at place, since asideSince) {
-	if !at.entry().isDir {
-		if late := p.findLateWrite(at.entry().ino, since); late != nil {
-			p.addConflict(at, false, late)
+// listLateWork lists the files that an earlier run has set aside, and that are still in use: a
+// program on any machine may have kept them, or their directory, open.
+func (p *planner) listLateWork() {
+	cfg := p.Aside
+	cfg.Machines, cfg.Enters = p.Machines, func(dir lcfs.Ino) bool { return p.folders[dir] != nil }
+	cfg.FindOpen = func(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
+		open, err := p.Aside.FindOpen(ctx, inos)
+		if kind := lcfs.KindOf(err); kind == lcfs.Busy || kind == lcfs.Unsupported { // only the clean-up must know all
+			err = nil
 		}
-		return
+		return open, err
 	}
-	f := p.loadFolder(at.entry().ino, at)
-	if fault := p.findFault(f); fault != "" {
-		p.addItem(undoplan.Unknown, at, true).Reason = fault
-		return
-	}
-	p.fetchAttrs(p.present, slices.Collect(maps.Keys(p.listDir(p.present, f.inos[0]).nameOf)))
-	for name := range f.entries {
-		p.listLateWrites(place{f, name}, since)
+	for more := p.hasAside; more && p.err == nil; more = cfg.After != nil {
+		page, err := aside.Judge(p.ctx, cfg)
+		if err != nil {
+			if lcfs.KindOf(err) != lcfs.NotFound { // the path comes back only with a step
+				p.err = err
+			}
+			return
+		}
+		p.addLateWork(page.Files)
+		cfg.After = page.Next
 	}
 }
 
-// findLateWrite returns the edit by which a file that is set aside has got new work, or nil. A
-// private inode gets no edits, so only its times can tell.
-func (p *planner) findLateWrite(ino lcfs.Ino, since asideSince) *edits.Edit {
-	a, written := p.readAttr(p.present, ino), p.findLast(ino, isKind(edits.Content))
-	switch {
-	case a == nil:
-		return nil
-	case written != nil && (since.order != 0 && written.Order >= since.order ||
-		since.order == 0 && p.isByOther(written)):
-		return written
-	case ino == since.top && since.order != 0: // the rename has ended its privacy
-		return nil
+func (p *planner) addLateWork(files []undoplan.AsideFile) {
+	for _, f := range files {
+		if (f.Verdict == undoplan.HasChanged || f.Verdict == undoplan.HasArrived) && p.isAsInBase(f) {
+			continue
+		}
+		item := undoplan.Item{Outcome: undoplan.Stays, Path: f.Path, IsDir: f.Mode&meta.TypeMask == meta.TypeDir,
+			Machine: f.Machine}
+		switch f.Verdict {
+		case undoplan.HasChanged:
+			item.Time = f.Time
+		case undoplan.IsOpen:
+			item.Reason = "it is set aside, and still open on " + f.Machine
+		case undoplan.HasArrived:
+			item.Reason = f.Machine + " has put it among the files that are set aside"
+		case undoplan.IsUnknown:
+			item.Outcome, item.Reason = undoplan.Unknown, faults[lcfs.Corrupt]
+		default:
+			continue
+		}
+		p.items = append(p.items, item)
 	}
-	changed := a.Ctime
-	if ino == since.top || a.Nlink > 1 { // the run itself may have changed the ctime
-		changed = a.Mtime
-	}
-	if changed < since.time || changed > a.Ctime {
-		return nil
-	}
-	return &edits.Edit{Machine: cmp.Or(p.findLast(ino), p.inferCreation(ino)).Machine, Time: time.Unix(0, changed)}
+}
+
+// isAsInBase reports whether a file has not changed, or been renamed, since the base.
+func (p *planner) isAsInBase(f undoplan.AsideFile) bool {
+	was := p.readAttr(base, lcfs.Ino(f.Ino))
+	return was != nil && was.Ctime == f.Ctime
 }

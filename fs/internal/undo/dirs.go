@@ -19,31 +19,45 @@ func (p *planner) enterDir(f *folder, route []string) {
 		f.keeps, p.found = true, true
 		return
 	}
-	if len(route) > 0 {
-		p.planName(place{f, route[0]}, route[1:])
-		if len(route) == 1 {
-			p.planOldName(place{f, route[0]})
+	if f.onRoute = len(route) > 0; f.onRoute {
+		at := place{f, route[0]}
+		now := at.entry()
+		if p.planName(at, route[1:]); len(route) == 1 && (!p.settled[at] || p.isVacated(now.ino)) {
+			p.planOldName(at, now.ino)
 		}
 		return
 	}
+	if f.at.in == nil || f.at.in.onRoute {
+		f.search = p.planSearch(f.inos[0])
+	}
 	p.planPermissions(f.at, entry{f.inos[0], true})
+	if f.at.in == nil {
+		p.compareInode(f.at, entry{f.inos[0], true})
+	}
 	names := slices.Collect(maps.Keys(f.entries))
 	for _, dir := range f.inos {
+		p.needEdits(dir, true)
 		names = slices.AppendSeq(names, maps.Keys(p.inDir[dir]))
+		names = slices.AppendSeq(names, maps.Keys(p.listDir(base, dir).entries))
 	}
 	slices.Sort(names)
-	p.fetchNewEntries(f)
+	p.fetchChangedEntries(f)
 	for _, name := range slices.Compact(names) {
 		p.planName(place{f, name}, nil)
 	}
 }
 
 // planOldName lets Path name a file by the name that the culprit has given it in its directory.
-func (p *planner) planOldName(at place) {
-	old := p.findLast(at.entry().ino, isKind(edits.Unlink), p.isByCulprit)
-	if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name && !p.settled[at] {
+func (p *planner) planOldName(at place, ino lcfs.Ino) {
+	old := p.findLast(ino, isKind(edits.Unlink), p.isByCulprit)
+	if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name {
 		p.planName(place{at.in, old.Name}, nil)
 	}
+}
+
+func (p *planner) isVacated(ino lcfs.Ino) bool {
+	_, vacated := p.origins[p.places[ino]]
+	return vacated
 }
 
 // findFault returns the reason for which the planner cannot judge a directory, or "".
@@ -52,17 +66,30 @@ func (p *planner) findFault(f *folder) string {
 		return "it lies too deep"
 	}
 	for _, dir := range f.inos {
-		whole := dir == p.Top || p.isProjectTop(inodeAt{base, dir}) || p.isProjectTop(inodeAt{p.present, dir})
-		for moment := range p.Moments {
-			if moment != base && moment != p.present && !whole {
-				continue
-			}
-			if fault := p.listDir(moment, dir).fault; fault != "" {
-				return fault
-			}
+		fault := cmp.Or(p.listDir(base, dir).fault, p.listDir(p.present, dir).fault, p.findOmission(dir))
+		if fault != "" {
+			return fault
 		}
 	}
 	return ""
+}
+
+// findOmission returns a fault if a snapshot after the base lacks the project that begins at dir.
+func (p *planner) findOmission(dir lcfs.Ino) string {
+	fault, known := p.omissions[dir]
+	if known {
+		return fault
+	}
+	a := p.readAttr(p.present, dir)
+	mayLack := dir == p.Top && a != nil && a.Project() != 0 ||
+		p.isProjectTop(inodeAt{base, dir}) || p.isProjectTop(inodeAt{p.present, dir})
+	for moment := base + 1; mayLack && moment < p.present && fault == "" && p.err == nil; moment++ {
+		if err := p.CheckNames(p.ctx, p.Moments[moment].Number, dir); lcfs.KindOf(err) != lcfs.Stale {
+			fault = p.noteFault(moment, err)
+		}
+	}
+	p.omissions[dir] = fault
+	return fault
 }
 
 func (p *planner) isProjectTop(dir inodeAt) bool {
@@ -74,30 +101,23 @@ func (p *planner) isProjectTop(dir inodeAt) bool {
 	return above == nil || above.Project() != a.Project()
 }
 
-// fetchNewEntries reads the inodes in a directory that the base does not have there.
-func (p *planner) fetchNewEntries(f *folder) {
-	var inos []lcfs.Ino
-	for name, e := range f.entries {
-		if p.listDir(base, f.inos[0]).entries[name] != e {
-			inos = append(inos, e.ino)
-		}
-	}
-	p.fetchAttrs(base, inos)
-	p.fetchAttrs(p.present, inos)
-}
-
 // planName plans one name, and all below it.
 func (p *planner) planName(at place, route []string) {
 	if p.err = cmp.Or(p.err, p.ctx.Err()); p.err != nil {
 		return
 	}
 	v, now := p.judgeName(at.in.inos, at.name), at.entry()
+	if len(route) == 0 {
+		p.compareName(at, v.occupants)
+		p.countLinks(v.occupants)
+	}
 	if len(v.occupants) == 0 {
+		p.found = p.found || len(route) == 0 && p.listDir(base, at.in.inos[0]).entries[at.name].ino != 0
 		return
 	}
 	p.found = p.found || len(route) == 0
 	switch {
-	case v.occupants[0].link != nil && asideName.MatchString(at.name):
+	case v.occupants[0].link != nil && isAside(at.name):
 		p.strays = append(p.strays, stray{at: at, entry: now, isAside: true})
 	case v.wanted >= 0 && v.occupants[v.wanted].entry == now:
 		p.keepEntry(at, v, route)
@@ -131,11 +151,15 @@ func (p *planner) keepEntry(at place, v verdict, route []string) {
 		return
 	}
 	p.settleName(at)
-	switch {
-	case now.isDir && (len(route) > 0 || p.mustSearch(now.ino)):
+	changed := len(route) == 0 && p.mayHaveChanged(at)
+	switch search := p.findSearch(at); {
+	case now.isDir && (len(route) > 0 || search == nil || search.MustVisit(now.ino)):
 		p.enterDir(p.loadFolder(now.ino, at), route)
-	case !now.isDir && len(route) == 0:
+	case !now.isDir && changed:
 		p.repairFile(at, v.occupants)
+	}
+	if changed {
+		p.compareInode(at, now)
 	}
 }
 
@@ -187,8 +211,8 @@ func (p *planner) mayStandIn(at place, v verdict) bool {
 	case p.isCulpritsOwn(now.ino) && p.findLast(now.ino, isKind(edits.Permissions), p.isByOther) == nil:
 		return true
 	}
-	old, like := p.findDirPermissions(at, v)
-	return (p.isByOther(now.link) || p.isCulpritsOwn(now.ino)) && (like == nil || p.isAsClosedAs(now.ino, old))
+	old := p.findDirPermissions(at, v)
+	return (p.isByOther(now.link) || p.isCulpritsOwn(now.ino)) && (old.file == nil || p.isAsClosedAs(now.ino, old))
 }
 
 // makeDir creates a directory in place of a deleted one.
@@ -197,18 +221,18 @@ func (p *planner) makeDir(at place, v verdict) *folder {
 	step := undoplan.Step{Action: undoplan.MakeDir, To: p.describeFile(at),
 		Aside: undoplan.Path(p.reserveAside(at).name)}
 	item := p.addItem(undoplan.ComesBack, at, true)
-	if old, like := p.findDirPermissions(at, v); like != nil {
-		step.Like, item.Snapshot = like, like.Snapshot
-		p.dating = append(p.dating, undoplan.Step{Action: undoplan.SetTimes, To: step.To, Like: like})
-		p.addLosses(at, true, p.listLaterWork(edits.Permissions, old)...)
-		if p.isProjectTop(old) {
+	if old := p.findDirPermissions(at, v); old.file != nil {
+		step.Like, step.Closed, item.Snapshot = old.file, old.isClosed(), old.file.Snapshot
+		p.dating = append(p.dating, undoplan.Step{Action: undoplan.SetTimes, To: step.To, Like: old.file})
+		p.addLostPermissions(at, true, old)
+		if p.isProjectTop(old.inodeAt) {
 			p.addConflict(at, true, nil).Reason = "it comes back without its project; see 'lcfs project create'"
 		}
 	} else if made := p.inferCreation(v.occupants[v.wanted].ino); p.isByOther(made) {
 		p.addLosses(at, true, made)
 	}
 	p.early = append(p.early, step)
-	return &folder{at: at, inos: []lcfs.Ino{0}, entries: map[string]entry{}}
+	return &folder{at: at, inos: []lcfs.Ino{0}, entries: map[string]entry{}, search: at.in.search}
 }
 
 // standInForDir restores the content of deleted directories into a new one with their name.

@@ -12,14 +12,26 @@
 //   - A copy comes from the newest snapshot in which the culprit is not the last writer. If no
 //     snapshot has the inode, the name's earlier inode takes its place: editors save by rename. All
 //     versions of other machines that the copy lacks are listed as lost (files.go).
+//   - The names of one file stay names of one file, or the file is listed (links.go).
+//   - If another machine's change of permissions is lost, only the owner gets rights
+//     (permissions.go).
 //   - A deleted directory is made again. A new directory under its name stands in for it, and the
 //     edits of both count as those of one directory (dirs.go).
 //   - A name that the culprit gave is a stray. A stray that no old name has claimed is set aside if
 //     it holds only the culprit's work. Otherwise it stays, even if it is in the way (strays.go).
+//   - Edits say who has changed a file, not whether it has changed. Each changed inode is compared
+//     with the first snapshot after its last edit, and a difference is listed (compare.go).
 //
 // The planner walks the tree as it will be, from the top down, and applies each move to its own
 // picture of the tree (tree.go). A directory never moves once the walk has entered it. So moves in
 // a circle, and directories that have changed places, need no special case.
+//
+// # Cost
+//
+// The plan for a whole volume reads all edits. The plan for a path reads only the edits that its
+// walks ask for, and follows a move across the border of the path to its other end (load.go). It
+// does not see the places in between, nor the end of a file that was moved out and then deleted;
+// that file comes back. A snapshot after the base is read only where it has a source (moments.go).
 //
 // # Failures
 //
@@ -30,7 +42,7 @@
 //   - Another machine changes a file during the planning: the planner reads each live inode once,
 //     and then reads the edits again. A file with a new edit stays.
 //   - It changes a file after that: each step names the version that it expects, and fails.
-//   - A program writes to a file that is set aside: the next run lists the file (aside.go).
+//   - A program still uses a file that is set aside: the next plan lists the file (aside.go).
 //   - A snapshot expires: its steps fail, and the next plan uses another snapshot.
 //   - A snapshot lacks a project, or a directory is damaged: the directory is listed as unknown.
 //   - The masters forge edits: the plan is wrong, but uses only verified files, and deletes none.

@@ -56,7 +56,7 @@ func (p *planner) findSource(at place, occupants []occupant) (s source) {
 // it. A later file with that name is then no new version of the removed one.
 func (p *planner) staysFreeAfter(unlink *edits.Edit) bool {
 	next := p.momentBefore(unlink) + 1
-	return p.isByOther(unlink) && next < p.present && p.listDir(next, unlink.Dir).entries[unlink.Name].ino == 0 &&
+	return p.isByOther(unlink) && next < p.present && p.lookUp(next, unlink.Dir, unlink.Name).ino == 0 &&
 		!slices.ContainsFunc(p.inDir[unlink.Dir][unlink.Name], func(e *edits.Edit) bool {
 			return e.Order > unlink.Order && p.momentBefore(e) < next && p.isByCulprit(e)
 		})
@@ -66,6 +66,10 @@ func (p *planner) staysFreeAfter(unlink *edits.Edit) bool {
 func (p *planner) repairFile(at place, occupants []occupant) {
 	now := occupants[len(occupants)-1]
 	written := p.findLast(now.ino, isKind(edits.Content))
+	touched := p.findLast(now.ino, isKind(touch))
+	if touched != nil && (written == nil || written.Order < touched.Order) {
+		p.addConflict(at, false, nil).Reason = "only its mtime has changed, and no snapshot has the old one"
+	}
 	if p.findLast(now.ino, isKind(edits.Content), p.isByCulprit) == nil {
 		if p.isAdopted(occupants) {
 			p.addConflict(at, false, written)
@@ -114,9 +118,9 @@ func (p *planner) restoreFile(at place, v verdict) {
 	from, movable := p.findStray(want.ino)
 	movable = movable && (!p.isSpoiled(want.ino) || s.file == nil)
 	// A write to a damaged file that an earlier run has replaced does not make that file good.
-	replaced := asideName.MatchString(from.name) && p.findLast(want.ino, isKind(edits.Content), p.isByCulprit) != nil
+	replaced := isAside(from.name) && p.findLast(want.ino, isKind(edits.Content), p.isByCulprit) != nil
 	if (!movable || replaced) && s.file != nil &&
-		p.hasContentOf(at.entry().ino, s.inodeAt) && p.isNew(at.entry().ino) {
+		p.hasContentOf(at.entry().ino, s.inodeAt) && p.isNew(at.entry().ino) && !p.splitsLink(at, s, want.ino) {
 		p.acceptCopy(at, s, v)
 		return
 	}
@@ -169,33 +173,20 @@ func (p *planner) findLaterUse(o occupant) *edits.Edit {
 	}))
 }
 
-// linkBack restores a deleted name of a file that has another name and good content.
-func (p *planner) linkBack(at place, o occupant) bool {
-	if !p.isAlive(o.ino) || p.findLast(o.ino, isKind(edits.Content), p.isByCulprit) != nil ||
-		!p.loadNames(o.ino) {
-		return false
-	}
-	p.vacateName(at)
-	p.early = append(p.early, undoplan.Step{Action: undoplan.Link, From: p.describeFile(p.places[o.ino]),
-		To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)})
-	p.settleName(at)
-	p.addItem(undoplan.ComesBack, at, false)
-	return true
-}
-
 // acceptCopy records that a name has a copy of its source already, as after an earlier run.
 func (p *planner) acceptCopy(at place, s source, v verdict) {
 	p.settleName(at)
-	p.restored[v.occupants[v.wanted].ino], p.copies[s.inodeAt] = true, p.describeFile(at)
+	wanted := v.occupants[v.wanted].ino
+	p.restored[wanted], p.copies[copyKey{s.inodeAt, wanted}] = true, p.describeFile(at)
 	p.addLosses(at, false, s.lost...)
 	p.planPermissions(at, at.entry())
 	chosen := slices.ContainsFunc(v.occupants, func(o occupant) bool {
 		return p.findLast(o.ino, isKind(edits.Permissions), p.isByOther) != nil
 	})
 	if ino := at.entry().ino; !chosen && p.isCulpritsOwn(ino) && p.pinned[ino] == nil {
-		if old, like := p.findOldPermissions(at, s.before); like != nil && !p.hasPermissionsOf(ino, old) {
-			p.addItem(undoplan.GetsPermissions, at, false).Snapshot = like.Snapshot
-			p.addPermitStep(at, old, like)
+		if old := p.findOldPermissions(at, s.before); old.file != nil && !p.hasPermissionsOf(ino, old) {
+			p.addItem(undoplan.GetsPermissions, at, false).Snapshot = old.file.Snapshot
+			p.addPermitStep(at, old)
 		}
 	}
 }
@@ -203,7 +194,10 @@ func (p *planner) acceptCopy(at place, s source, v verdict) {
 // copyBack gives a name a copy of its source, in place of the wanted inode.
 func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 	p.restored[wanted] = true
-	if now := at.entry(); now.ino != wanted && (now.isDir || !p.isJunk(now.ino)) {
+	p.watchLinks(at, wanted)
+	// Another copy may need the permissions of the present file.
+	if now := at.entry(); now.ino != wanted && (now.isDir || !p.isJunk(now.ino) ||
+		!p.isCulpritsOwn(now.ino) && p.isByOther(p.findLast(now.ino, isKind(edits.Permissions)))) {
 		p.vacateName(at)
 	}
 	p.settleName(at)
@@ -219,36 +213,48 @@ func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 	}
 	step := undoplan.Step{Action: undoplan.Copy, From: *s.file, To: p.describeFile(at),
 		Aside: undoplan.Path(aside.name)}
-	if first, ok := p.copies[s.inodeAt]; ok && p.readAttr(s.moment, s.ino).Nlink > 1 {
+	if first, ok := p.copies[copyKey{s.inodeAt, wanted}]; ok {
 		step.Action, step.From = undoplan.Link, first
 		p.linking = append(p.linking, step)
 		return
 	}
-	p.copies[s.inodeAt] = undoplan.File{Path: step.To.Path, Dir: step.To.Dir}
+	p.copies[copyKey{s.inodeAt, wanted}] = undoplan.File{Path: step.To.Path, Dir: step.To.Dir}
 	p.copying = append(p.copying, p.choosePermissions(step, at, s, wanted))
 }
 
 // choosePermissions gives a copy the last permissions that the culprit has not set.
 func (p *planner) choosePermissions(step undoplan.Step, at place, s source, wanted lcfs.Ino) copyStep {
-	old, like := p.findOldPermissions(at, s.before)
-	if like == nil {
-		old = s.inodeAt
-	} else if old != s.inodeAt {
-		step.Like = like
+	old := p.findOldPermissions(at, s.before)
+	isCulprits := false
+	if old.file == nil {
+		old.inodeAt = s.inodeAt
+		isCulprits = p.findLast(s.ino, isKind(edits.Permissions), p.isByCulprit,
+			func(e *edits.Edit) bool { return p.momentBefore(e) < s.moment }) != nil
+	} else if old.inodeAt != s.inodeAt {
+		step.Like = old.file
 	}
-	lost := p.listLaterWork(edits.Permissions, old)
+	var wider []*edits.Edit
 	for _, ino := range slices.Compact([]lcfs.Ino{at.entry().ino, wanted}) {
 		last := p.findLast(ino, isKind(edits.Permissions))
-		if !p.isByOther(last) || !p.isAlive(ino) || !p.loadNames(ino) {
-			continue
-		}
-		if ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil ||
-			p.isAsClosedAs(ino, old) {
+		switch {
+		case ino == wanted && ino != old.ino && !p.isAlive(ino):
+			old.lost = append(old.lost, p.listLaterWork(edits.Permissions, inodeAt{old.moment, ino})...)
+		case !p.isByOther(last) || !p.isAlive(ino):
+		case !p.loadNames(ino):
+			old.lost = append(old.lost, last)
+		case ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil,
+			p.isAsClosedAs(ino, old):
 			return copyStep{step, ino}
+		default:
+			wider = append(wider, last)
 		}
-		lost = append(lost, last)
 	}
-	p.addLosses(at, false, lost...)
+	if isCulprits {
+		p.addConflict(at, false, nil).Reason = noOldPermissions + ", so only its owner gets access"
+	}
+	p.addLosses(at, false, wider...)
+	p.addLostPermissions(at, false, old)
+	step.Closed = isCulprits || old.isClosed()
 	return copyStep{Step: step}
 }
 

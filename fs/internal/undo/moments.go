@@ -9,7 +9,6 @@ import (
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
-	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -17,11 +16,19 @@ import (
 const (
 	base     = 0    // the index of the oldest moment
 	maxDepth = 2048 // directories inside one another; no path that the kernel takes is deeper
+	// The snapshots after the base may be many. Their listings have at most so many names together.
+	maxLaterNames = 100_000
+	attrsAtOnce   = 1000
 )
+
+// Tree has the files of a snapshot, or of the present.
+type Tree interface {
+	diff.Moment
+	Lookup(ctx context.Context, dir lcfs.Ino, name string) (ops.Attr, error)
+}
 
 // Moment is a snapshot, or the present.
 type Moment struct {
-	diff.Moment
 	Name   string
 	Number uint64
 }
@@ -43,24 +50,43 @@ type listing struct {
 	entries map[string]entry
 	nameOf  map[lcfs.Ino]string
 	fault   string
+	partial bool // it has only the names that lookUp was asked for
 }
 
-// moments reads each inode and each directory once. After the first error, all reads find nothing.
+// moments reads each inode once, and each directory of the base and of the present. After the first
+// error, all reads find nothing.
 type moments struct {
 	Config
-	ctx      context.Context
-	err      error
-	present  int // the index of the present
-	attrs    map[inodeAt]*ops.Attr
-	faulty   map[inodeAt]string // the inodes that cannot be read, with the reason
-	listings map[inodeAt]*listing
-	compared map[[2]inodeAt]bool
+	ctx        context.Context
+	err        error
+	present    int // the index of the present
+	attrs      map[inodeAt]*ops.Attr
+	faulty     map[inodeAt]string // the inodes that cannot be read, with the reason
+	listings   map[inodeAt]*listing
+	laterNames int // in the listings of other moments than those two
+	compared   map[[2]inodeAt]bool
+}
+
+func newMoments(ctx context.Context, cfg Config) *moments {
+	return &moments{Config: cfg, ctx: ctx, present: len(cfg.Moments) - 1, attrs: map[inodeAt]*ops.Attr{},
+		faulty: map[inodeAt]string{}, listings: map[inodeAt]*listing{}, compared: map[[2]inodeAt]bool{}}
 }
 
 // faults are the errors that concern only some files.
 var faults = map[lcfs.Kind]string{
 	lcfs.AccessDenied: "a snapshot lacks this project",
 	lcfs.Corrupt:      "it is damaged",
+}
+
+// openTree returns nil after an error.
+func (m *moments) openTree(moment int) (tree Tree) {
+	if m.err == nil {
+		tree, m.err = m.Open(m.ctx, m.Moments[moment].Number)
+	}
+	if m.err != nil {
+		return nil
+	}
+	return tree
 }
 
 // fetchAttrs reads the attributes of many inodes with few requests.
@@ -71,15 +97,30 @@ func (m *moments) fetchAttrs(moment int, inos []lcfs.Ino) {
 			m.attrs[inodeAt{moment, ino}], missing = nil, append(missing, ino)
 		}
 	}
-	if m.err != nil || len(missing) == 0 {
-		return
+	for part := range slices.Chunk(missing, attrsAtOnce) {
+		tree := m.openTree(moment)
+		if tree == nil {
+			return
+		}
+		var all map[lcfs.Ino]ops.Attr
+		all, m.err = diff.ReadAttrsDespite(m.ctx, tree, part,
+			func(err error) bool { return faults[lcfs.KindOf(err)] != "" },
+			func(ino lcfs.Ino, err error) { m.faulty[inodeAt{moment, ino}] = faults[lcfs.KindOf(err)] })
+		for ino, a := range all {
+			a.Auth = nil // it would keep the masters' whole message in memory
+			m.attrs[inodeAt{moment, ino}] = &a
+		}
 	}
-	var all map[lcfs.Ino]ops.Attr
-	all, m.err = diff.ReadAttrsDespite(m.ctx, m.Moments[moment], missing,
-		func(err error) bool { return faults[lcfs.KindOf(err)] != "" },
-		func(ino lcfs.Ino, err error) { m.faulty[inodeAt{moment, ino}] = faults[lcfs.KindOf(err)] })
-	for ino, a := range all {
-		m.attrs[inodeAt{moment, ino}] = &a
+}
+
+// fetchAll is fetchAttrs for several moments.
+func (m *moments) fetchAll(list []inodeAt) {
+	needed := make([][]lcfs.Ino, len(m.Moments))
+	for _, of := range list {
+		needed[of.moment] = append(needed[of.moment], of.ino)
+	}
+	for moment, inos := range needed {
+		m.fetchAttrs(moment, inos)
 	}
 }
 
@@ -98,23 +139,79 @@ func (m *moments) isNew(ino lcfs.Ino) bool {
 
 // listDir returns no names for a directory that does not exist at the moment.
 func (m *moments) listDir(moment int, dir lcfs.Ino) *listing {
-	if l := m.listings[inodeAt{moment, dir}]; l != nil {
+	if l := m.listings[inodeAt{moment, dir}]; l != nil && !l.partial {
 		return l
 	}
-	l := &listing{entries: map[string]entry{}, nameOf: map[lcfs.Ino]string{}}
-	m.listings[inodeAt{moment, dir}] = l
-	if m.readAttr(moment, dir) == nil || m.err != nil {
+	l := m.beginListing(moment, dir)
+	a, tree := m.readAttr(moment, dir), m.openTree(moment)
+	if a == nil || tree == nil {
 		l.fault = m.faulty[inodeAt{moment, dir}]
 		return l
 	}
-	list, _, err := m.Moments[moment].List(m.ctx, dir)
-	if l.fault = faults[lcfs.KindOf(err)]; l.fault == "" {
-		m.noteError(moment, err)
-	}
+	list, _, err := tree.List(m.ctx, dir)
+	l.fault = m.noteFault(moment, err)
 	for _, e := range list {
-		l.entries[e.Name], l.nameOf[e.Ino] = entry{e.Ino, e.Type == meta.TypeDir>>12}, e.Name
+		m.addName(moment, l, e.Name, entry{e.Ino, e.Type == meta.TypeDir>>12})
 	}
 	return l
+}
+
+func (m *moments) isLater(moment int) bool { return moment != base && moment != m.present }
+
+func (m *moments) beginListing(moment int, dir lcfs.Ino) *listing {
+	if m.laterNames > maxLaterNames && m.isLater(moment) {
+		maps.DeleteFunc(m.listings, func(of inodeAt, _ *listing) bool { return m.isLater(of.moment) })
+		m.laterNames = 0
+	}
+	l := &listing{entries: map[string]entry{}, nameOf: map[lcfs.Ino]string{}}
+	m.listings[inodeAt{moment, dir}] = l
+	return l
+}
+
+func (m *moments) addName(moment int, l *listing, name string, e entry) {
+	if l.entries[name], l.nameOf[e.ino] = e, name; m.isLater(moment) {
+		m.laterNames++
+	}
+}
+
+// lookUp returns the inode under a name. In a later snapshot, it lists a large directory only after
+// many calls. So the cost follows the changes, however many snapshots they are spread over.
+func (m *moments) lookUp(moment int, dir lcfs.Ino, name string) entry {
+	const smallDir, namesPerLookup = 256, 8 // a lookup costs about as much as so many listed names
+	l, size := m.listings[inodeAt{moment, dir}], 0
+	for _, end := range []int{base, m.present} {
+		if known := m.listings[inodeAt{end, dir}]; known != nil {
+			size = max(size, len(known.entries))
+		}
+	}
+	if l == nil && m.isLater(moment) {
+		l = m.beginListing(moment, dir)
+		l.partial = true
+	}
+	if l == nil || !l.partial {
+		return m.listDir(moment, dir).entries[name]
+	}
+	if e, known := l.entries[name]; known {
+		return e
+	}
+	tree := m.openTree(moment)
+	if size <= smallDir+namesPerLookup*len(l.entries) || m.readAttr(moment, dir) == nil || tree == nil {
+		return m.listDir(moment, dir).entries[name]
+	}
+	a, err := tree.Lookup(m.ctx, dir, name)
+	if lcfs.KindOf(err) != lcfs.NotFound {
+		m.noteFault(moment, err)
+	}
+	m.addName(moment, l, name, entry{a.Ino, a.IsDir()})
+	return l.entries[name]
+}
+
+// noteFault returns the reason for an error that concerns only some files, and notes any other.
+func (m *moments) noteFault(moment int, err error) (fault string) {
+	if fault = faults[lcfs.KindOf(err)]; fault == "" {
+		m.noteError(moment, err)
+	}
+	return fault
 }
 
 // noteError keeps the first error. Files of the present may go at any time.
@@ -124,52 +221,40 @@ func (m *moments) noteError(moment int, err error) {
 	}
 }
 
-// locateOld returns the path of an inode that one of the directories has in a snapshot. The result
-// is nil if the mount does not show it.
-func (m *moments) locateOld(old inodeAt, dirs []lcfs.Ino) *undoplan.File {
-	for _, dir := range dirs {
-		var names []string
-		ino := old.ino
-		for ino != m.Top && len(names) <= maxDepth {
-			name, ok := m.listDir(old.moment, dir).nameOf[ino]
-			if !ok {
-				break
-			}
-			names, ino, dir = append(names, name), dir, m.readAttr(old.moment, dir).Parent
-		}
-		if ino == m.Top {
-			return &undoplan.File{Snapshot: m.Moments[old.moment].Name, Path: joinBackward(names),
-				Version: undoplan.Version{Ino: uint64(old.ino)}}
-		}
-	}
-	return nil
-}
-
 // hasContentOf reports whether a live file has the type, the bytes and the mtime of an old one,
 // which must be readable.
 func (m *moments) hasContentOf(ino lcfs.Ino, old inodeAt) bool {
-	was, is := m.readAttr(old.moment, old.ino), m.readAttr(m.present, ino)
+	return m.haveSameContent(old, inodeAt{m.present, ino})
+}
+
+func (m *moments) haveSameContent(old, later inodeAt) bool {
+	was, is := m.readAttr(old.moment, old.ino), m.readAttr(later.moment, later.ino)
 	if is == nil || (was.Mode^is.Mode)&meta.TypeMask != 0 || was.Size != is.Size ||
 		was.Mtime != is.Mtime || was.Rdev != is.Rdev {
 		return false
 	}
-	pair := [2]inodeAt{old, {m.present, ino}}
+	pair := [2]inodeAt{old, later}
 	if _, known := m.compared[pair]; !known && m.err == nil {
-		m.compared[pair], m.err = m.SameContent(m.ctx, old.moment, *was, *is)
+		numbers := [2]uint64{m.Moments[old.moment].Number, m.Moments[later.moment].Number}
+		m.compared[pair], m.err = m.SameContent(m.ctx, numbers, [2]ops.Attr{*was, *is})
 	}
 	return m.compared[pair]
 }
 
-// hasPermissionsOf reports whether a live inode has the mode, the owner and the extended attributes
-// of an old one, which must be readable.
-func (m *moments) hasPermissionsOf(ino lcfs.Ino, old inodeAt) bool {
-	was, is := m.readAttr(old.moment, old.ino), m.readAttr(m.present, ino)
+// haveSamePermissions compares the mode, the owner and the extended attributes of two inodes. The
+// old one must be readable.
+func (m *moments) haveSamePermissions(old, later inodeAt) bool {
+	was, is := m.readAttr(old.moment, old.ino), m.readAttr(later.moment, later.ino)
 	return is != nil && was.Mode == is.Mode && was.UID == is.UID && was.GID == is.GID &&
-		maps.Equal(m.readXattrs(old), m.readXattrs(inodeAt{m.present, ino}))
+		maps.Equal(m.readXattrs(old), m.readXattrs(later))
 }
 
 func (m *moments) readXattrs(of inodeAt) map[string]string {
-	all, err := diff.ReadXattrs(m.ctx, m.Moments[of.moment], of.ino)
+	tree := m.openTree(of.moment)
+	if tree == nil {
+		return nil
+	}
+	all, err := diff.ReadXattrs(m.ctx, tree, of.ino)
 	m.noteError(of.moment, err)
 	return all
 }

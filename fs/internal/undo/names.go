@@ -2,15 +2,29 @@ package undo
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"lcfs/fs/internal/edits"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 )
 
-var asideName = regexp.MustCompile(regexp.QuoteMeta(undoplan.AsideMark) + `\d{4}-\d\d-\d\d_\d\d\.\d\d\.\d\d$`)
+func isAside(name string) bool {
+	_, stamp := undoplan.CutStamp(name)
+	return stamp != ""
+}
+
+// isRename reports whether a Link does more than to set aside the name of another edit. A machine
+// that renames a file and then sets it aside leaves only its last Link.
+func isRename(link, from *edits.Edit) bool {
+	old, stamp := undoplan.CutStamp(link.Name)
+	plain := strings.TrimSuffix(strings.TrimRight(old, "0123456789"), ".")
+	isCut := len(link.Name) > lcfs.MaxName-utf8.UTFMax && strings.HasPrefix(from.Name, plain)
+	isNumbered := plain == from.Name && strings.HasPrefix(old, plain+".")
+	return stamp == "" || link.Dir != from.Dir || old != from.Name && !isNumbered && !isCut
+}
 
 // occupant is an inode that has had a name for some time.
 type occupant struct {
@@ -31,7 +45,7 @@ type verdict struct {
 func (h *history) listOccupants(dirs []lcfs.Ino, name string) (list []occupant) {
 	var all []*edits.Edit
 	for _, dir := range dirs {
-		all = append(all, h.inDir[dir][name]...)
+		all = append(all, h.listNameEdits(dir)[name]...)
 	}
 	slices.SortStableFunc(all, func(a, b *edits.Edit) int { return cmp.Compare(a.Order, b.Order) })
 	occupy := func(dir lcfs.Ino, e entry) *occupant {
@@ -102,7 +116,7 @@ func (h *history) isTouched(o occupant) bool {
 		return h.hadWantedNames(o.ino)
 	}
 	renamed := h.findLast(o.ino, isKind(edits.Link), func(e *edits.Edit) bool {
-		return e.Order >= o.unlink.Order && !asideName.MatchString(e.Name)
+		return e.Order >= o.unlink.Order && isRename(e, o.unlink)
 	})
 	return renamed == nil && h.isSpoiled(o.ino)
 }
@@ -131,7 +145,7 @@ func (h *history) isStray(o occupant) bool {
 // hadWantedNames reports whether a directory is deleted, and the culprit has harmed a file in it
 // that is not its own.
 func (h *history) hadWantedNames(dir lcfs.Ino) bool {
-	if found, known := h.harmed[dir]; known || len(h.inDir[dir]) == 0 || h.isAlive(dir) {
+	if found, known := h.harmed[dir]; known || len(h.listNameEdits(dir)) == 0 || h.isAlive(dir) {
 		return found
 	}
 	h.harmed[dir] = false // two directories may have been inside one another in turn
@@ -152,7 +166,8 @@ func (h *history) findLaterRename(o occupant) *edits.Edit {
 	if a := h.readAttr(h.present, o.ino); o.unlink == nil || a != nil && !o.isDir && a.Nlink > 1 {
 		return nil
 	}
+	given := cmp.Or(h.findLast(o.ino, isKind(edits.Link), h.isByCulprit), o.unlink)
 	return h.findLast(o.ino, isKind(edits.Link), h.isByOther, func(e *edits.Edit) bool {
-		return e.Order > o.unlink.Order && !asideName.MatchString(e.Name)
+		return e.Order > o.unlink.Order && isRename(e, given)
 	})
 }

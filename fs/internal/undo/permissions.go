@@ -1,6 +1,10 @@
 package undo
 
 import (
+	"cmp"
+	"maps"
+	"slices"
+
 	"lcfs/fs/internal/edits"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
@@ -9,38 +13,87 @@ import (
 // ownersRights are the permissions that a directory needs while steps fill it.
 const ownersRights = 0o700
 
-// findOldPermissions returns the version whose permissions an inode should have, as of an edit. The
-// file is nil if no snapshot has one.
-func (p *planner) findOldPermissions(at place, before *edits.Edit) (inodeAt, *undoplan.File) {
+const accessList = "system.posix_acl_access"
+
+// permissions is the version in a snapshot whose permissions an inode gets.
+type permissions struct {
+	inodeAt
+	file *undoplan.File // nil if no snapshot has a version
+	lost []*edits.Edit  // the later changes of other machines, which the culprit has destroyed
+}
+
+// isClosed reports whether only the owner gets rights. A lost change may have shut others out.
+func (old permissions) isClosed() bool { return len(old.lost) > 0 }
+
+// findOldPermissions returns the permissions that an inode should have, as of an edit.
+func (p *planner) findOldPermissions(at place, before *edits.Edit) (old permissions) {
 	if before == nil {
-		return inodeAt{}, nil
+		return old
 	}
-	old, ok := p.findGoodVersion(edits.Permissions, before)
+	version, ok := p.findGoodVersion(edits.Permissions, before)
 	if !ok {
-		return old, nil
+		return old
 	}
-	return old, p.locateNear(at, old)
+	old = permissions{version, p.locateNear(at, version), p.listLaterWork(edits.Permissions, version)}
+	if p.isAlive(old.ino) {
+		last := cmp.Or(p.findLast(old.ino, isKind(edits.Permissions), p.isByCulprit), &edits.Edit{})
+		old.lost = slices.DeleteFunc(old.lost, func(e *edits.Edit) bool { return e.Order > last.Order })
+	}
+	return old
 }
 
 // findDirPermissions is findOldPermissions for a deleted directory. If no snapshot has it, an
 // earlier directory with its name counts.
-func (p *planner) findDirPermissions(at place, v verdict) (old inodeAt, like *undoplan.File) {
-	for i := v.wanted; i >= 0 && like == nil && v.occupants[i].isDir; i-- {
-		old, like = p.findOldPermissions(at, p.findLast(v.occupants[i].ino))
+func (p *planner) findDirPermissions(at place, v verdict) (old permissions) {
+	for i := v.wanted; i >= 0 && old.file == nil && v.occupants[i].isDir; i-- {
+		old = p.findOldPermissions(at, p.findLast(v.occupants[i].ino))
 	}
-	return old, like
+	return old
+}
+
+// wantedMode returns the mode that an inode gets.
+func (p *planner) wantedMode(old permissions) uint32 {
+	mode := p.readAttr(old.moment, old.ino).Mode
+	if old.isClosed() {
+		return undoplan.CloseMode(mode)
+	}
+	return mode
+}
+
+// hasPermissionsOf reports whether a live inode has the permissions that it should get.
+func (p *planner) hasPermissionsOf(ino lcfs.Ino, old permissions) bool {
+	now := inodeAt{p.present, ino}
+	if !old.isClosed() {
+		return p.haveSamePermissions(old.inodeAt, now)
+	}
+	was, is := p.readAttr(old.moment, old.ino), p.readAttr(p.present, ino)
+	if is == nil || is.Mode != p.wantedMode(old) || was.UID != is.UID || was.GID != is.GID {
+		return false
+	}
+	xattrs := [2]map[string]string{p.readXattrs(old.inodeAt), p.readXattrs(now)}
+	delete(xattrs[0], accessList) // the mode leaves it no effect
+	delete(xattrs[1], accessList)
+	return maps.Equal(xattrs[0], xattrs[1])
 }
 
 // isAsClosedAs reports whether a live inode has the owner of an old one, and gives
 // other users no more rights.
-func (p *planner) isAsClosedAs(ino lcfs.Ino, old inodeAt) bool {
+func (p *planner) isAsClosedAs(ino lcfs.Ino, old permissions) bool {
 	was, is := p.readAttr(old.moment, old.ino), p.readAttr(p.present, ino)
-	xattrs := [2]map[string]string{p.readXattrs(old), p.readXattrs(inodeAt{p.present, ino})}
-	const acl = "system.posix_acl_access"
+	xattrs := [2]map[string]string{p.readXattrs(old.inodeAt), p.readXattrs(inodeAt{p.present, ino})}
 	const ownersEntry = 12 // bytes of the header and of the first entry
 	others := func(list string) string { return list[min(len(list), ownersEntry):] }
-	return was.UID == is.UID && was.GID == is.GID && is.Mode&^was.Mode&^ownersRights == 0 &&
-		others(xattrs[0][acl]) == others(xattrs[1][acl])
+	return was.UID == is.UID && was.GID == is.GID && is.Mode&^p.wantedMode(old)&^ownersRights == 0 &&
+		(is.Mode&0o077 == 0 || others(xattrs[0][accessList]) == others(xattrs[1][accessList]))
+}
+
+// addLostPermissions lists the changes of permissions that no snapshot has.
+func (p *planner) addLostPermissions(at place, isDir bool, old permissions) {
+	for _, e := range old.lost {
+		item := p.addItem(undoplan.Lost, at, isDir)
+		item.Machine, item.Time = p.Machines.Name(e.Machine), e.Time
+		item.Reason = "no snapshot has the mode and owner that " + item.Machine + " has set, so only its owner gets access"
+	}
 }
 
 // grantsPrivileges reports whether an old file runs with more rights than its user has.
@@ -56,7 +109,11 @@ func (p *planner) locateNear(at place, old inodeAt) *undoplan.File {
 			return file
 		}
 	}
-	return p.locateOld(old, p.guessDirs(old))
+	file := p.locateOld(old, p.guessDirs(old))
+	if file == nil {
+		p.needDirs(old)
+	}
+	return file
 }
 
 // planPermissions gives a live inode the permissions that it had before the culprit's change.
@@ -66,52 +123,57 @@ func (p *planner) planPermissions(at place, e entry) {
 		return
 	}
 	p.permitted[e.ino] = true
-	old, like := p.findOldPermissions(at, change)
+	old := p.findOldPermissions(at, change)
 	last := p.findLast(e.ino, isKind(edits.Permissions))
 	if late := p.pinned[e.ino]; late != nil {
 		last = late
 	}
 	switch {
-	case like != nil && p.hasPermissionsOf(e.ino, old):
+	case old.file != nil && p.hasPermissionsOf(e.ino, old):
+		p.addLostPermissions(at, e.isDir, old)
 	case p.isByOther(last):
 		p.addConflict(at, e.isDir, last)
-	case like == nil:
-		p.addConflict(at, e.isDir, nil).Reason = "no snapshot has its old mode and owner"
-	case p.grantsPrivileges(old) && !p.hasContentOf(e.ino, old):
+	case old.file == nil:
+		p.addConflict(at, e.isDir, nil).Reason = noOldPermissions
+	case p.grantsPrivileges(old.inodeAt) && !p.hasContentOf(e.ino, old.inodeAt):
 		p.addConflict(at, false, nil).Reason = "its old privileges belong to other content"
 	default:
-		p.addItem(undoplan.GetsPermissions, at, e.isDir).Snapshot = like.Snapshot
-		p.addLosses(at, e.isDir, p.listLaterWork(edits.Permissions, old)...)
-		p.addPermitStep(at, old, like)
+		p.addItem(undoplan.GetsPermissions, at, e.isDir).Snapshot = old.file.Snapshot
+		p.addLostPermissions(at, e.isDir, old)
+		p.addPermitStep(at, old)
 	}
 }
+
+const noOldPermissions = "no snapshot has its old mode and owner"
 
 // planStandInPermissions gives a new directory the permissions of a deleted one, unless another
 // machine has chosen them.
 func (p *planner) planStandInPermissions(f *folder, v verdict) {
-	old, like := p.findDirPermissions(f.at, v)
-	if like == nil {
+	old := p.findDirPermissions(f.at, v)
+	if old.file == nil {
 		return
 	}
-	ino, mode := f.inos[0], p.readAttr(old.moment, old.ino).Mode
-	is, closed := p.readAttr(p.present, ino), mode&ownersRights != ownersRights
+	ino, mode := f.inos[0], p.wantedMode(old)
+	is, locked := p.readAttr(p.present, ino), mode&ownersRights != ownersRights
 	switch {
-	case ino == 0 && closed:
-		p.addPermitStep(f.at, old, like)
+	case ino == 0 && locked:
+		p.addPermitStep(f.at, old)
 	case is == nil || p.hasPermissionsOf(ino, old) || p.isByOther(p.findLast(ino, isKind(edits.Permissions))):
-	case p.isCulpritsOwn(ino) || closed && is.Mode == mode|ownersRights: // as an interrupted run leaves it
-		p.addItem(undoplan.GetsPermissions, f.at, true).Snapshot = like.Snapshot
-		p.addPermitStep(f.at, old, like)
+	case p.isCulpritsOwn(ino) || locked && is.Mode == mode|ownersRights: // as an interrupted run leaves it
+		p.addItem(undoplan.GetsPermissions, f.at, true).Snapshot = old.file.Snapshot
+		p.addLostPermissions(f.at, true, old)
+		p.addPermitStep(f.at, old)
 	}
 }
 
 // addPermitStep opens a directory before the steps inside it, and closes one after them.
-func (p *planner) addPermitStep(at place, old inodeAt, like *undoplan.File) {
+func (p *planner) addPermitStep(at place, old permissions) {
 	stage := &p.tidying
 	if was := p.readAttr(old.moment, old.ino); was.IsDir() && was.Mode&ownersRights == ownersRights {
 		stage = &p.early
 	} else if was.IsDir() {
 		stage = &p.late
 	}
-	*stage = append(*stage, undoplan.Step{Action: undoplan.Permit, To: p.describeFile(at), Like: like})
+	*stage = append(*stage, undoplan.Step{Action: undoplan.Permit, To: p.describeFile(at), Like: old.file,
+		Closed: old.isClosed()})
 }

@@ -3,10 +3,12 @@ package undo
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"lcfs/fs/internal/aside"
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
@@ -25,42 +27,45 @@ type Config struct {
 	Top      lcfs.Ino // the directory that the mount shows
 	Path     string   // below Top; it need not exist any more
 	Now      time.Time
-	// ListChanged returns the inodes that have changed between two snapshots; 0 is the present.
-	ListChanged func(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error)
-	// PlanSearch is diff.Span.PlanSearch between two snapshots; 0 is the present.
+	Whole    bool // Top is the volume's root
+
+	// In these functions, the snapshot 0 is the present. The planner keeps no result of Open, so
+	// that only the snapshots in use take memory.
+	Open func(ctx context.Context, snapshot uint64) (Tree, error)
+	// PlanSearch finds the differences between two snapshots below a directory.
 	PlanSearch func(ctx context.Context, from, to uint64, below ...lcfs.Ino) (diff.Search, error)
-	// FindDirs is diff.FindDirs in the whole volume, at a snapshot or the present.
+	// FindDirs returns the directories in which inodes have names in a snapshot.
 	FindDirs func(ctx context.Context, snapshot uint64, inos []lcfs.Ino) (map[lcfs.Ino][]lcfs.Ino, error)
-	// SameContent compares a file in a snapshot with a live one of the same type and size.
-	SameContent func(ctx context.Context, moment int, was, is ops.Attr) (bool, error)
+	// CheckNames fails with Kind AccessDenied if a snapshot lacks the names in a directory.
+	CheckNames func(ctx context.Context, snapshot uint64, dir lcfs.Ino) error
+	// SameContent compares two files of one type and size, each in the snapshot with this number.
+	SameContent func(ctx context.Context, snapshots [2]uint64, files [2]ops.Attr) (bool, error)
+	Aside       aside.Config // for the files that earlier runs have set aside; without Machines and Enters
 }
 
 // MakePlan plans how to undo the culprit's changes at and below Path. Kind NotFound: nothing has
 // had this path. Kind Unsupported: the base is older than the masters' edits.
 func MakePlan(ctx context.Context, cfg Config) (*undoplan.Plan, error) {
-	list, err := cfg.Edits.Read(ctx, cfg.Moments[base].Number)
-	if err == nil {
-		err = checkBase(cfg.Moments, list.First)
+	h := newHistory(newMoments(ctx, cfg))
+	route := slices.DeleteFunc(strings.Split(cfg.Path, "/"), func(name string) bool { return name == "" || name == "." })
+	if h.hasAll = cfg.Whole && len(route) == 0; !h.hasAll {
+		h.loaded[cfg.Top] = false
 	}
-	if err != nil {
-		return nil, err
-	}
-	h := newHistory(&moments{Config: cfg, ctx: ctx, present: len(cfg.Moments) - 1, attrs: map[inodeAt]*ops.Attr{},
-		faulty: map[inodeAt]string{}, listings: map[inodeAt]*listing{}, compared: map[[2]inodeAt]bool{}}, list.Edits)
-	if h.mustSearch, err = planSearch(ctx, cfg); err != nil {
+	list := h.loadEdits(slices.Collect(maps.Keys(h.loaded)))
+	if err := cmp.Or(h.err, checkBase(cfg.Moments, list.First)); err != nil {
 		return nil, err
 	}
 	pinned := map[lcfs.Ino]*edits.Edit{}
-	p := walkTree(h, pinned)
-	again, err := cfg.Edits.Read(ctx, cfg.Moments[base].Number)
-	if err != nil {
-		return nil, err
+	p := walkUntilValid(h, route, pinned)
+	if p.hasDoubts && h.err == nil { // this mount shows its own changes before the masters have them
+		h.err = cfg.Edits.Flush(ctx)
 	}
-	active := h.pinLateEdits(again.Edits, pinned)
-	for known := 0; known < len(pinned) && h.err == nil; {
-		known = len(pinned)
-		p = walkTree(h, pinned)
+	known := len(pinned)
+	active := h.pinLateEdits(pinned)
+	if len(pinned) > known || p.hasDoubts {
+		p = walkUntilValid(h, route, pinned)
 	}
+	p.listLateWork()
 	plan := p.assemblePlan()
 	plan.Active, plan.Forgotten = active, list.Forgotten[0]
 	for _, id := range cfg.Culprit {
@@ -73,15 +78,20 @@ func MakePlan(ctx context.Context, cfg Config) (*undoplan.Plan, error) {
 	return plan, h.err
 }
 
-func planSearch(ctx context.Context, cfg Config) (mustSearch func(lcfs.Ino) bool, err error) {
-	changed, err := cfg.ListChanged(ctx, cfg.Moments[base].Number, 0)
-	if err == nil {
-		mustSearch, err = diff.PlanSearch(ctx, cfg.Moments[base], cfg.Moments[len(cfg.Moments)-1], changed)
+// walkUntilValid repeats the walk until it lacks nothing, and pins no further inode.
+func walkUntilValid(h *history, route []string, pinned map[lcfs.Ino]*edits.Edit) *planner {
+	for {
+		tried := maps.Clone(pinned)
+		p := walkTree(h, route, tried)
+		switch {
+		case h.err != nil || !h.isVoid() && len(tried) == len(pinned):
+			return p
+		case h.isVoid():
+			h.loadMissing()
+		default:
+			maps.Copy(pinned, tried)
+		}
 	}
-	if lcfs.KindOf(err) == lcfs.Corrupt { // the walk lists the damaged directories
-		return func(lcfs.Ino) bool { return true }, nil
-	}
-	return mustSearch, err
 }
 
 // checkBase refuses a base from before the first snapshot with edits.
@@ -98,29 +108,6 @@ func checkBase(all []Moment, first uint64) error {
 	return err.WithRemedy("use --since %s, or 'lcfs restore-files'", when.Spell(all[i].Name))
 }
 
-// pinLateEdits pins the inodes for which a newer list has further edits of other machines. It
-// reports whether the culprit has further edits, too.
-func (h *history) pinLateEdits(list []edits.Edit, pinned map[lcfs.Ino]*edits.Edit) (active bool) {
-	type change struct {
-		ino   lcfs.Ino
-		order uint64
-	}
-	seen := make(map[change]bool, len(h.all))
-	for _, e := range h.all {
-		seen[change{e.Ino, e.Order}] = true
-	}
-	for i := range list {
-		e := &list[i]
-		known := seen[change{e.Ino, e.Order}]
-		if !known && h.isByOther(e) {
-			pinned[e.Ino] = e
-		} else if !known {
-			active = true
-		}
-	}
-	return active
-}
-
 // planner holds the state of one walk.
 type planner struct {
 	tree
@@ -133,9 +120,12 @@ type planner struct {
 	origins   map[place]place           // for each name that vacateName has given, the vacated one
 	arrivals  map[place]stray           // the strays that have moved back, with their first places
 	restored  map[lcfs.Ino]bool         // a copy takes the place of these inodes
-	copies    map[inodeAt]undoplan.File // the first copy of each file with several names
+	copies    map[copyKey]undoplan.File // the first copy of each file
+	linked    map[lcfs.Ino]*linkedFile  // unless the history has all edits
 	permitted map[lcfs.Ino]bool
 	found     bool // the walk has reached Path
+	hasAside  bool // it has found names that an earlier run has set aside
+	hasDoubts bool // it has found a change without an edit
 
 	items []undoplan.Item
 	// The steps, by stages. Only in early and in late does their order matter.
@@ -144,14 +134,15 @@ type planner struct {
 	linking, tidying, dating, late []undoplan.Step
 }
 
-func walkTree(h *history, pinned map[lcfs.Ino]*edits.Edit) *planner {
+func walkTree(h *history, route []string, pinned map[lcfs.Ino]*edits.Edit) *planner {
 	p := &planner{tree: newTree(h), pinned: pinned, named: map[lcfs.Ino]bool{},
-		settled: map[place]bool{}, restored: map[lcfs.Ino]bool{}, copies: map[inodeAt]undoplan.File{},
-		permitted: map[lcfs.Ino]bool{}, origins: map[place]place{}, arrivals: map[place]stray{}}
-	route := slices.DeleteFunc(strings.Split(h.Path, "/"), func(name string) bool { return name == "" || name == "." })
+		settled: map[place]bool{}, restored: map[lcfs.Ino]bool{}, copies: map[copyKey]undoplan.File{},
+		permitted: map[lcfs.Ino]bool{}, origins: map[place]place{}, arrivals: map[place]stray{},
+		linked: map[lcfs.Ino]*linkedFile{}}
 	p.found = len(route) == 0
 	p.enterDir(p.loadFolder(h.Top, place{}), route)
 	p.judgeStrays()
+	p.listSplitLinks()
 	return p
 }
 

@@ -11,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/fs/internal/aside"
 	"lcfs/fs/internal/edits/editstest"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
 )
 
 // TestScripts runs testdata/*.txt; see package editstest. The culprit is laptop. The queries:
@@ -21,7 +23,8 @@ import (
 //	plan [PATH] [since=SNAPSHOT] [top=PATH]   prints the items, and the steps behind their stages
 //	undo [PATH] [since=SNAPSHOT] [top=PATH]   also runs the steps, on pc or on=MACHINE
 //
-// After undo, a further plan should have no steps; otherwise the output shows that plan, too.
+// After undo, a further plan should have no surprises; otherwise the output shows that plan, too.
+// With open=PATH, desk has a file open.
 // With steps=N, undo is killed after so many steps.
 func TestScripts(t *testing.T) { editstest.RunScripts(t, answerQuery) }
 
@@ -43,23 +46,37 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 	if limit > 0 || len(steps) == 0 {
 		return output, nil
 	}
-	if plan, err = planQuery(v, words, options); err == nil && len(plan.Stages) > 0 {
-		output = slices.Concat(output, []string{"a further plan:"}, describePlan(plan))
+	again, err := planQuery(v, words, options)
+	if err == nil && len(undoplan.ListSurprises(plan, again)) > 0 {
+		output = slices.Concat(output, []string{"a further plan:"}, describePlan(again))
 	}
 	return output, err
 }
 
 func planQuery(v *editstest.Volume, words []string, options map[string]string) (plan *undoplan.Plan, err error) {
-	ctx, now := context.Background(), v.FindMoment("now")
-	snapshots := v.Snapshots()[v.FindMoment(cmp.Or(options["since"], "s1")).Number-1:]
-	cfg := Config{Edits: v.NewReader(), Top: v.Stat(options["top"]).Ino, Path: strings.Join(words[1:], ""),
-		Now: time.Now().UTC(), ListChanged: v.ListChanged, PlanSearch: v.PlanSearch, FindDirs: v.FindDirs,
-		SameContent: func(_ context.Context, moment int, was, is ops.Attr) (bool, error) {
-			return snapshots[moment].HasSameContent(was.Ino, now, is.Ino)
-		}}
-	for _, m := range append(slices.Clip(snapshots), now) {
-		cfg.Moments = append(cfg.Moments, Moment{m, m.Name, m.Number})
+	ctx, top := context.Background(), v.Stat(options["top"]).Ino
+	find := func(number uint64) *editstest.Moment {
+		return v.FindMoment(strings.TrimPrefix(fmt.Sprint("s", number), "s0"))
 	}
+	cfg := Config{Edits: v.NewReader(), Top: top, Whole: top == lcfs.RootIno, Path: strings.Join(words[1:], ""),
+		Now: time.Now().UTC(), PlanSearch: v.PlanSearch, FindDirs: v.FindDirs,
+		Open: func(_ context.Context, number uint64) (Tree, error) { return find(number), nil },
+		CheckNames: func(ctx context.Context, number uint64, dir lcfs.Ino) error {
+			_, _, err := find(number).List(ctx, dir)
+			return err
+		},
+		SameContent: func(_ context.Context, at [2]uint64, files [2]ops.Attr) (bool, error) {
+			return find(at[0]).HasSameContent(files[0].Ino, find(at[1]), files[1].Ino)
+		}}
+	cfg.Aside = aside.Config{AsideRequest: undoplan.AsideRequest{Path: undoplan.Path(cfg.Path), Now: cfg.Now},
+		Present: find(0), Top: top, Edits: cfg.Edits,
+		FindOpen: func(context.Context, []lcfs.Ino) (map[lcfs.Ino]string, error) {
+			return map[lcfs.Ino]string{v.Stat(options["open"]).Ino: "desk"}, nil
+		}}
+	for _, s := range v.Snapshots()[v.FindMoment(cmp.Or(options["since"], "s1")).Number-1:] {
+		cfg.Moments = append(cfg.Moments, Moment{s.Name, s.Number})
+	}
+	cfg.Moments = append(cfg.Moments, Moment{})
 	if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 		return nil, err
 	}
@@ -107,10 +124,14 @@ func describeStep(s undoplan.Step) string {
 	if s.Like != nil {
 		like = locateFile("", *s.Like)
 	}
+	mode := ""
+	if s.Closed {
+		mode = "closed"
+	}
 	if s.Inside != nil {
 		inside = fmt.Sprint(len(s.Inside))
 	}
-	return editstest.FormatLine(line+" "+locateFile("", s.To), "like", like, "inside", inside)
+	return editstest.FormatLine(line+" "+locateFile("", s.To), "like", like, "inside", inside, "mode", mode)
 }
 
 // locateFile returns a path as the scripts write it.
@@ -145,6 +166,9 @@ func runStep(v *editstest.Volume, machine, top string, s undoplan.Step) bool {
 			v.Change(machine, "set", draft, "like="+locateFile(top, *like))
 			v.Change(machine, "set", draft, fmt.Sprintf("mode=%o", v.Stat(draft).Mode&0o7777|ownersRights))
 		}
+	}
+	if made := map[bool]string{true: to, false: draft}[changesInode]; s.Closed {
+		v.Change(machine, "set", made, fmt.Sprintf("mode=%o", undoplan.CloseMode(v.Stat(made).Mode)&0o7777))
 	}
 	if s.Aside != "" && s.To.Ino != 0 {
 		v.Change(machine, "swap", draft, to)

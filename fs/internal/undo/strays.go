@@ -25,13 +25,13 @@ func (p *planner) findStray(ino lcfs.Ino) (place, bool) {
 	if _, pinned := p.pinned[ino]; pinned || !p.isAlive(ino) || p.folders[ino] != nil && p.folders[ino].entered {
 		return place{}, false
 	}
-	for p.loadNames(ino); len(p.candidates[ino]) > 0; p.candidates[ino] = p.candidates[ino][1:] {
-		at := p.candidates[ino][0]
+	for p.loadNames(ino); p.rejected[ino] < len(p.names[ino]); p.rejected[ino]++ {
+		at := p.names[ino][p.rejected[ino]]
 		if p.settled[at] || at.entry().ino != ino {
 			continue
 		}
 		v := p.judgeName(at.in.inos, at.name)
-		if asideName.MatchString(at.name) ||
+		if isAside(at.name) ||
 			p.isStray(v.occupants[len(v.occupants)-1]) && (v.wanted < 0 || v.occupants[v.wanted].ino != ino) {
 			return at, true
 		}
@@ -89,10 +89,11 @@ func (p *planner) isJunk(ino lcfs.Ino) bool {
 		return true
 	case p.isByCulprit(written):
 		old, saved := p.findGoodVersion(edits.Content, written)
-		return p.restored[ino] || saved && len(p.listLaterWork(edits.Content, old)) == 0
+		damage := p.findLast(ino, isKind(edits.Content), p.isByCulprit, func(e *edits.Edit) bool { return !e.OnlyTimes })
+		return p.restored[ino] || damage != nil && saved && len(p.listLaterWork(edits.Content, old)) == 0
 	}
 	// a further hard link
-	return a.Nlink > 1 && (p.findLast(ino, isKind(edits.Unlink)) == nil || p.named[ino])
+	return a.Nlink > 1 && (p.findLast(ino, isKind(edits.Unlink)) == nil || p.named[ino] || p.hasGoodName(ino))
 }
 
 // judgeStrays decides about the strays that no name has claimed.
@@ -117,7 +118,7 @@ func (p *planner) judgeStrays() {
 	for _, s := range strays {
 		switch origin, vacated := p.origins[s.at]; {
 		case s.isAside:
-			p.checkAside(s)
+			p.hasAside = true
 		case junk[s.at.in.at]: // it goes with its directory
 		case vacated && junk[s.at]:
 			p.addItem(undoplan.IsSetAside, origin, s.isDir).Aside = s.at.path()

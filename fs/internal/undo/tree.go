@@ -1,12 +1,12 @@
 package undo
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"lcfs/fs/internal/diff"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 )
@@ -16,8 +16,10 @@ type folder struct {
 	at      place      // of the top: the zero place
 	inos    []lcfs.Ino // as listOccupants takes them
 	entries map[string]entry
-	entered bool // the walk has been here, so the folder does not move any more
-	keeps   bool // the folder has more than junk
+	entered bool         // the walk has been here, so the folder does not move any more
+	keeps   bool         // the folder has more than junk
+	onRoute bool         // the folder lies above Path
+	search  *diff.Search // nil: anything in the folder may have changed
 }
 
 // place is a name in a folder.
@@ -45,16 +47,18 @@ func joinBackward(names []string) undoplan.Path {
 // tree is the planner's picture of the live tree. It has only the directories that were needed.
 type tree struct {
 	*history
-	folders map[lcfs.Ino]*folder
-	places  map[lcfs.Ino]place // one name of each inode
-	// candidates has the names of each inode that findStray has not rejected. Some are outdated.
-	candidates map[lcfs.Ino][]place
-	searched   map[lcfs.Ino]bool // by loadNames
+	folders   map[lcfs.Ino]*folder
+	places    map[lcfs.Ino]place   // one name of each inode
+	names     map[lcfs.Ino][]place // of each inode; some are outdated
+	rejected  map[lcfs.Ino]int     // findStray has rejected so many of those
+	searched  map[lcfs.Ino]bool    // by loadNames
+	movedFrom map[lcfs.Ino]*folder // the live parent of each directory that a step moves
 }
 
 func newTree(h *history) tree {
 	return tree{history: h, folders: map[lcfs.Ino]*folder{}, places: map[lcfs.Ino]place{},
-		candidates: map[lcfs.Ino][]place{}, searched: map[lcfs.Ino]bool{}}
+		names: map[lcfs.Ino][]place{}, rejected: map[lcfs.Ino]int{},
+		searched: map[lcfs.Ino]bool{}, movedFrom: map[lcfs.Ino]*folder{}}
 }
 
 // noteName records that an inode has got a name in place of old, which may be the zero place.
@@ -62,13 +66,14 @@ func (t *tree) noteName(ino lcfs.Ino, old, at place) {
 	if t.places[ino] == old {
 		t.places[ino] = at
 	}
-	t.candidates[ino] = append(t.candidates[ino], at)
+	t.names[ino] = append(t.names[ino], at)
 }
 
 // loadFolder returns the folder of the live directory at a place.
 func (t *tree) loadFolder(ino lcfs.Ino, at place) *folder {
 	if t.folders[ino] == nil {
-		f := &folder{at: at, inos: []lcfs.Ino{ino}, entries: maps.Clone(t.listDir(t.present, ino).entries)}
+		f := &folder{at: at, inos: []lcfs.Ino{ino}, entries: maps.Clone(t.listDir(t.present, ino).entries),
+			search: t.findSearch(at)}
 		t.folders[ino] = f
 		for _, name := range slices.Sorted(maps.Keys(f.entries)) {
 			e := f.entries[name]
@@ -81,6 +86,14 @@ func (t *tree) loadFolder(ino lcfs.Ino, at place) *folder {
 		}
 	}
 	return t.folders[ino]
+}
+
+// findSearch returns the search that covers the entry at a place, or nil.
+func (t *tree) findSearch(at place) *diff.Search {
+	if at.in == nil {
+		return nil
+	}
+	return cmp.Or(t.movedFrom[at.entry().ino], at.in).search
 }
 
 // loadAncestors loads a live directory and those above it, if the mount shows them.
@@ -101,12 +114,15 @@ func (t *tree) loadAncestors(dir lcfs.Ino) {
 }
 
 // loadNames loads the directories with the names of a live inode, and reports whether the picture
-// has any such name. It may miss old hard links.
+// has any such name.
 func (t *tree) loadNames(ino lcfs.Ino) bool {
 	if !t.searched[ino] {
 		t.searched[ino] = true
 		for _, dir := range t.guessDirs(inodeAt{t.present, ino}) {
 			t.loadAncestors(dir)
+		}
+		if a := t.readAttr(t.present, ino); a != nil && !a.IsDir() && len(t.names[ino]) < int(a.Nlink) {
+			t.needDirs(inodeAt{t.present, ino})
 		}
 	}
 	return t.places[ino].in != nil
@@ -118,6 +134,9 @@ func (t *tree) moveEntry(from, to place) {
 	delete(from.in.entries, from.name)
 	to.in.entries[to.name] = e
 	t.noteName(e.ino, from, to)
+	if e.isDir && t.movedFrom[e.ino] == nil {
+		t.movedFrom[e.ino] = from.in
+	}
 	if f := t.folders[e.ino]; f != nil {
 		f.at = to
 	}
@@ -125,18 +144,12 @@ func (t *tree) moveEntry(from, to place) {
 
 // reserveAside returns a free name under which a file can be set aside.
 func (t *tree) reserveAside(at place) place {
-	suffix := undoplan.AsideMark + t.Now.Format(undoplan.AsideLayout)
-	for n, end := len(at.in.entries), suffix; ; n++ {
-		cut := min(len(at.name), lcfs.MaxName-len(end))
-		for cut > 0 && cut < len(at.name) && !utf8.RuneStart(at.name[cut]) {
-			cut--
-		}
-		aside := place{at.in, at.name[:cut] + end}
+	for n := 0; ; n = max(n+1, len(at.in.entries)) {
+		aside := place{at.in, undoplan.AsideName(at.name, t.Now, n)}
 		if _, taken := at.in.entries[aside.name]; !taken {
 			at.in.entries[aside.name] = entry{}
 			return aside
 		}
-		end = fmt.Sprintf(".%d%s", n, suffix)
 	}
 }
 

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -302,6 +303,14 @@ type reply struct {
 }
 
 func writeAnswer(w http.ResponseWriter, result any, err error) {
+	if plan, ok := result.(*undoplan.Plan); ok && err == nil {
+		out := bufio.NewWriter(w)
+		out.WriteString(`{"result":`)
+		undoplan.WriteJSON(out, plan)
+		out.WriteString("}\n")
+		_ = out.Flush() // fails only if the caller has gone
+		return
+	}
 	var r reply
 	if err != nil {
 		r.Error, r.Kind = err.Error(), lcfs.KindOf(err)

@@ -128,7 +128,7 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 		if err != nil {
 			return cli.Fail("clean up "+top, err, "")
 		}
-		isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost }
+		isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost && i.Reason == "" } // not just a mode
 		r.Snapshot = plan.Snapshot
 		r.HasLosses = !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isLost))
 	}

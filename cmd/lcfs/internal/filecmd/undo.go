@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,12 +19,14 @@ import (
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/internal/undoplan"
 	"lcfs/internal/units"
 	"lcfs/internal/when"
+	"lcfs/pkg/lcfs"
 )
 
 // undoRun holds the options and the state of one run of 'lcfs undo'.
@@ -31,6 +34,8 @@ type undoRun struct {
 	cmd              *cobra.Command
 	request          undoplan.Request
 	dry, yes, asJSON bool
+	process          *daemon.Client
+	place            daemon.Request
 	mount            string
 	plan             *undoplan.Plan
 	report           undoReport
@@ -51,7 +56,8 @@ to WHEN, also good ones.
 
 It first shows its plan, and asks. It deletes nothing: a file that is replaced or set aside gets ".until-" and the time
 added to its name. If it is interrupted, run it again. The exit status is 1 if a change stays, or if no snapshot has a
-version that the machine has destroyed; the plan names each of these.`,
+version that the machine has destroyed; the plan names each of these. After the run, the command compares the result with
+the snapshots.`,
 		Example: `  lcfs undo --by laptop --since 14:00 --dry-run /mnt/team
   lcfs undo --by build-3 --since before-the-upgrade --yes`,
 		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
@@ -102,6 +108,7 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 		return err
 	}
 	target.CheckWhen(u.cmd, p, q, since)
+	u.process, u.place = p, q
 	u.mount, r.Path, p.OnSlow = q.Mount, undoplan.Path(q.Path), nil
 	defer cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
 		return "making the plan, " + units.RoughDuration(time.Since(r.Now))
@@ -144,6 +151,9 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 				fmt.Fprintln(out, "Once a later run is done and checked, remove the files that this run has set aside:\n  "+
 					u.describeRemoval())
 			}
+			return err
+		}
+		if err := u.checkResult(ctx, out); err != nil {
 			return err
 		}
 		fmt.Fprintln(out, "done")
@@ -259,6 +269,37 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 		return cli.Fail(u.describeAction(), err, u.describeResume())
 	}
 	return nil
+}
+
+// checkResult makes a further plan, which compares the result with the snapshots. It lists the
+// files that the first plan has not foreseen.
+func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
+	r := u.request
+	r.Since, r.SinceTime, r.Now = u.plan.Snapshot, time.Time{}, time.Now()
+	stop := cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
+		return "checking the result, " + units.RoughDuration(time.Since(r.Now))
+	})
+	next, err := u.process.PlanUndo(ctx, u.place, r)
+	stop()
+	switch {
+	case lcfs.KindOf(err) == lcfs.NotFound && u.isPathSetAside():
+		return nil
+	case err != nil:
+		return u.fail(cli.ExitFailure, "the steps are done, but the result is not checked: "+cli.Reason(err),
+			u.describeResume())
+	}
+	surprises := undoplan.ListSurprises(u.plan, next)
+	for _, c := range u.report.addItems(u.mount, surprises) {
+		fmt.Fprintf(out, "  %-11s %s\n", labelOf(c.Action), cli.Escape(c.describe(u.report.Snapshot)))
+	}
+	return nil
+}
+
+// isPathSetAside reports whether the run takes the name away that the user has given.
+func (u *undoRun) isPathSetAside() bool {
+	return slices.ContainsFunc(u.plan.Items, func(i undoplan.Item) bool {
+		return i.Outcome == undoplan.IsSetAside && i.Path == u.request.Path
+	})
 }
 
 // findRemedy returns the first half of a remedy that ends with another run.

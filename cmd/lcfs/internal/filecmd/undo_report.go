@@ -65,13 +65,28 @@ var undoOutcomes = []struct {
 func newUndoReport(plan *undoplan.Plan, mount, machine string, dry bool) undoReport {
 	r := undoReport{Machine: machine, Snapshot: plan.Snapshot, Since: plan.Taken, DryRun: dry,
 		Changes: []undoneChange{}, Counts: map[undoplan.Outcome]int{}, Forgotten: plan.Forgotten}
+	r.addItems(mount, plan.Items)
+	return r
+}
+
+func labelOf(outcome undoplan.Outcome) (label string) {
+	for _, o := range undoOutcomes {
+		if o.Outcome == outcome {
+			label = o.label
+		}
+	}
+	return label
+}
+
+// addItems returns the new changes.
+func (r *undoReport) addItems(mount string, items []undoplan.Item) []undoneChange {
 	join := func(path undoplan.Path) string {
 		if path == "" {
 			return ""
 		}
 		return filepath.Join(mount, string(path))
 	}
-	for _, i := range plan.Items {
+	for _, i := range items {
 		c := undoneChange{Action: i.Outcome, Path: filepath.Join(mount, string(i.Path)), IsDir: i.IsDir,
 			From: join(i.From), Aside: join(i.Aside), Snapshot: i.Snapshot, Machine: i.Machine, Time: i.Time,
 			Reason: i.Reason}
@@ -81,7 +96,7 @@ func newUndoReport(plan *undoplan.Plan, mount, machine string, dry bool) undoRep
 		r.Changes = append(r.Changes, c)
 		r.Counts[c.Action]++
 	}
-	return r
+	return r.Changes[len(r.Changes)-len(items):]
 }
 
 // printPlan lists the changes. Unless whole is set, it lists only the first ones of each kind that

@@ -112,6 +112,11 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 	switch {
 	case err != nil:
 		return err
+	case s.Closed:
+		permissions := cmp.Or(from.like, &from)
+		permissions.Mode = undoplan.CloseMode(permissions.Mode)
+	}
+	switch {
 	case s.Action == undoplan.Remove:
 		u.changed.Store(s.To.Ino, true) // its other names get a new ctime
 		return to.dir.removeName(to.name, s.To.Mode&unix.S_IFMT == unix.S_IFDIR)

@@ -1,0 +1,100 @@
+package undo
+
+import (
+	"slices"
+
+	"lcfs/fs/internal/edits"
+	"lcfs/internal/undoplan"
+	"lcfs/pkg/lcfs"
+)
+
+// copyKey identifies the names that share one copy: they want the same inode, with the same source.
+type copyKey struct {
+	source inodeAt
+	wanted lcfs.Ino
+}
+
+// linkedFile counts the names of a file that lie within the path.
+type linkedFile struct {
+	now, atBase int
+	copy        place // the first name that gets a copy, if any
+}
+
+// hasGoodName reports whether a live inode has a name that the culprit has not given it, and that
+// is not set aside.
+func (p *planner) hasGoodName(ino lcfs.Ino) bool {
+	p.loadNames(ino)
+	for _, at := range p.names[ino] {
+		if at.entry().ino != ino || slices.ContainsFunc(at.listNamesUpward(), isAside) {
+			continue
+		}
+		list := p.listOccupants(at.in.inos, at.name)
+		if p.settled[at] || len(list) > 0 && !p.isStray(list[len(list)-1]) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *planner) isIntact(ino lcfs.Ino) bool {
+	return p.isAlive(ino) && p.findLast(ino, isKind(edits.Content), p.isByCulprit) == nil
+}
+
+// linkBack restores a deleted name of a file that has another name and good content.
+func (p *planner) linkBack(at place, o occupant) bool {
+	if !p.isIntact(o.ino) || !p.loadNames(o.ino) {
+		return false
+	}
+	p.vacateName(at)
+	p.early = append(p.early, undoplan.Step{Action: undoplan.Link, From: p.describeFile(p.places[o.ino]),
+		To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)})
+	p.settleName(at)
+	p.addItem(undoplan.ComesBack, at, false)
+	return true
+}
+
+// splitsLink reports whether the copy under a name should be the same file as another name.
+func (p *planner) splitsLink(at place, s source, wanted lcfs.Ino) bool {
+	if first, ok := p.copies[copyKey{s.inodeAt, wanted}]; ok {
+		return first.Ino != uint64(at.entry().ino)
+	}
+	return p.readAttr(s.moment, s.ino).Nlink > 1 && p.isIntact(wanted) && p.loadNames(wanted)
+}
+
+// countLinks counts a name for the files with several names that have or had it.
+func (p *planner) countLinks(occupants []occupant) {
+	for _, o := range occupants {
+		isLinked := func(moment int) bool { a := p.attrs[inodeAt{moment, o.ino}]; return a != nil && a.Nlink > 1 }
+		if p.hasAll || o.isDir || !isLinked(base) && !isLinked(p.present) {
+			continue
+		}
+		if p.linked[o.ino] == nil {
+			p.linked[o.ino] = &linkedFile{}
+		}
+		if o.link == nil {
+			p.linked[o.ino].atBase++
+		}
+		if o.unlink == nil {
+			p.linked[o.ino].now++
+		}
+	}
+}
+
+func (p *planner) watchLinks(at place, wanted lcfs.Ino) {
+	if file := p.linked[wanted]; file != nil && file.copy.in == nil {
+		file.copy = at
+	}
+}
+
+// listSplitLinks lists the copies whose files have or had further names outside the path.
+func (p *planner) listSplitLinks() {
+	for ino, file := range p.linked {
+		hasMore := func(moment, names int) bool {
+			a := p.attrs[inodeAt{moment, ino}]
+			return a != nil && int(a.Nlink) > names
+		}
+		if file.copy.in != nil && (hasMore(base, file.atBase) || hasMore(p.present, file.now)) {
+			p.addConflict(file.copy, false, nil).Reason = "its hard links outside the path do not get the copy"
+		}
+	}
+}
