@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )
 
@@ -87,6 +88,30 @@ func (c *protectedCluster) lacksSpace(err error) bool {
 		c.must(err)
 	}
 	return err != nil
+}
+
+// TestCountDoomed asks how many snapshots some changes would delete, and then makes one of them.
+func TestCountDoomed(t *testing.T) { inVirtualTime(t, testCountDoomed) }
+
+func testCountDoomed(t *testing.T) {
+	w := &checkedCluster{t: t}
+	w.m, w.stop = startNew(t, testConfig(t))
+	w.add(t.TempDir())
+	c := newProtectedCluster(t, w.m)
+	for _, days := range []time.Duration{40, 30, 20, 10, 5, 0} {
+		c.takeScheduled(fmt.Sprint("age", int(days)), days)
+	}
+	manager, daily := c.m.leading.Load().snapshots, map[string]string{"daily": "2"}
+	for change, want := range map[*wire.RetentionChange]uint32{
+		{Protect: new("off")}: 0, {Schedule: manager.ScheduleBeforeOff()}: 0, {Schedule: daily}: 3,
+		{Schedule: daily, Protect: new("off")}: 4, {Schedule: daily, Protect: new("15d")}: 2,
+	} {
+		if got := manager.CountDoomed(change); got == nil || *got != want {
+			t.Errorf("%v: %v, want %d", change, &wire.ListSnapshotsReply{Doomed: got}, want)
+		}
+	}
+	c.must(manager.SetSchedule(daily))
+	harness.Await(t, "three snapshots to go", func() bool { return snapshotNames(c.m)[0] == "age10" })
 }
 
 // TestProtectOnFullChunkserver lets a client fill a small disk. Only the unprotected snapshot goes,

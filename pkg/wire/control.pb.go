@@ -9175,6 +9175,7 @@ func (x *Copy) GetGrow() bool {
 type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *uint32                `protobuf:"varint,1,opt,name=volume,proto3,oneof" json:"volume,omitempty"`
+	Change        *RetentionChange       `protobuf:"bytes,2,opt,name=change,proto3" json:"change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9216,18 +9217,80 @@ func (x *ListSnapshotsRequest) GetVolume() uint32 {
 	return 0
 }
 
-type ListSnapshotsReply struct {
+func (x *ListSnapshotsRequest) GetChange() *RetentionChange {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+// RetentionChange has new values that the operator only considers.
+type RetentionChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snapshots     *Snapshots             `protobuf:"bytes,1,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
-	Schedule      map[string]string      `protobuf:"bytes,2,rep,name=schedule,proto3" json:"schedule,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Partial       bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
+	Schedule      map[string]string      `protobuf:"bytes,1,rep,name=schedule,proto3" json:"schedule,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Protect       *string                `protobuf:"bytes,2,opt,name=protect,proto3,oneof" json:"protect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
+func (x *RetentionChange) Reset() {
+	*x = RetentionChange{}
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionChange) ProtoMessage() {}
+
+func (x *RetentionChange) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
+func (*RetentionChange) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *RetentionChange) GetSchedule() map[string]string {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *RetentionChange) GetProtect() string {
+	if x != nil && x.Protect != nil {
+		return *x.Protect
+	}
+	return ""
+}
+
+type ListSnapshotsReply struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Snapshots         *Snapshots             `protobuf:"bytes,1,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	Schedule          map[string]string      `protobuf:"bytes,2,rep,name=schedule,proto3" json:"schedule,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ScheduleBeforeOff map[string]string      `protobuf:"bytes,4,rep,name=schedule_before_off,json=scheduleBeforeOff,proto3" json:"schedule_before_off,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // empty: the schedule is on, or its numbers are unknown
+	Doomed            *uint32                `protobuf:"varint,5,opt,name=doomed,proto3,oneof" json:"doomed,omitempty"`                                                                                                                     // snapshots that the change would delete at once; missing: unknown
+	Partial           bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9239,7 +9302,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9252,7 +9315,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -9267,6 +9330,20 @@ func (x *ListSnapshotsReply) GetSchedule() map[string]string {
 		return x.Schedule
 	}
 	return nil
+}
+
+func (x *ListSnapshotsReply) GetScheduleBeforeOff() map[string]string {
+	if x != nil {
+		return x.ScheduleBeforeOff
+	}
+	return nil
+}
+
+func (x *ListSnapshotsReply) GetDoomed() uint32 {
+	if x != nil && x.Doomed != nil {
+		return *x.Doomed
+	}
+	return 0
 }
 
 func (x *ListSnapshotsReply) GetPartial() bool {
@@ -9286,7 +9363,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9298,7 +9375,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9311,7 +9388,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -9339,7 +9416,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9351,7 +9428,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9364,7 +9441,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -9390,7 +9467,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9402,7 +9479,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9415,7 +9492,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -9433,7 +9510,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9445,7 +9522,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9458,7 +9535,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -9470,7 +9547,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9482,7 +9559,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9495,7 +9572,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -9513,7 +9590,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9525,7 +9602,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9538,7 +9615,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 type RecordOffsiteRequest struct {
@@ -9554,7 +9631,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9566,7 +9643,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9579,7 +9656,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -9631,7 +9708,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9643,7 +9720,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9656,7 +9733,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -9705,7 +9782,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9717,7 +9794,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9730,7 +9807,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -9756,7 +9833,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +9845,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +9858,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -9810,7 +9887,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9822,7 +9899,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9835,7 +9912,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -9931,7 +10008,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9943,7 +10020,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9956,7 +10033,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -10013,7 +10090,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10025,7 +10102,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10038,7 +10115,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -10070,7 +10147,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10082,7 +10159,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10095,7 +10172,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 type IdentifyClusterReply struct {
@@ -10108,7 +10185,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10120,7 +10197,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10133,7 +10210,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -10158,7 +10235,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10170,7 +10247,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10183,7 +10260,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 // OffsiteLock has the incarnation as in offsite.Copy. A new incarnation ends the lock.
@@ -10197,7 +10274,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10209,7 +10286,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10222,7 +10299,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -10248,7 +10325,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10260,7 +10337,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10273,7 +10350,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -10296,7 +10373,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10308,7 +10385,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10321,7 +10398,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -10365,7 +10442,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10377,7 +10454,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10390,7 +10467,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -10430,7 +10507,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10442,7 +10519,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10455,7 +10532,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -10474,7 +10551,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10486,7 +10563,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10499,7 +10576,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -10519,7 +10596,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10531,7 +10608,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10544,7 +10621,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -10570,7 +10647,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10582,7 +10659,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10595,7 +10672,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -10618,7 +10695,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10630,7 +10707,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10643,7 +10720,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -10692,7 +10769,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10704,7 +10781,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10717,7 +10794,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -10743,7 +10820,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10755,7 +10832,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10768,7 +10845,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -10792,7 +10869,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10804,7 +10881,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10817,7 +10894,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -10859,7 +10936,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10871,7 +10948,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10884,7 +10961,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -10920,7 +10997,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11009,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11022,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -10981,7 +11058,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10993,7 +11070,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11006,7 +11083,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -11040,7 +11117,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11052,7 +11129,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11065,7 +11142,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -11090,7 +11167,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11102,7 +11179,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11115,7 +11192,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 // A name can be used again, so a repeated request must have the number.
@@ -11128,7 +11205,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11140,7 +11217,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11153,7 +11230,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -11176,7 +11253,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11188,7 +11265,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11201,7 +11278,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -11242,7 +11319,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11254,7 +11331,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11267,7 +11344,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -11293,7 +11370,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11305,7 +11382,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11318,7 +11395,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -11337,7 +11414,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11349,7 +11426,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11362,7 +11439,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -11380,7 +11457,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11392,7 +11469,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11405,7 +11482,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 type ListTokensReply struct {
@@ -11417,7 +11494,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11429,7 +11506,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11442,7 +11519,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -11467,7 +11544,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11479,7 +11556,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11492,7 +11569,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListedToken) GetId() string {
@@ -11549,7 +11626,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11561,7 +11638,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11574,7 +11651,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -11617,7 +11694,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11629,7 +11706,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11642,7 +11719,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -11679,7 +11756,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11691,7 +11768,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11704,7 +11781,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -11745,7 +11822,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11757,7 +11834,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11770,7 +11847,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -11798,7 +11875,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11810,7 +11887,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11823,7 +11900,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -11849,7 +11926,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11861,7 +11938,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11874,7 +11951,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -11893,7 +11970,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11905,7 +11982,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11918,7 +11995,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -11938,7 +12015,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11950,7 +12027,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11963,7 +12040,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -11986,7 +12063,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11998,7 +12075,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12011,7 +12088,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -12045,7 +12122,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12057,7 +12134,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12070,7 +12147,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -12096,7 +12173,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12108,7 +12185,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12121,7 +12198,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -12141,7 +12218,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12153,7 +12230,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12166,7 +12243,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -12191,7 +12268,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12203,7 +12280,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12216,7 +12293,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -12230,7 +12307,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12242,7 +12319,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12255,7 +12332,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -12282,7 +12359,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12294,7 +12371,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12307,7 +12384,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -12334,7 +12411,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12423,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12436,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -12389,7 +12466,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12401,7 +12478,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12414,7 +12491,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -12457,7 +12534,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12469,7 +12546,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12482,7 +12559,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -12510,7 +12587,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12522,7 +12599,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12535,7 +12612,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -12561,7 +12638,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12573,7 +12650,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12586,7 +12663,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -12607,7 +12684,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12619,7 +12696,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12632,7 +12709,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -12670,7 +12747,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12682,7 +12759,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12695,7 +12772,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -12743,7 +12820,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12755,7 +12832,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12768,7 +12845,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -12798,7 +12875,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12810,7 +12887,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12823,7 +12900,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -12855,7 +12932,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12867,7 +12944,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12880,7 +12957,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 type ScrubRequest struct {
@@ -12891,7 +12968,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12903,7 +12980,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12916,7 +12993,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -12934,7 +13011,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12946,7 +13023,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12959,7 +13036,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -13018,7 +13095,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13030,7 +13107,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13043,7 +13120,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -13085,7 +13162,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13097,7 +13174,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13110,7 +13187,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -13147,7 +13224,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13159,7 +13236,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13172,7 +13249,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -13207,7 +13284,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13219,7 +13296,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13232,7 +13309,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -13270,7 +13347,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13282,7 +13359,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13295,7 +13372,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -13348,7 +13425,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13360,7 +13437,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13373,7 +13450,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -13391,7 +13468,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13403,7 +13480,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13416,7 +13493,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14170,17 +14247,32 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\asources\x18\x06 \x03(\v2\x10.lcfs.v1.ReplicaR\asources\x12!\n" +
 	"\x04code\x18\a \x01(\v2\r.lcfs.v1.CodeR\x04code\x12\x14\n" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
-	"\x04grow\x18\t \x01(\bR\x04grow\">\n" +
+	"\x04grow\x18\t \x01(\bR\x04grow\"p\n" +
 	"\x14ListSnapshotsRequest\x12\x1b\n" +
-	"\x06volume\x18\x01 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
-	"\a_volume\"\xe4\x01\n" +
+	"\x06volume\x18\x01 \x01(\rH\x00R\x06volume\x88\x01\x01\x120\n" +
+	"\x06change\x18\x02 \x01(\v2\x18.lcfs.v1.RetentionChangeR\x06changeB\t\n" +
+	"\a_volume\"\xbd\x01\n" +
+	"\x0fRetentionChange\x12B\n" +
+	"\bschedule\x18\x01 \x03(\v2&.lcfs.v1.RetentionChange.ScheduleEntryR\bschedule\x12\x1d\n" +
+	"\aprotect\x18\x02 \x01(\tH\x00R\aprotect\x88\x01\x01\x1a;\n" +
+	"\rScheduleEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
+	"\n" +
+	"\b_protect\"\xb6\x03\n" +
 	"\x12ListSnapshotsReply\x120\n" +
 	"\tsnapshots\x18\x01 \x01(\v2\x12.lcfs.v1.SnapshotsR\tsnapshots\x12E\n" +
-	"\bschedule\x18\x02 \x03(\v2).lcfs.v1.ListSnapshotsReply.ScheduleEntryR\bschedule\x12\x18\n" +
+	"\bschedule\x18\x02 \x03(\v2).lcfs.v1.ListSnapshotsReply.ScheduleEntryR\bschedule\x12b\n" +
+	"\x13schedule_before_off\x18\x04 \x03(\v22.lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntryR\x11scheduleBeforeOff\x12\x1b\n" +
+	"\x06doomed\x18\x05 \x01(\rH\x00R\x06doomed\x88\x01\x01\x12\x18\n" +
 	"\apartial\x18\x03 \x01(\bR\apartial\x1a;\n" +
 	"\rScheduleEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aD\n" +
+	"\x16ScheduleBeforeOffEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
+	"\a_doomed\"Q\n" +
 	"\x13TakeSnapshotRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\x06volume\x18\x02 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
@@ -14526,7 +14618,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 194)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 197)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -14642,87 +14734,90 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Distrust)(nil),                 // 111: lcfs.v1.Distrust
 	(*Copy)(nil),                     // 112: lcfs.v1.Copy
 	(*ListSnapshotsRequest)(nil),     // 113: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 114: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 115: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 116: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 117: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 118: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 119: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 120: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 121: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 122: lcfs.v1.OffsiteOutcome
-	(*RecordOffsiteReply)(nil),       // 123: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 124: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 125: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 126: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 127: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 128: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 129: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 130: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 131: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 132: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 133: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 134: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 135: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 136: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 137: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 138: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 139: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 140: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 141: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 142: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 143: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 144: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 145: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 146: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 147: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 148: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 149: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 150: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 151: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 152: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 153: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 154: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 155: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 156: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 157: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 158: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 159: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 160: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 161: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 162: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 163: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 164: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 165: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 166: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 167: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 168: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 169: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 170: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 171: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 172: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 173: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 174: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 175: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 176: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 177: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 178: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 179: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 180: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 181: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 182: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 183: lcfs.v1.Tally
-	(*Operations)(nil),               // 184: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 185: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 186: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 187: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 188: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 189: lcfs.v1.DashboardReply
-	nil,                              // 190: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 191: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 192: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 193: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 194: lcfs.v1.SetReply.ValuesEntry
+	(*RetentionChange)(nil),          // 114: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 115: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 116: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 117: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 118: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 119: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 120: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 121: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 122: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 123: lcfs.v1.OffsiteOutcome
+	(*RecordOffsiteReply)(nil),       // 124: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 125: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 126: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 127: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 128: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 129: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 130: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 131: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 132: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 133: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 134: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 135: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 136: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 137: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 138: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 139: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 140: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 141: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 142: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 143: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 144: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 145: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 146: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 147: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 148: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 149: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 150: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 151: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 152: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 153: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 154: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 155: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 156: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 157: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 158: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 159: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 160: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 161: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 162: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 163: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 164: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 165: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 166: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 167: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 168: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 169: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 170: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 171: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 172: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 173: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 174: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 175: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 176: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 177: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 178: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 179: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 180: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 181: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 182: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 183: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 184: lcfs.v1.Tally
+	(*Operations)(nil),               // 185: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 186: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 187: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 188: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 189: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 190: lcfs.v1.DashboardReply
+	nil,                              // 191: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 192: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 193: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 194: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 195: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 196: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 197: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -14785,7 +14880,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	89,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	83,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	183, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	184, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -14817,7 +14912,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	66,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	190, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	191, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	67,  // 93: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	72,  // 94: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
 	79,  // 95: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
@@ -14855,119 +14950,122 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	107, // 127: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
 	26,  // 128: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 129: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	77,  // 130: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	191, // 131: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	79,  // 132: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	192, // 133: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	122, // 134: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	24,  // 135: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 136: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 137: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 138: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 139: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 140: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	150, // 141: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	155, // 142: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	158, // 143: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	158, // 144: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	193, // 145: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	194, // 146: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	177, // 147: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 148: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 149: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	184, // 150: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	187, // 151: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 152: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 153: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 154: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 155: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	93,  // 156: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	140, // 157: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	142, // 158: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	151, // 159: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	151, // 160: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	153, // 161: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	144, // 162: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	146, // 163: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	148, // 164: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	156, // 165: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	156, // 166: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	156, // 167: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	159, // 168: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	128, // 169: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	130, // 170: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	132, // 171: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	134, // 172: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	136, // 173: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	138, // 174: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	161, // 175: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	163, // 176: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	165, // 177: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	167, // 178: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	169, // 179: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	171, // 180: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	181, // 181: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	175, // 182: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	178, // 183: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	178, // 184: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	173, // 185: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	113, // 186: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	115, // 187: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	117, // 188: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	119, // 189: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	188, // 190: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	121, // 191: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	124, // 192: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	126, // 193: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	185, // 194: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 195: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 196: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 197: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 198: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	103, // 199: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	141, // 200: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	143, // 201: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	152, // 202: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	152, // 203: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	154, // 204: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	145, // 205: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	147, // 206: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	149, // 207: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	157, // 208: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	157, // 209: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	157, // 210: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	160, // 211: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	129, // 212: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	131, // 213: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	133, // 214: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	135, // 215: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	137, // 216: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	139, // 217: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	162, // 218: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	164, // 219: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	166, // 220: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	168, // 221: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	170, // 222: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	172, // 223: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	182, // 224: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	176, // 225: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	179, // 226: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	180, // 227: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	174, // 228: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	114, // 229: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	116, // 230: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	118, // 231: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	120, // 232: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	189, // 233: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	123, // 234: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	125, // 235: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	127, // 236: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	186, // 237: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	195, // [195:238] is the sub-list for method output_type
-	152, // [152:195] is the sub-list for method input_type
-	152, // [152:152] is the sub-list for extension type_name
-	152, // [152:152] is the sub-list for extension extendee
-	0,   // [0:152] is the sub-list for field type_name
+	114, // 130: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	192, // 131: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	77,  // 132: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	193, // 133: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	194, // 134: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	79,  // 135: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	195, // 136: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	123, // 137: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	24,  // 138: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 139: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 140: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 141: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 142: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 143: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	151, // 144: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	156, // 145: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	159, // 146: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	159, // 147: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	196, // 148: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	197, // 149: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	178, // 150: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 151: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 152: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	185, // 153: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	188, // 154: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 155: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 156: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 157: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 158: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	93,  // 159: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	141, // 160: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	143, // 161: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	152, // 162: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	152, // 163: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	154, // 164: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	145, // 165: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	147, // 166: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	149, // 167: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	157, // 168: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	157, // 169: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	157, // 170: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	160, // 171: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	129, // 172: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	131, // 173: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	133, // 174: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	135, // 175: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	137, // 176: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	139, // 177: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	162, // 178: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	164, // 179: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	166, // 180: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	168, // 181: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	170, // 182: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	172, // 183: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	182, // 184: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	176, // 185: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	179, // 186: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	179, // 187: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	174, // 188: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	113, // 189: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	116, // 190: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	118, // 191: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	120, // 192: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	189, // 193: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	122, // 194: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	125, // 195: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	127, // 196: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	186, // 197: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 198: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 199: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 200: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 201: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	103, // 202: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	142, // 203: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	144, // 204: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	153, // 205: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	153, // 206: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	155, // 207: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	146, // 208: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	148, // 209: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	150, // 210: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	158, // 211: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	158, // 212: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	158, // 213: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	161, // 214: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	130, // 215: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	132, // 216: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	134, // 217: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	136, // 218: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	138, // 219: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	140, // 220: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	163, // 221: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	165, // 222: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	167, // 223: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	169, // 224: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	171, // 225: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	173, // 226: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	183, // 227: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	177, // 228: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	180, // 229: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	181, // 230: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	175, // 231: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	115, // 232: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	117, // 233: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	119, // 234: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	121, // 235: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	190, // 236: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	124, // 237: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	126, // 238: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	128, // 239: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	187, // 240: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	198, // [198:241] is the sub-list for method output_type
+	155, // [155:198] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -15071,15 +15169,17 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_GetInventory)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[112].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[113].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[114].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[139].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[115].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[140].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   194,
+			NumMessages:   197,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

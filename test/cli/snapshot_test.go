@@ -118,6 +118,14 @@ func TestSnapshotSchedule(t *testing.T) {
 	if got, want := h.run(t, "snapshot", "schedule", "--json"), `{"daily":0,"dir":".past","hourly":0,"weekly":0}`; got != want {
 		t.Errorf("the schedule is %s, want %s", got, want)
 	}
+	for _, c := range [][2]string{{"off", "hourly=0 daily=0 weekly=0"}, {"dir=.past", "hourly=0 daily=0 weekly=0"},
+		{"on", "hourly=2 daily=7 weekly=4"}, {"on", "hourly=2 daily=7 weekly=4"}, {"off", "hourly=0 daily=0 weekly=0"},
+		{"daily=30", "hourly=2 daily=30 weekly=4"}} {
+		h.run(t, "snapshot", "schedule", c[0])
+		if got := h.run(t, "snapshot", "schedule"); got != c[1]+" dir=.past" {
+			t.Errorf("after %s, the schedule is %s, want %s", c[0], got, c[1])
+		}
+	}
 	if got, want := h.refused(t, 2, "snapshot", "schedule", "monthly=1"), `lcfs: change the schedule: there is no "monthly": `+
 		`there are hourly, daily, weekly and dir; see 'lcfs snapshot schedule --help'`; got != want {
 		t.Errorf("got %s\nwant %s", got, want)

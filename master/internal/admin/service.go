@@ -270,7 +270,11 @@ func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsReques
 	r.Volume = s.confineToCaller(ctx, r.Volume)
 	scope := scopeOf(r.Volume)
 	return askLeader(ctx, s, wire.AdminClient.ListSnapshots, r, func(l *Leader) (*wire.ListSnapshotsReply, error) {
-		reply := &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule()}
+		reply := &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term, scope), Schedule: l.Snapshots.Schedule(),
+			ScheduleBeforeOff: l.Snapshots.ScheduleBeforeOff()}
+		if r.Change != nil && scope == state.AllVolumes {
+			reply.Doomed = l.Snapshots.CountDoomed(r.Change)
+		}
 		l.Term.View(func(v *state.View) { reply.Partial = scope != state.AllVolumes && v.HasHadVolumes() })
 		return reply, nil
 	})

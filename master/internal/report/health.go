@@ -31,7 +31,7 @@ type diagnosis struct {
 	backups   backupFacts
 
 	damagedSnapshots []string // see replicas.Manager.DamagedSnapshots
-	idleProtection   bool     // see isProtectionIdle
+	idleProtection   string   // see findIdleProtection
 
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see clustersetting.TwoMasters

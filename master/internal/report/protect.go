@@ -7,10 +7,16 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// isProtectionIdle reports whether the setting protect is on while the schedule is off.
-func isProtectionIdle(v *state.View) bool {
-	s := v.Schedule()
-	return v.TimeSetting(clustersetting.Protect) > 0 && s.Hourly+s.Daily+s.Weekly == 0
+// findIdleProtection returns the arguments that start the schedule, if it is off while the setting
+// protect is on. Otherwise it returns "".
+func findIdleProtection(v *state.View) string {
+	if v.TimeSetting(clustersetting.Protect) == 0 || !v.Schedule().IsOff() {
+		return ""
+	}
+	if _, known := v.ScheduleBeforeOff(); known {
+		return "on"
+	}
+	return "hourly=24 daily=7 weekly=4"
 }
 
 // checkProtection gives the hints about the setting protect. checkFullServers judges whether
@@ -21,9 +27,9 @@ func (d *diagnosis) checkProtection() (out []status.Reason) {
 			"disks are nearly full, and the cluster keeps "+units.Count(d.Snapshots.Protected, "protected snapshot"),
 			status.RemedyForProtected))
 	}
-	if d.idleProtection {
+	if d.idleProtection != "" {
 		out = append(out, newReason("", status.Healthy, "protect is set, but the schedule takes no snapshots",
-			"run 'lcfs snapshot schedule hourly=24 daily=7 weekly=4'"))
+			"run 'lcfs snapshot schedule "+d.idleProtection+"'"))
 	}
 	return out
 }

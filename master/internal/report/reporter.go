@@ -140,7 +140,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"
 		d.noOptions = v.ClusterVersion() < state.WithSnapshots
-		d.idleProtection = isProtectionIdle(v)
+		d.idleProtection = findIdleProtection(v)
 	})
 	s.Snapshots.ShortOfSpace = s.Snapshots.Protected > 0 && r.Replicas.LowOnSpace()
 	s.Snapshots.Garbage = r.Replicas.Waiting()

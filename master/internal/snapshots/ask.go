@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -180,42 +179,4 @@ func (m *Manager) Delete(name string) error {
 		return err
 	}
 	return m.dropSnapshot(s)
-}
-
-// Schedule returns the schedule in the form that SetSchedule takes.
-func (m *Manager) Schedule() map[string]string {
-	s, _ := m.readScheduleAndSnapshots()
-	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily),
-		"weekly": fmt.Sprint(s.Weekly), "dir": s.Dir}
-}
-
-// SetSchedule changes the schedule. The keys hourly, daily and weekly say how many snapshots to
-// keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
-func (m *Manager) SetSchedule(values map[string]string) error {
-	const op = "change schedule"
-	s, _ := m.readScheduleAndSnapshots()
-	counts := map[string]*uint32{"hourly": &s.Hourly, "daily": &s.Daily, "weekly": &s.Weekly}
-	for key, value := range values {
-		if n := counts[key]; n != nil {
-			v, err := strconv.ParseUint(value, 10, 32)
-			if err != nil {
-				return lcfs.Errorf(op, lcfs.Invalid, "%s=%s is no number of snapshots", key, value)
-			}
-			*n = uint32(v)
-		} else if key != "dir" {
-			return lcfs.Errorf(op, lcfs.Invalid, "there is no %q: there are hourly, daily, weekly and dir", key)
-		} else if err := checkName(value); err != nil {
-			return err
-		} else {
-			s.Dir = value
-		}
-	}
-	if n := uint64(s.Hourly) + uint64(s.Daily) + uint64(s.Weekly); n > maxScheduled {
-		return lcfs.Errorf(op, lcfs.Invalid, "%d snapshots: at most %d are kept", n, maxScheduled)
-	}
-	if err := m.checkVersion(); err != nil {
-		return err
-	}
-	_, err := m.Term.Propose(&state.SetSchedule{Schedule: s})
-	return err
 }

@@ -114,8 +114,7 @@ func (m *Manager) followSchedule(now time.Time) error {
 		}
 		m.taken, scheduled = now.Round(0), append(scheduled, s) // the clock may be set back
 	}
-	expired := expiredSnapshots(schedule, scheduled, now.Location())
-	for _, s := range spareProtected(expired, m.listProtected(), len(scheduled)) {
+	for _, s := range listDoomed(schedule, m.readProtect(), scheduled, now.Location()) {
 		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}

@@ -24,6 +24,21 @@ func (m *Manager) listProtected() (protected []state.Snapshot) {
 	return protected
 }
 
+func (m *Manager) readProtect() (period time.Duration) {
+	m.Term.View(func(v *state.View) { period = v.TimeSetting(clustersetting.Protect) })
+	return period
+}
+
+// listDoomed returns the scheduled snapshots that neither the schedule nor the protection keeps.
+func listDoomed(s state.Schedule, protect time.Duration, scheduled []state.Snapshot,
+	in *time.Location) []state.Snapshot {
+	var protected []state.Snapshot
+	if protect > 0 {
+		protected = selectProtected(scheduled, protect)
+	}
+	return spareProtected(expiredSnapshots(s, scheduled, in), protected, len(scheduled))
+}
+
 // selectScheduled returns the scheduled snapshots that are not dropped.
 func selectScheduled(all []state.Snapshot) []state.Snapshot {
 	return slices.DeleteFunc(slices.Clone(all), func(s state.Snapshot) bool { return !s.Scheduled || s.Going })

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"lcfs/internal/clustersetting"
@@ -76,3 +77,21 @@ func SetHost(id lcfs.ServerID, host string) Command {
 
 // Host returns the name of the machine on which a server ran last, or "".
 func (v *View) Host(id lcfs.ServerID) string { return v.Option(hostPrefix + string(id)) }
+
+// scheduleBeforeOff names the option with the numbers of a schedule that is off.
+const scheduleBeforeOff = "schedule-before-off"
+
+// SetScheduleBeforeOff returns the command that stores those numbers, or forgets them if s is off.
+func SetScheduleBeforeOff(s Schedule) Command {
+	if s.IsOff() {
+		return &SetOption{Name: scheduleBeforeOff}
+	}
+	return &SetOption{Name: scheduleBeforeOff, Value: fmt.Sprint(s.Hourly, s.Daily, s.Weekly)}
+}
+
+// ScheduleBeforeOff returns the last numbers of the schedule, if it is off. A leader of 0.4 has
+// stored none.
+func (v *View) ScheduleBeforeOff() (s Schedule, ok bool) {
+	_, err := fmt.Sscan(v.Option(scheduleBeforeOff), &s.Hourly, &s.Daily, &s.Weekly)
+	return s, err == nil && v.Schedule().IsOff()
+}

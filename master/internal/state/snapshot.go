@@ -67,6 +67,9 @@ type Schedule struct {
 // DefaultSchedule applies until SetSchedule replaces it.
 var DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
 
+// IsOff reports whether the schedule takes and drops no snapshot.
+func (s Schedule) IsOff() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
+
 func (s *Schedule) fields(c *codec) {
 	u32Field(c, &s.Hourly)
 	u32Field(c, &s.Daily)

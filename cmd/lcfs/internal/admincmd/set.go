@@ -74,8 +74,12 @@ func setCommand() *cobra.Command {
 
 // confirmSettings asks before a change that lowers safety.
 func confirmSettings(cmd *cobra.Command, c wire.AdminClient, values map[string]string) error {
+	var preview *wire.ListSnapshotsReply
+	if protect, given := values[clustersetting.Protect.Name]; given {
+		preview, _ = previewRetention(cmd, c, &wire.RetentionChange{Protect: &protect}) // Set explains a failure
+	}
 	if len(values) == 0 || !cli.WillAsk(cmd) {
-		return nil
+		return confirmRetention(cmd, preview.GetDoomed(), nil)
 	}
 	ctx, cancel := cli.WithPatience(cmd.Context())
 	defer cancel()
@@ -83,10 +87,7 @@ func confirmSettings(cmd *cobra.Command, c wire.AdminClient, values map[string]s
 	if err != nil {
 		return explainRefusedSettings(cmd, values, wire.FromStatus(err))
 	}
-	if risks := listRisks(old.Values, values); len(risks) > 0 {
-		return cli.ConfirmRisk(cmd, strings.Join(risks, " "))
-	}
-	return nil
+	return confirmRetention(cmd, preview.GetDoomed(), listRisks(old.Values, values))
 }
 
 // listRisks returns a sentence for each new value that is less safe than the old one.

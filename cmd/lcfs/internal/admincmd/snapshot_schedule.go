@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,14 +22,18 @@ func snapshotScheduleCommand() *cobra.Command {
 	a := &target.Master{}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "schedule [KEY=VALUE… | off]", Short: "Show or change the schedule of automatic snapshots",
+		Use: "schedule [KEY=VALUE… | off | on]", Short: "Show or change the schedule of automatic snapshots",
 		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=4 takes a snapshot
 every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
 take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
-a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. To change
-the schedule, run this on a master. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disks.`,
-		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off",
-		Args:    cli.ArgsBetween(0, 4, "KEY=VALUE, or 'off'"),
+a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. 'on'
+starts it with its earlier numbers. A number above 0 starts it, too, with the earlier values of the others.
+
+To change the schedule, run this on a master. If the change deletes snapshots, the command says how many, and asks at a
+terminal. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disks.`,
+		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off\n" +
+			"  lcfs snapshot schedule on",
+		Args: cli.ArgsBetween(0, 4, "KEY=VALUE, 'off' or 'on'"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				if err := changeSchedule(cmd, a, args); err != nil || !asJSON {
@@ -56,9 +61,13 @@ the schedule, run this on a master. 'lcfs set protect=7d' keeps all snapshots of
 	return cmd
 }
 
+var scheduleNumbers = []string{"hourly", "daily", "weekly"}
+
 func changeSchedule(cmd *cobra.Command, a *target.Master, args []string) error {
-	const what = "change the schedule"
-	if on, isSwitch := units.ParseSwitch(args[0]); isSwitch && !on && len(args) == 1 {
+	on, isSwitch := units.ParseSwitch(args[0])
+	if isSwitch = isSwitch && len(args) == 1; isSwitch && on {
+		args = nil
+	} else if isSwitch {
 		args = []string{"hourly=0", "daily=0", "weekly=0"}
 	}
 	values, err := settings.ParseAssignments(cmd, args, settings.OfSchedule)
@@ -70,48 +79,102 @@ func changeSchedule(cmd *cobra.Command, a *target.Master, args []string) error {
 		return err
 	}
 	defer done()
+	old, err := previewRetention(cmd, c, nil)
+	if err != nil {
+		return explainRefusedSchedule(cmd, values, err)
+	}
+	if len(args) == 0 || hasSnapshotsToKeep(values) && !hasSnapshotsToKeep(old.Schedule) {
+		if addEarlierNumbers(values, old); !hasSnapshotsToKeep(values) {
+			return &cli.Failure{What: "start the schedule", Why: "the masters do not know its earlier numbers",
+				Remedy: "give them, as in 'lcfs snapshot schedule hourly=24 daily=7 weekly=4'", Status: cli.ExitFailure}
+		}
+	}
 	if err := confirmSchedule(cmd, c, values); err != nil {
-		return cli.Fail(what, err, "")
+		return explainRefusedSchedule(cmd, values, err)
 	}
 	ctx, cancel := cli.WithPatience(cmd.Context())
 	defer cancel()
-	_, err = c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: values})
-	switch err = wire.FromStatus(err); {
-	case err == nil:
-		cli.PrintSuccess(cmd, "The schedule now has %s.", formatAssignments(values))
-	case lcfs.KindOf(err) == lcfs.Invalid:
+	if _, err := c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: values}); err != nil {
+		return explainRefusedSchedule(cmd, values, wire.FromStatus(err))
+	}
+	cli.PrintSuccess(cmd, "The schedule now has %s.", formatAssignments(values))
+	return nil
+}
+
+func hasSnapshotsToKeep(schedule map[string]string) bool {
+	return slices.ContainsFunc(scheduleNumbers, func(key string) bool {
+		n, _ := strconv.Atoi(schedule[key])
+		return n > 0
+	})
+}
+
+// addEarlierNumbers completes the values that start a schedule. A missing number would stay 0, and
+// the leader would delete the snapshots that the schedule had kept for it.
+func addEarlierNumbers(values map[string]string, old *wire.ListSnapshotsReply) {
+	for _, key := range scheduleNumbers {
+		if _, given := values[key]; !given {
+			values[key] = cmp.Or(old.ScheduleBeforeOff[key], old.Schedule[key])
+		}
+	}
+}
+
+func explainRefusedSchedule(cmd *cobra.Command, values map[string]string, err error) error {
+	const what = "change the schedule"
+	switch lcfs.KindOf(err) {
+	case lcfs.Invalid:
 		meant := settings.SuggestAssignment(cmd, values, settings.OfSchedule)
 		return &cli.Failure{What: what, Why: cli.Reason(err), Status: cli.ExitUsage, Cause: err,
 			Remedy: cmp.Or(meant, "see 'lcfs snapshot schedule --help'")}
-	case lcfs.KindOf(err) == lcfs.Unsupported:
+	case lcfs.Unsupported:
 		return cli.Fail(what, err, snapshotRemedies[lcfs.Unsupported])
 	}
 	return cli.Fail(what, err, "")
 }
 
-// confirmSchedule asks before the schedule keeps fewer snapshots.
-func confirmSchedule(cmd *cobra.Command, c wire.AdminClient, values map[string]string) error {
-	if !cli.WillAsk(cmd) {
-		return nil
-	}
+// previewRetention returns the schedule, and the number of snapshots that a change would delete.
+func previewRetention(cmd *cobra.Command, c wire.AdminClient,
+	change *wire.RetentionChange) (*wire.ListSnapshotsReply, error) {
 	ctx, cancel := cli.WithPatience(cmd.Context())
 	defer cancel()
-	old, err := c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
+	r, err := c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{Change: change})
+	return r, wire.FromStatus(err)
+}
+
+// confirmSchedule asks before the schedule deletes snapshots, or keeps fewer.
+func confirmSchedule(cmd *cobra.Command, c wire.AdminClient, values map[string]string) error {
+	old, err := previewRetention(cmd, c, &wire.RetentionChange{Schedule: values})
 	if err != nil {
-		return wire.FromStatus(err)
+		return err
 	}
 	fewer, off := false, true
-	for _, key := range []string{"hourly", "daily", "weekly"} {
+	for _, key := range scheduleNumbers {
 		before, _ := strconv.Atoi(old.Schedule[key])
 		n, err := strconv.Atoi(strings.TrimSpace(values[key]))
 		falls := err == nil && n >= 0 && n < before
 		fewer, off = fewer || falls, off && cmp.Or(values[key], old.Schedule[key]) == "0"
 	}
+	starts := hasSnapshotsToKeep(values) && !hasSnapshotsToKeep(old.Schedule)
+	var risks []string
 	switch {
-	case !fewer:
-		return nil
-	case off:
-		return cli.ConfirmRisk(cmd, "The masters will take no more snapshots, so later work cannot be brought back.")
+	case fewer && off:
+		risks = append(risks, "The masters will take no more snapshots, so later work cannot be brought back.")
+	case fewer || starts && old.Doomed == nil: // a leader of 0.4 does not count
+		risks = append(risks, "The masters will keep no scheduled snapshots beyond the new numbers.")
 	}
-	return cli.ConfirmRisk(cmd, "The masters will delete the scheduled snapshots beyond the new numbers.")
+	return confirmRetention(cmd, old.GetDoomed(), risks)
+}
+
+// confirmRetention is cli.ConfirmRisk for a change that deletes some snapshots, and may have other
+// risks. It gives their number even if it does not ask.
+func confirmRetention(cmd *cobra.Command, doomed uint32, risks []string) error {
+	if doomed > 0 {
+		warning := "This change deletes " + units.Count(int(doomed), "snapshot") + " for good."
+		if risks = append(risks, warning); !cli.WillAsk(cmd) {
+			cmd.PrintErrln("lcfs: warning: " + warning)
+		}
+	}
+	if len(risks) == 0 {
+		return nil
+	}
+	return cli.ConfirmRisk(cmd, strings.Join(risks, " "))
 }

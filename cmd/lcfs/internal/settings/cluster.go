@@ -81,7 +81,7 @@ func RewriteAsAssignment(cmd *cobra.Command, args []string, keys []Key) string {
 	}
 	remedy := shows + ", and " + keys[0].formatExample(cmd) + " changes one"
 	if cmd.Name() == "schedule" {
-		remedy += "; 'off' stops the schedule"
+		remedy += "; 'off' stops the schedule, and 'on' starts it again"
 	}
 	return remedy
 }

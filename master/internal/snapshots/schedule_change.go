@@ -1,0 +1,103 @@
+package snapshots
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"lcfs/internal/clustersetting"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// Schedule returns the schedule in the form that SetSchedule takes.
+func (m *Manager) Schedule() map[string]string {
+	s, _ := m.readScheduleAndSnapshots()
+	values := formatNumbers(s)
+	values["dir"] = s.Dir
+	return values
+}
+
+// ScheduleBeforeOff returns the last numbers of a schedule that is off, or nil.
+func (m *Manager) ScheduleBeforeOff() (values map[string]string) {
+	m.Term.View(func(v *state.View) {
+		if s, ok := v.ScheduleBeforeOff(); ok {
+			values = formatNumbers(s)
+		}
+	})
+	return values
+}
+
+func formatNumbers(s state.Schedule) map[string]string {
+	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily), "weekly": fmt.Sprint(s.Weekly)}
+}
+
+// SetSchedule changes the schedule. The keys hourly, daily and weekly say how many snapshots to
+// keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
+func (m *Manager) SetSchedule(values map[string]string) error {
+	old, _ := m.readScheduleAndSnapshots()
+	s, err := parseSchedule(old, values)
+	if err != nil {
+		return err
+	}
+	if err := m.checkVersion(); err != nil {
+		return err
+	}
+	commands := []state.Command{&state.SetSchedule{Schedule: s}}
+	switch { // a schedule that is off has its numbers, even if the term ends in between
+	case s.IsOff() && !old.IsOff():
+		commands = slices.Insert(commands, 0, state.SetScheduleBeforeOff(old))
+	case old.IsOff() && !s.IsOff():
+		commands = append(commands, state.SetScheduleBeforeOff(old))
+	}
+	for _, c := range commands {
+		if _, err := m.Term.Propose(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// parseSchedule returns s with new values.
+func parseSchedule(s state.Schedule, values map[string]string) (state.Schedule, error) {
+	const op = "change schedule"
+	counts := map[string]*uint32{"hourly": &s.Hourly, "daily": &s.Daily, "weekly": &s.Weekly}
+	for key, value := range values {
+		if n := counts[key]; n != nil {
+			v, err := strconv.ParseUint(value, 10, 32)
+			if err != nil {
+				return s, lcfs.Errorf(op, lcfs.Invalid, "%s=%s is no number of snapshots", key, value)
+			}
+			*n = uint32(v)
+		} else if key != "dir" {
+			return s, lcfs.Errorf(op, lcfs.Invalid, "there is no %q: there are hourly, daily, weekly and dir", key)
+		} else if err := checkName(value); err != nil {
+			return s, err
+		} else {
+			s.Dir = value
+		}
+	}
+	if n := uint64(s.Hourly) + uint64(s.Daily) + uint64(s.Weekly); n > maxScheduled {
+		return s, lcfs.Errorf(op, lcfs.Invalid, "%d snapshots: at most %d are kept", n, maxScheduled)
+	}
+	return s, nil
+}
+
+// CountDoomed returns the number of snapshots that the leader would drop at once after a change of
+// the schedule or of the setting protect. It returns nil if the change is invalid.
+func (m *Manager) CountDoomed(change *wire.RetentionChange) *uint32 {
+	old, all := m.readScheduleAndSnapshots()
+	s, err := parseSchedule(old, change.Schedule)
+	protect := m.readProtect()
+	if err == nil && change.Protect != nil {
+		var value string
+		value, err = clustersetting.Protect.Parse(*change.Protect)
+		protect, _ = time.ParseDuration(value)
+	}
+	if err != nil {
+		return nil
+	}
+	return new(uint32(len(listDoomed(s, protect, selectScheduled(all), time.Local))))
+}
