@@ -1,6 +1,7 @@
 package master
 
 import (
+	"encoding/hex"
 	"slices"
 	"testing"
 
@@ -20,18 +21,22 @@ func testMachineKeepsItsLabel(t *testing.T) {
 	boss, guest := projectMount{fakeMount: newMount(t, m)}, newMount(t, m)
 	boss.helloAs(owner)
 	guest.helloAs(key)
+	label, member, removed := k.Slots()[1].Label, key.MemberKey(), false
 	isListed := func() bool {
 		d := boss.request(&wire.Up{Body: &wire.Up_ListMachines{ListMachines: &wire.ListMachines{}}})
 		return slices.ContainsFunc(d.GetMachines().GetMachines(), func(m *wire.Machine) bool {
-			return m.Id == uint64(state.MachineOf(guest.identity.ID)) && m.Label == k.Slots()[1].Label && m.Host == "here"
+			return m.Id == uint64(state.MachineOf(guest.identity.ID)) && m.Label == label && m.Host == "here" &&
+				hex.EncodeToString(m.Member) == member && m.Removed == removed
 		})
 	}
 	harness.Await(t, "the machine's names", isListed)
 	guest.connect(&wire.Hello{})
-	k = mustGet(k.RenameSlot(owner, key.Recipient(), "laptop"))
+	label = "laptop"
+	k = mustGet(k.RenameSlot(owner, key.Recipient(), label))
 	boss.must(putKeyring(k))
 	harness.Await(t, "the machine's new label", isListed)
 	boss.must(putKeyring(mustGet(k.Rotate(owner, k.Slots()[1].ID))))
+	removed = true
 	if guest.fencedSoon(); !isListed() {
 		t.Error("the machine has lost its names")
 	}

@@ -6142,8 +6142,10 @@ func (x *Machines) GetMore() bool {
 type Machine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
-	Label         string                 `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"` // of the key with which it has mounted last; may be empty
-	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`   // as the machine says
+	Label         string                 `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`      // of the key with which it has mounted last; may be empty
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`        // as the machine says
+	Member        []byte                 `protobuf:"bytes,4,opt,name=member,proto3" json:"member,omitempty"`    // that key's public member key; may be empty
+	Removed       bool                   `protobuf:"varint,5,opt,name=removed,proto3" json:"removed,omitempty"` // the keyring no longer has that key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6197,6 +6199,20 @@ func (x *Machine) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *Machine) GetMember() []byte {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *Machine) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
 }
 
 // FlushMounts has the leader send Flush to the volume's mounts, and wait for a limited time.
@@ -14016,11 +14032,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x06R\x05after\"L\n" +
 	"\bMachines\x12,\n" +
 	"\bmachines\x18\x01 \x03(\v2\x10.lcfs.v1.MachineR\bmachines\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"C\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"u\n" +
 	"\aMachine\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
-	"\x04host\x18\x03 \x01(\tR\x04host\"\r\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x16\n" +
+	"\x06member\x18\x04 \x01(\fR\x06member\x12\x18\n" +
+	"\aremoved\x18\x05 \x01(\bR\aremoved\"\r\n" +
 	"\vFlushMounts\")\n" +
 	"\rMountsFlushed\x12\x18\n" +
 	"\awithout\x18\x01 \x03(\tR\awithout\"\"\n" +

@@ -2,6 +2,7 @@ package edits
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,17 +16,25 @@ import (
 const (
 	unknownName = "unknown"
 	namesShown  = 20 // in an error
+	keyShown    = 8  // hex digits of a member key in a name
 )
 
 // String returns the id as Machines.Find takes it.
 func (id MachineID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
-type machine struct{ label, host string }
+type machine struct {
+	label, host string
+	key         string // the member key in hex; a leader of 0.4 sends none
+	removed     bool
+}
 
-func (m machine) fullName() string { return m.label + "@" + m.host }
+// keyName tells apart the keys with one label, which a removed key leaves free for its successor.
+func (m machine) keyName() string { return m.label + ":" + m.key[:min(len(m.key), keyShown)] }
 
-// Machines names the machines of a volume, for one goroutine. Ids with the same key label and host
-// count as one machine, which has joined more than once.
+func (m machine) withHost(name string) string { return name + "@" + m.host }
+
+// Machines names the machines of a volume, for one goroutine. Ids with the same key and host count
+// as one machine, which has joined more than once.
 type Machines struct {
 	all   map[MachineID]machine
 	names map[MachineID]string // results of Name
@@ -34,14 +43,15 @@ type Machines struct {
 func newMachines(list []*wire.Machine) Machines {
 	ms := Machines{map[MachineID]machine{}, map[MachineID]string{}}
 	for _, m := range list {
-		ms.all[MachineID(m.Id)] = machine{m.Label, m.Host}
+		ms.all[MachineID(m.Id)] = machine{m.Label, m.Host, hex.EncodeToString(m.Member), m.Removed}
 	}
 	delete(ms.all, 0)
 	return ms
 }
 
 // Name returns the first of these names for which Find gives only this machine: its key's label,
-// LABEL@HOST, its id. A machine without a label has its host instead. The name is not escaped.
+// LABEL@HOST, LABEL:KEY, LABEL:KEY@HOST, its id. A machine without a label has its host instead.
+// The name is not escaped.
 func (ms Machines) Name(id MachineID) string {
 	m, ok := ms.all[id]
 	switch {
@@ -54,7 +64,7 @@ func (ms Machines) Name(id MachineID) string {
 	}
 	isOther := func(other MachineID) bool { return ms.all[other] != m }
 	ms.names[id] = id.String()
-	for _, name := range []string{cmp.Or(m.label, m.host), m.fullName()} {
+	for _, name := range []string{cmp.Or(m.label, m.host), m.withHost(m.label), m.keyName(), m.withHost(m.keyName())} {
 		if found := ms.match(name); m != (machine{}) && name != unknownName && len(found) > 0 &&
 			!slices.ContainsFunc(found, isOther) {
 			ms.names[id] = name
@@ -64,16 +74,18 @@ func (ms Machines) Name(id MachineID) string {
 	return ms.names[id]
 }
 
-// Find returns the ids for a key's label, LABEL@HOST, a host or an id. A label stands for all
-// machines with that key. Kinds: NotFound; Invalid if the text fits machines with different labels.
+// Find returns the ids for a name as Name gives it, or for a host. A label stands for all machines
+// with that key. Kinds: NotFound; Invalid if the text fits machines with different keys.
 func (ms Machines) Find(text string) ([]MachineID, error) {
 	found := ms.match(text)
 	if len(found) == 0 {
 		return nil, lcfs.Errorf("find machine", lcfs.NotFound, "no machine of this volume has the name %q", text).
 			WithRemedy("choose one of %s", ms.listNames(slices.Collect(maps.Keys(ms.all))))
 	}
-	if slices.ContainsFunc(found, func(id MachineID) bool { return ms.all[id].label != ms.all[found[0]].label }) {
-		return nil, lcfs.Errorf("find machine", lcfs.Invalid, "the name %q fits several machines", text).
+	first := ms.all[found[0]]
+	hasOtherKey := func(id MachineID) bool { return ms.all[id].label != first.label || ms.all[id].key != first.key }
+	if slices.ContainsFunc(found, hasOtherKey) {
+		return nil, lcfs.Errorf("find machine", lcfs.Invalid, "the name %q fits machines with different keys", text).
 			WithRemedy("choose one of %s", ms.listNames(found))
 	}
 	return found, nil
@@ -90,7 +102,9 @@ func (ms Machines) match(text string) (found []MachineID) {
 		func(_ MachineID, m machine) bool { return m.label == text },
 		func(_ MachineID, m machine) bool { return foldName(m.label) == folded },
 		func(id MachineID, _ machine) bool { return id.String() == folded },
-		func(_ MachineID, m machine) bool { return foldName(m.fullName()) == folded },
+		func(_ MachineID, m machine) bool { return foldName(m.withHost(m.label)) == folded },
+		func(_ MachineID, m machine) bool { return m.key != "" && foldName(m.keyName()) == folded },
+		func(_ MachineID, m machine) bool { return m.key != "" && foldName(m.withHost(m.keyName())) == folded },
 		func(_ MachineID, m machine) bool { return foldName(m.host) == folded },
 	} {
 		for id, m := range ms.all {
@@ -119,7 +133,11 @@ func (ms Machines) listNames(ids []MachineID) string {
 			rest = ", or another name from 'lcfs log'"
 			break
 		}
-		names[strconv.Quote(ms.Name(id))] = true
+		name := strconv.Quote(ms.Name(id))
+		if ms.all[id].removed {
+			name += " (removed)"
+		}
+		names[name] = true
 	}
 	return strings.Join(slices.Sorted(maps.Keys(names)), ", ") + rest
 }

@@ -34,3 +34,22 @@ func TestMachines(t *testing.T) {
 		}
 	}
 }
+
+// TestReusedLabel has a removed key that has joined twice, and its successor on two hosts.
+func TestReusedLabel(t *testing.T) {
+	old, next := []byte("\x0a\x0b\x0c\x0d\x0e"), []byte("\x01\x02\x03\x04\x05")
+	ms := newMachines([]*wire.Machine{
+		{Id: 1, Label: "ci", Host: "a", Member: old, Removed: true}, {Id: 2, Label: "ci", Host: "a", Member: old, Removed: true},
+		{Id: 3, Label: "ci", Host: "a", Member: next}, {Id: 4, Label: "ci", Host: "b", Member: next},
+	})
+	for name, want := range map[string][]MachineID{"ci:0a0b0c0d": {1, 2}, "ci:01020304@a": {3}, "ci@b": {4}} {
+		if got, err := ms.Find(name); !slices.Equal(got, want) || ms.Name(want[0]) != name {
+			t.Errorf("%q gives %v, %v; want %v, whose name is %q", name, got, err, want, ms.Name(want[0]))
+		}
+	}
+	for _, text := range []string{"ci", "ci@a", "a"} {
+		if got, err := ms.Find(text); err == nil || !strings.Contains(err.Error(), `"ci:0a0b0c0d" (removed)`) {
+			t.Errorf("%q gives %v, %v", text, got, err)
+		}
+	}
+}

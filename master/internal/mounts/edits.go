@@ -123,7 +123,7 @@ func (t *mountStream) readAboutEdits(up *wire.Up) *wire.Down {
 		case up.GetFindCreators() != nil:
 			d.Body = &wire.Down_Creators{Creators: findCreators(v, up.GetFindCreators().GetInodes())}
 		default:
-			d.Body = &wire.Down_Machines{Machines: listMachines(v, up.GetListMachines().GetAfter())}
+			d.Body = &wire.Down_Machines{Machines: listMachines(v, t.all.ring.Load(), up.GetListMachines().GetAfter())}
 		}
 	})
 	return d
@@ -164,12 +164,16 @@ func findCreators(v *state.View, inodes []uint64) *wire.Creators {
 	return r
 }
 
-func listMachines(v *state.View, after uint64) *wire.Machines {
+func listMachines(v *state.View, k *keys.Keyring, after uint64) *wire.Machines {
 	list, more := v.ListMachines(state.MachineID(after))
 	r := &wire.Machines{More: more}
 	for _, m := range list {
-		r.Machines = append(r.Machines,
-			&wire.Machine{Id: uint64(state.MachineOf(m.Client)), Label: m.Label, Host: m.Host})
+		out := &wire.Machine{Id: uint64(state.MachineOf(m.Client)), Label: m.Label, Host: m.Host}
+		if m.MemberKey != [32]byte{} && k != nil {
+			_, stays := k.Member(m.MemberKey)
+			out.Member, out.Removed = m.MemberKey[:], !stays
+		}
+		r.Machines = append(r.Machines, out)
 	}
 	return r
 }

@@ -58,8 +58,9 @@ masters search all names below PATH; for a removed or moved file, they search th
 about 250,000 changes, the log only counts those of each machine.
 
 SNAPSHOT is the first snapshot that has the version: copy it from .snapshots/SNAPSHOT in the file's directory. "now" is
-the present file, and "-" a version that no snapshot has. MACHINE is a label from 'lcfs key list', or a host name. It is
-"unknown" if the masters did not record the change.
+the present file, and "-" a version that no snapshot has. MACHINE is a label from 'lcfs key list', or a host name. If
+machines share a label, it is LABEL@HOST, or LABEL:KEY with the first digits of the key's "member". It is "unknown" if
+the masters did not record the change.
 
 --since takes a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest".
 A name that reads as a time needs the form .snapshots/NAME. For the history of the cluster, see 'lcfs events'.`,
