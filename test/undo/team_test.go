@@ -34,19 +34,32 @@ func newTeam(t *testing.T, config cluster.Config) *team {
 	m.mounts = map[string]string{"alice": m.Mounts[0]}
 	m.MustRun(t, "snapshot", "schedule", "off")
 	for _, name := range []string{"bob", "laptop"} {
-		point := filepath.Join(m.Dir, name, "mnt")
-		m.must(os.MkdirAll(point, 0o755))
-		invitation, wait := harness.StartInviter(t, m.Command("key", "invite", "--mount", m.Mounts[0], "--label", name))
-		m.MustRun(t, append([]string{"mount", "--join", invitation, "--state-dir", filepath.Join(m.Dir, name, "keys"),
-			point}, m.VolumeFlags...)...)
-		// a removed member reports an error
-		harness.RunAtEnd(t, `timeout 20 "$0" umount "$1" 2>/dev/null || umount -l "$1" 2>/dev/null || true`,
-			m.Command().Path, point)
-		_, err := wait()
-		m.must(err)
-		m.mounts[name] = point
+		m.invite(name, name)
 	}
 	return m
+}
+
+// invite lets alice add a member.
+func (m *team) invite(name, label string) {
+	invitation, wait := harness.StartInviter(m.T, m.Command("key", "invite", "--mount", m.Mounts[0], "--label", label))
+	harness.Output(m, m.mountCommand(name, "--join", invitation))
+	_, err := wait()
+	m.must(err)
+}
+
+// mountCommand prepares a member's mount point, and returns the command that mounts it.
+func (m *team) mountCommand(name string, flags ...string) *exec.Cmd {
+	point := filepath.Join(m.Dir, name, "mnt")
+	m.must(os.MkdirAll(point, 0o755))
+	m.mounts[name] = point
+	// a removed member reports an error
+	harness.RunAtEnd(m.T, `timeout 20 "$0" umount "$1" 2>/dev/null || umount -l "$1" 2>/dev/null || true`,
+		m.Command().Path, point)
+	return m.commandWithKeys(name, append([]string{"mount", point}, flags...)...)
+}
+
+func (m *team) commandWithKeys(name string, args ...string) *exec.Cmd {
+	return m.Command(slices.Concat(args, m.VolumeFlags, []string{"--state-dir", filepath.Join(m.Dir, name, "keys")})...)
 }
 
 func (m *team) must(err error) {
