@@ -169,7 +169,8 @@ func (j *judge) findLateChange(n *name) *edits.Edit {
 	if n.Ino == n.since.top || a.Nlink > 1 { // the run itself may have changed the ctime
 		changed = a.Mtime
 	}
-	if changed < n.since.time.UnixNano() || changed > a.Ctime {
+	isWrittenLast := n.Ino == n.since.top && a.Mtime == a.Ctime // the rename has changed only the ctime
+	if !isWrittenLast && changed < n.since.time.UnixNano() || changed > a.Ctime {
 		return nil
 	}
 	return &edits.Edit{Machine: j.creators[n.Ino], Time: time.Unix(0, changed)}

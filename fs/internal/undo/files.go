@@ -208,7 +208,8 @@ func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 	}
 	p.addLosses(at, false, s.lost...)
 	isEarlier := func(e *edits.Edit) bool { return e.Kind == edits.Content && p.momentBefore(e) < s.moment }
-	if p.findLast(s.ino, isEarlier, p.isByCulprit) != nil { // another machine has worked on top of the damage
+	if p.findLast(s.ino, isEarlier, p.isByCulprit) != nil || // another machine has worked on top of the damage
+		p.isCulpritsOwn(s.ino) && p.findLast(s.ino, isEarlier, isWrite) == nil {
 		p.addConflict(at, false, p.findLast(s.ino, isEarlier))
 	}
 	step := undoplan.Step{Action: undoplan.Copy, From: *s.file, To: p.describeFile(at),

@@ -114,6 +114,9 @@ func isKind(k edits.Kind) func(*edits.Edit) bool {
 	return func(e *edits.Edit) bool { return e.Kind == k }
 }
 
+// isWrite reports whether a Content edit has changed more than the mtime.
+func isWrite(e *edits.Edit) bool { return !e.OnlyTimes }
+
 // inferCreation returns an edit for the creation of an inode, which the masters do not record. The
 // edit has no Order.
 func (h *history) inferCreation(ino lcfs.Ino) *edits.Edit {

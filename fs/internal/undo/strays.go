@@ -89,7 +89,7 @@ func (p *planner) isJunk(ino lcfs.Ino) bool {
 		return true
 	case p.isByCulprit(written):
 		old, saved := p.findGoodVersion(edits.Content, written)
-		damage := p.findLast(ino, isKind(edits.Content), p.isByCulprit, func(e *edits.Edit) bool { return !e.OnlyTimes })
+		damage := p.findLast(ino, isKind(edits.Content), p.isByCulprit, isWrite)
 		return p.restored[ino] || damage != nil && saved && len(p.listLaterWork(edits.Content, old)) == 0
 	}
 	// a further hard link
