@@ -20,6 +20,7 @@ type fakeMaster struct {
 	changed  inoSet
 	isOld    bool
 	searched uint32 // the cost of a page, which decides the way of the search
+	pages    int
 }
 
 func (m *fakeMaster) Changes(_ context.Context, _, _ uint64, after []byte) (*wire.ChangesReply, error) {
@@ -34,7 +35,7 @@ func (m *fakeMaster) Changes(_ context.Context, _, _ uint64, after []byte) (*wir
 }
 
 func (m *fakeMaster) FindNames(ctx context.Context, q *wire.FindNames) (*wire.FoundNames, error) {
-	if m.isOld {
+	if m.pages++; m.isOld {
 		return nil, lcfs.E("read message", lcfs.Unsupported, nil)
 	}
 	page, err := listNames(ctx, m.trees[q.Snapshot], q, func(ino lcfs.Ino) bool {
@@ -99,6 +100,27 @@ func (t *tree) checkSearch(dir lcfs.Ino, changed inoSet, search Search, miss fun
 		hasChanges = hasChanges || differs || below
 	}
 	return hasChanges
+}
+
+// TestSearchOfFewChanges changes one file of a large tree. Only a file outside the directory of its
+// creation has the masters search all of that.
+func TestSearchOfFewChanges(t *testing.T) {
+	const dirs, file = 100, lcfs.Ino(1000)
+	at := &tree{map[lcfs.Ino]meta.Inode{}, map[lcfs.Ino]map[string]lcfs.Ino{lcfs.RootIno: {}}}
+	for dir := lcfs.RootIno; dir <= dirs; dir++ {
+		at.inodes[dir] = meta.Inode{Ino: dir, Parent: lcfs.RootIno, Mode: meta.TypeDir, Nlink: 2}
+		if dir != lcfs.RootIno {
+			at.names[lcfs.RootIno][fmt.Sprint(dir)] = dir
+		}
+	}
+	at.names[dirs] = map[string]lcfs.Ino{"file": file}
+	for home, mostPages := range map[lcfs.Ino]int{dirs: 5, dirs - 1: dirs + 5} {
+		at.inodes[file] = meta.Inode{Ino: file, Parent: home, Mode: meta.TypeFile, Nlink: 1}
+		m := &fakeMaster{trees: [2]*tree{at, at}, changed: inoSet{file: {}}, searched: firstSearched}
+		if s := m.planSearch(t, at, lcfs.RootIno); m.pages > mostPages || !s.MustVisit(dirs) || s.MustVisit(dirs-1) {
+			t.Errorf("a file from %d takes %d pages, and leads to %v", home, m.pages, s.visit)
+		}
+	}
 }
 
 // TestFindDirs looks for all inodes of random trees, also with old masters.
