@@ -103,23 +103,3 @@ func (v *Volume) findDirs(ctx context.Context, snapshot uint64, inos []lcfs.Ino)
 	}
 	return diff.FindDirs(ctx, v.session, m, snapshot, v.db.RootIno(), inos)
 }
-
-// changedInodes returns the inodes that changed between the snapshots numbered from and to (0 = the
-// present): files with a changed record or content, and directories with changed names. An inode
-// may be listed although a later change restored it.
-func (v *Volume) changedInodes(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error) {
-	changed := map[lcfs.Ino]struct{}{}
-	var after []byte
-	for {
-		page, err := v.session.Changes(ctx, from, to, after)
-		if err != nil {
-			return nil, err
-		}
-		for _, ino := range page.Inodes {
-			changed[lcfs.Ino(ino)] = struct{}{}
-		}
-		if after = page.Next; len(after) == 0 {
-			return changed, nil
-		}
-	}
-}

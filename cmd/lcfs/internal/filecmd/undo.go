@@ -49,6 +49,8 @@ func undoCommand() *cobra.Command {
 		Long: `Brings back the files that one machine has changed, renamed or deleted, and sets aside those that it has
 created. A file that another machine has changed later stays as it is. PATH is a file or directory, which need not exist
 any more; the default is the working directory, or else the only mount. 'lcfs log' shows the names of machines.
+The time follows the changes below PATH. If a changed file was ever moved or hard-linked into another directory, the
+masters search for its names, at worst in the whole volume.
 
 WHEN is a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest". A name that
 reads as a time needs the form .snapshots/NAME. The command undoes all changes of the machine since the last snapshot up

@@ -24,7 +24,7 @@
 // A request is a word, then optionally a moment (s1, now), and then optionally a present path:
 //
 //	attrs, list, xattrs, content  read one moment; a lookup counts as list
-//	edits, all-edits, changed     read the changes since a snapshot
+//	edits, all-edits              read the changes since a snapshot
 //	names                         searches directories of a moment, for PlanSearch or FindDirs
 //	creator, machines, flush      have neither a moment nor a path
 //

@@ -140,22 +140,6 @@ func (v *Volume) findNumbered(number uint64) *Moment {
 	return v.snapshots[number-1]
 }
 
-// ListChanged returns the inodes that have changed between two snapshots; 0 is the present.
-func (v *Volume) ListChanged(_ context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error) {
-	ends := [2]*Moment{v.findNumbered(from), v.findNumbered(to)}
-	return answerRequest(ends[0], "changed", nil, func() (map[lcfs.Ino]struct{}, error) {
-		changed := map[lcfs.Ino]struct{}{}
-		for _, end := range ends {
-			for ino := range end.inodes {
-				if v.hasChanged(from, to, ino) {
-					changed[ino] = struct{}{}
-				}
-			}
-		}
-		return changed, nil
-	})
-}
-
 var loadRing = sync.OnceValue(func() *keys.Ring {
 	id := must(keys.NewIdentity())
 	return must(must(keys.Format(id, keys.DefaultParams())).Unlock(id))
