@@ -210,8 +210,8 @@ func (a *applier) applyContents() *Refusal {
 		}
 		e := mustParseRow(key, old, ParseExtent)
 		a.space.Use(&e, -1)
-		n := a.at[k.Ino]
-		n.Grown, n.Cut = n.Grown-int64(e.Len), append(n.Cut, e)
+		a.at[k.Ino].Grown -= int64(e.Len)
+		a.at[k.Ino].Cut = append(a.at[k.Ino].Cut, e)
 		a.Delete(key)
 	}
 	for i := range a.c.Extents {
