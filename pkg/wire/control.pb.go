@@ -5637,6 +5637,7 @@ type ListEdits struct {
 	// If any: only the rows of names that one of these inodes, at most 32,768, has got or lost. Older
 	// masters ignore this.
 	Named         []uint64 `protobuf:"varint,5,rep,packed,name=named,proto3" json:"named,omitempty"`
+	Touches       bool     `protobuf:"varint,6,opt,name=touches,proto3" json:"touches,omitempty"` // the mount knows only_times; otherwise a touch replaces its machine's write
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5704,6 +5705,13 @@ func (x *ListEdits) GetNamed() []uint64 {
 		return x.Named
 	}
 	return nil
+}
+
+func (x *ListEdits) GetTouches() bool {
+	if x != nil {
+		return x.Touches
+	}
+	return false
 }
 
 type Edits struct {
@@ -13993,13 +14001,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tFoundName\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x10\n" +
 	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12\x15\n" +
-	"\x06is_dir\x18\x03 \x01(\bR\x05isDir\"w\n" +
+	"\x06is_dir\x18\x03 \x01(\bR\x05isDir\"\x91\x01\n" +
 	"\tListEdits\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x12\n" +
 	"\x04only\x18\x02 \x03(\x04R\x04only\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x14\n" +
-	"\x05named\x18\x05 \x03(\x04R\x05named\"\xd2\x01\n" +
+	"\x05named\x18\x05 \x03(\x04R\x05named\x12\x18\n" +
+	"\atouches\x18\x06 \x01(\bR\atouches\"\xd2\x01\n" +
 	"\x05Edits\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +

@@ -12,6 +12,7 @@ import (
 // ListEdits returns one page of edits. Kinds: Stale, the snapshot is gone; Unsupported, also if
 // another master runs an older release.
 func (cs *calls) ListEdits(ctx context.Context, q *wire.ListEdits) (*wire.Edits, error) {
+	q.Touches = true
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListEdits{ListEdits: q}})
 	return d.GetEdits(), err
 }

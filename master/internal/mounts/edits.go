@@ -143,7 +143,11 @@ func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 		if row.Name != "" {
 			out.Name, out.Fid, out.Domain = []byte(row.Name), row.FID[:], row.Domain
 		}
-		for _, e := range row.Edits {
+		for at, e := range row.Edits {
+			isOwnTouch := func(o state.Edit) bool { return o.Kind == state.EditTouch && o.Machine == e.Machine }
+			if !q.Touches && e.Kind == state.EditContent && slices.ContainsFunc(row.Edits[at+1:], isOwnTouch) {
+				continue // a mount of 0.4 would list the two as two changes
+			}
 			onlyTimes := e.Kind == state.EditTouch
 			if onlyTimes { // mounts of 0.4 skip a new kind
 				e.Kind = state.EditContent
