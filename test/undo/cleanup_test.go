@@ -25,6 +25,7 @@ func TestCleanUp(t *testing.T) {
 	m.tryArrivals()
 	m.tryOnlyVersions()
 	m.tryTouch()
+	m.tryOwnFiles()
 	m.tryLinks()
 	m.tryRestoredFiles()
 	m.tryInterruptedUndo()
@@ -212,4 +213,15 @@ func (m *team) tryRestoredFiles() {
 	m.runScript("bob", dir, "put b 3")
 	m.runCleanUp(restore(""), "", "spare only_copy bob", "spare only_copy creator")
 	m.expectWords(dir, "a=1 a~=3 b=1 b~=3 d/ d/c=1 d/e=1 d/f=1 link>a")
+}
+
+// tryOwnFiles undoes on the culprit's machine, whose own files get no edits. A program then writes
+// to one of them, and sets its mtime back.
+func (m *team) tryOwnFiles() {
+	const dir = "own"
+	since := m.damageDir(dir, "", "mkdir d; put busy x; put idle x; put d/busy x; put d/idle x")
+	said := m.runUndo("laptop", dir, since, "--yes").said
+	m.runScript("laptop", dir, "for f in busy* d*/busy; do put $f y; touch -m -d @9 $f; done; mkdir $(echo d*)/new")
+	m.runCleanUp(said, "", "remove damage laptop", "remove damage laptop", "spare arrived laptop",
+		"spare changed laptop", "spare changed laptop")
 }

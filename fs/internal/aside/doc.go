@@ -19,8 +19,8 @@
 //     keeps another name.
 //
 // The Link of a name says when it was set aside. A private inode gets no edits (package edits), so
-// its times must tell. Only its creator has touched it, so wrong times cannot cost the work of
-// another machine: rule 6 still holds.
+// its times must tell: the rename leaves its moment in the atime (ops.markAside). Only the creator
+// has touched such an inode, so wrong times cannot cost the work of another machine.
 //
 // # Failures
 //

@@ -145,7 +145,12 @@ func (j *judge) dateName(n *name) {
 		if at.After(j.Now.Add(zoneSpread)) { // no run has given this name
 			n.arrival = cmp.Or(link, &edits.Edit{Machine: j.creators[n.Ino]})
 		}
-		if at = at.Add(time.Second); link != nil {
+		mark := time.Unix(0, a.Atime) // unless an older mount has renamed it, or a program has set it
+		isMark := a.Atime > a.Btime && a.Atime != a.Mtime && mark.Sub(at).Abs() < zoneSpread
+		switch {
+		case isMark && (link == nil || mark.Before(link.Time)):
+			at = mark
+		case link != nil:
 			at = link.Time
 		}
 		// later changes raise the ctime
@@ -165,15 +170,21 @@ func (j *judge) findLateChange(n *name) *edits.Edit {
 		return nil
 	}
 	a := j.attrs[n.Ino]
-	changed := a.Ctime
-	if n.Ino == n.since.top || a.Nlink > 1 { // the run itself may have changed the ctime
-		changed = a.Mtime
+	var isLate bool
+	switch since := n.since.time.UnixNano(); {
+	case n.Ino == n.since.top && a.Mtime == a.Ctime: // the rename has changed only the ctime
+		isLate = true
+	case a.Nlink > 1: // its other names change the ctime, too
+		isLate = a.Mtime >= since && a.Mtime <= a.Ctime
+	case n.Ino == n.since.top:
+		isLate = a.Ctime != a.Atime
+	default:
+		isLate = a.Ctime >= since
 	}
-	isWrittenLast := n.Ino == n.since.top && a.Mtime == a.Ctime // the rename has changed only the ctime
-	if !isWrittenLast && changed < n.since.time.UnixNano() || changed > a.Ctime {
+	if !isLate {
 		return nil
 	}
-	return &edits.Edit{Machine: j.creators[n.Ino], Time: time.Unix(0, changed)}
+	return &edits.Edit{Machine: j.creators[n.Ino], Time: time.Unix(0, a.Ctime)}
 }
 
 // findSnapshot returns the newest snapshot up to a number, or none.

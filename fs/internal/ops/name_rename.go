@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -160,7 +161,17 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	Touch(tx, src, now)
 	Touch(tx, dst, now)
 	tx.Edit(n).Ctime = now
+	markAside(tx, n, r.newName, now)
+	markAside(tx, left, r.name, now)
 	return n, old, nil
+}
+
+// markAside keeps the moment at which a file is set aside in its atime. The rename may get no edit,
+// and 'lcfs clean-up' must tell its ctime from that of a later change. n may be nil.
+func markAside(tx *metadata.Tx, n *metadata.Node, name string, now int64) {
+	if _, stamp := undoplan.CutStamp(name); n != nil && stamp != "" {
+		tx.Edit(n).Atime = now
+	}
 }
 
 // takeOverOldName returns the inode that takes over the old name in dir after a rename, or nil. A

@@ -12,6 +12,7 @@ import (
 
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -230,6 +231,9 @@ func (v *Volume) addName(at string, n *inode) {
 	}
 	if dir.names[name], v.now.inodes[n.Ino] = n.Ino, n; n.IsDir() {
 		n.Parent = dir.Ino
+	}
+	if _, stamp := undoplan.CutStamp(name); stamp != "" {
+		n.Atime = v.commit.Time.UnixNano()
 	}
 	n.Nlink++
 	v.touchInode(dir)
