@@ -1,179 +1,299 @@
 package undo
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
-	"regexp"
+	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
 
-// history is a random series of changes in one directory. Each write has a new content, which
-// begins with the writer's name.
-type history struct {
-	*team
-	*rand.Rand
-	dir    string
-	writes int
-	log    []string
-}
-
-func (h *history) choosePath(member string) string {
-	path := h.path(member, h.dir)
-	for {
-		path = filepath.Join(path, string(rune('a'+h.IntN(4))))
-		if info, err := os.Lstat(path); err != nil || !info.IsDir() || h.IntN(3) == 0 {
-			return path
-		}
-	}
-}
-
-// makeChanges tries n changes, each by one of the members.
-func (h *history) makeChanges(n int, members ...string) {
-	for range n {
-		member := members[h.IntN(len(members))]
-		h.writes++
-		a, b, content := h.choosePath(member), h.choosePath(member), fmt.Append(nil, member, h.writes)
-		verbs := strings.Fields("put put put save mkdir mkdir mv mv mv swap rm rm chmod snapshot")
-		var err error
-		verb, second := verbs[h.IntN(len(verbs))], ""
-		switch verb {
-		case "put":
-			second, err = string(content), os.WriteFile(a, content, 0o644)
-		case "save":
-			h.must(os.WriteFile(a+".new", content, 0o644))
-			if second, err = string(content), unix.Rename(a+".new", a); err != nil {
-				h.must(os.Remove(a + ".new"))
-			}
-		case "mkdir":
-			err = os.Mkdir(a, 0o755)
-		case "mv":
-			second, err = b, unix.Rename(a, b)
-		case "swap":
-			second, err = b, unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
-		case "rm":
-			if _, err = os.Lstat(a); err == nil {
-				h.must(os.RemoveAll(a))
-			}
-		case "chmod":
-			mode := os.FileMode(0o500 + 0o200*h.IntN(2) + h.IntN(8))
-			second, err = fmt.Sprintf("%o", mode), os.Chmod(a, mode)
-		case "snapshot":
-			a = h.takeSnapshot()
-		}
-		if err == nil {
-			h.log = append(h.log, strings.ReplaceAll(fmt.Sprintln(member+":", verb, a, second), h.path(member, h.dir)+"/", ""))
-		}
-	}
-}
-
-var contentWord = regexp.MustCompile(`=[a-z]+\d+`)
-
-func listContents(words []string) []string {
-	return contentWord.FindAllString(strings.Join(words, " "), -1)
-}
-
-// TestRandomHistories checks the promises of undo for LCFS_TEST_ROUNDS random histories.
+// TestRandomHistories lets the members change a tree at random, runs 'lcfs undo' or
+// 'lcfs restore-files', and then the clean-up that the command has printed. It checks two rules for
+// each of LCFS_TEST_ROUNDS seeds:
+//
+//   - A file that differs from the base is restored, or has a later author, or is listed with the
+//     exit status 1.
+//   - No printed command deletes the only copy of good work.
 func TestRandomHistories(t *testing.T) {
 	m := newTeam(t, cluster.Config{})
 	first := harness.Seed(t)
-	for seed := first; seed < first+harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 4); seed++ {
-		h := &history{team: m, Rand: rand.New(rand.NewPCG(seed, 0)), dir: fmt.Sprint(seed)}
-		oldest := m.snapshots + 1
-		if err := h.checkUndo(); err != nil {
-			t.Errorf("seed %d: %v\n%s", seed, err, strings.Join(h.log, ""))
+	var defragmented *os.File
+	defer func() { defragmented.Close() }()
+	for n := range harness.EnvNumber(t, "LCFS_TEST_ROUNDS", 8) {
+		if n%50 == 0 { // the mount closes its chunks after a while
+			defragmented.Close()
+			defragmented = m.makeDefragmented()
 		}
-		for n := oldest; n <= m.snapshots; n++ {
-			_ = m.Command("snapshot", "delete", fmt.Sprint("s", n)).Run() // one may be gone
+		h := &history{team: m, Rand: rand.New(rand.NewPCG(first+n, 0)), seed: first + n, defragmented: defragmented,
+			snapshotTrees: map[string]tree{}}
+		h.play()
+	}
+}
+
+// history is one round: random changes in one directory, a command, and the clean-up.
+type history struct {
+	*team
+	*rand.Rand
+	model
+	seed          uint64
+	dir           string
+	base          string
+	snapshotTrees map[string]tree
+	open          []openFile
+	defragmented  *os.File
+	tries         int
+	log           []string
+}
+
+func (h *history) logf(format string, args ...any) {
+	h.log = append(h.log, fmt.Sprintf(format, args...))
+}
+
+// locate returns a path of the tree in a member's mount.
+func (h *history) locate(member, p string) string { return h.path(member, path.Join(h.dir, p)) }
+
+func (h *history) play() {
+	fault := fmt.Errorf("the history has stopped")
+	defer func() {
+		for _, f := range h.open {
+			f.Close()
+		}
+		if fault != nil {
+			short := strings.NewReplacer(longName[:200], "LONG", longName[:2], "", oddName, "ODD", h.Dir, "")
+			text := short.Replace(fmt.Sprintf("%v\n%s", fault, strings.Join(h.log, "\n")))
+			h.Errorf("seed %d: %s\nagain: LCFS_TEST_ROUNDS=1 scripts/test --seed %[1]d -run=%[3]s ./test/undo", h.seed,
+				asideMark.ReplaceAllString(text, "~"), h.Name())
+		}
+		h.emptyVolume()
+	}()
+	// In a directory that nobody has fought for, a mount joins its changes under a write lease.
+	h.dir = choose(h, ".", "tree", "tree", "tree")
+	founders := choose(h, []string{"alice"}, []string{"laptop"}, []string{"alice", "laptop"})
+	h.must(os.MkdirAll(h.locate(founders[0], "."), 0o755))
+	h.model = model{{tree: h.readTree(h.locate(founders[0], "."), tree{})}}
+	h.makeChanges(10+h.IntN(20), founders...)
+	h.log = slices.DeleteFunc(h.log, func(line string) bool { return !strings.Contains(line, "keep-open") })
+	h.base = h.addSnapshot()
+	h.model = model{{h.snapshotTrees[h.base], byBase}}
+	h.logf("the base in %s:%v", h.dir, h.last())
+	r, err := choose(h, h.tryUndo, h.tryUndo, h.tryRestore)()
+	if fault = err; err == nil {
+		fault = h.tryCleanUp(r)
+	}
+}
+
+func (h *history) emptyVolume() {
+	if len(h.snapshotTrees) > 0 {
+		h.MustRun(h, slices.AppendSeq([]string{"snapshot", "delete"}, maps.Keys(h.snapshotTrees))...)
+	}
+	entries, err := os.ReadDir(h.mounts["alice"])
+	h.must(err)
+	for _, e := range entries {
+		if e.Name() != logDir {
+			h.must(os.RemoveAll(h.path("alice", e.Name())))
 		}
 	}
 }
 
-func (h *history) checkUndo() error {
-	h.must(os.Mkdir(h.path("alice", h.dir), 0o755))
-	h.makeChanges(15, "alice", "laptop")
-	since := h.takeSnapshot()
+// addSnapshot takes a snapshot, and compares it with the model.
+func (h *history) addSnapshot() string {
+	name := h.takeSnapshot()
+	h.logf("snapshot %s", name)
+	t := h.readTree(h.path("bob", path.Join(".snapshots", name, h.dir)), tree{})
+	if h.snapshotTrees[name] = t; t.String() != h.last().String() {
+		h.Fatalf("the snapshot has%v\nand the model%v", t, h.last())
+	}
+	return name
+}
+
+// recordCommand adds the work of a command to the model.
+func (h *history) recordCommand() {
+	h.model = append(h.model, step{h.readTree(h.locate("bob", "."), tree{}), byCommand})
+}
+
+// chooseScope returns the whole tree, or a path of one of the trees. The way there may be missing,
+// but leads through no file or link.
+func (h *history) chooseScope(trees ...tree) string {
+	p := choose(h, listPaths(".", trees...)...)
+	for dir := path.Dir(p); dir != "."; dir = path.Dir(dir) {
+		if f := h.last().at[dir]; f.ino != 0 && !f.isDir() {
+			p = dir
+		}
+	}
+	return choose(h, ".", p)
+}
+
+// run is a command that has ended. The paths of its changes lead from the top of the tree.
+type run struct {
+	report
+	NotInSnapshot []struct{ Path string } `json:"not_in_snapshot"`
+	member, scope string
+	err           error
+	// culprit is the member whose versions since the base the user has given up, if any.
+	culprit string
+	// isPlain says that only damage is set aside.
+	isPlain bool
+}
+
+// runCommand runs lcfs in a member's mount, for a path of the tree.
+func (h *history) runCommand(member, scope string, args ...string) run {
+	r := run{member: member, scope: scope}
+	var said bytes.Buffer
+	cmd := h.Command(append(args, "--json", h.locate(member, scope))...)
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	r.err, r.said = err, said.String()
+	if len(out) > 0 {
+		h.must(json.Unmarshal(out, &r))
+	}
+	for _, extra := range r.NotInSnapshot {
+		r.Changes = append(r.Changes, reportedChange{Action: "extra", Path: extra.Path})
+	}
+	for i, c := range r.Changes {
+		r.Changes[i].Path = path.Join(".", strings.TrimPrefix(c.Path, h.locate(member, ".")))
+	}
+	return r
+}
+
+// applyCommand runs a command that changes the tree.
+func (h *history) applyCommand(member, scope string, args ...string) run {
+	h.logf("the tree:%v\n%s: lcfs %s %s", h.last(), member, strings.Join(args, " "), scope)
+	r := h.runCommand(member, scope, append(args, "--yes")...)
+	h.recordCommand()
+	h.logf("%sstatus: %v", r.said, cmp.Or[any](r.err, 0))
+	return r
+}
+
+// lists reports whether the command has named a path, or a directory above it, with one of the
+// actions. JSON has replaced the bytes that are not UTF-8.
+func (r run) lists(p string, actions ...string) bool {
+	for _, c := range r.Changes {
+		if slices.Contains(actions, c.Action) && isBelow(string([]rune(p)), c.Path) {
+			return true
+		}
+	}
+	return false
+}
+
+func (h *history) tryUndo() (r run, err error) {
+	var want tree // the only right result, if a snapshot has all work of alice and bob
 	next := fmt.Sprint("s", h.snapshots+1)
-	h.log = []string{fmt.Sprintln(since, h.describeTree("alice", h.dir))}
-	var want []string
-	exact := h.IntN(2) == 0 // a snapshot has all work of the others
-	if exact {
-		h.makeChanges(h.IntN(6), "alice", "bob")
-		h.log = append(h.log, h.takeSnapshot()+"\n")
-		next, want = fmt.Sprint("s", h.snapshots+1), h.describeTree("alice", h.dir)
+	if h.IntN(2) == 0 {
+		h.makeChanges(choose(h, 0, 0, 2, 5), "alice", "bob")
+		want = h.snapshotTrees[h.addSnapshot()]
+		next = fmt.Sprint("s", h.snapshots+1)
 		h.makeChanges(1+h.IntN(20), "laptop")
 	} else {
 		h.makeChanges(1+h.IntN(20), "alice", "bob", "laptop", "laptop")
 	}
-	if h.IntN(2) == 0 && h.Command("snapshot", "delete", next).Run() == nil {
-		h.log = append(h.log, next+" is deleted\n")
+	if _, exists := h.snapshotTrees[next]; exists && h.IntN(2) == 0 {
+		h.MustRun(h, "snapshot", "delete", next)
+		delete(h.snapshotTrees, next)
+		h.logf("%s is deleted", next)
 	}
-	damaged, member := h.describeTree("bob", h.dir), []string{"alice", "laptop"}[h.IntN(2)]
-	h.log = append(h.log, fmt.Sprintln(member, "undoes", damaged))
-	killed := h.IntN(2) == 0
+	damaged, member, scope := h.model, choose(h, "alice", "laptop"), h.chooseScope(h.model[0].tree, h.last())
+	killed := h.IntN(3) == 0
 	if killed {
-		h.killUndo(member, since)
+		h.killUndo(member, scope)
 	}
-	r := h.runUndo(member, h.dir, since, "--yes")
-	after := h.describeTree("bob", h.dir)
-	h.log = append(h.log, r.said, fmt.Sprintln(after))
-	drafts := 0 // an incomplete copy looks like a file that a program has written since
-	for _, c := range r.Changes {
-		if killed && c.Action == "conflict" && asideMark.MatchString(filepath.Base(c.Path)) {
-			drafts++
-		}
+	args := []string{"undo", "--by", "laptop", "--since", h.base}
+	r = h.applyCommand(member, scope, args...)
+	r.culprit, r.isPlain = "laptop", want.at != nil && scope == "." && !killed && r.err == nil
+	if r.err != nil && len(r.Changes) == 0 && scope != "." && h.hasLaterAuthor(path.Dir(scope)) {
+		return r, nil // the path has moved with its directory
 	}
-	if exact && (!slices.Equal(dropAside(after), want) || r.countSteps()+drafts < len(r.Changes)) {
-		return fmt.Errorf("want %v, and no conflict", want)
+	if !r.Done || (r.err == nil) != (r.countSteps() == len(r.Changes)) {
+		return r, fmt.Errorf("undo has failed, or its status does not fit its report")
 	}
-	if again := h.runUndo(member, h.dir, since, "--dry-run"); again.countSteps() > 0 {
-		return fmt.Errorf("the next run has more to do:\n%s", again.said)
+	err = cmp.Or(h.checkNothingDeleted(damaged.last()), h.checkUndone(r), h.checkInnocentWork(r, damaged))
+	if err == nil && want.at != nil && scope == "." {
+		err = h.checkExactResult(r, want, killed)
 	}
-	return h.checkContents(damaged, after, r, h.path(member, h.dir))
+	if again := h.runCommand(member, scope, append(args, "--dry-run")...); err == nil && again.countSteps() > 0 {
+		err = fmt.Errorf("the next run has more to do:\n%s", again.said)
+	}
+	return r, h.addTree(err)
 }
 
-func (h *history) killUndo(member, since string) {
-	cmd := h.undoCommand(member, h.dir, since, "--yes")
-	point := fmt.Sprintf("undo.%s=kill@%d", []string{"stepped", "drafted"}[h.IntN(2)], 1+h.IntN(4))
+// addTree logs the present tree if there is an error.
+func (h *history) addTree(err error) error {
+	if err != nil {
+		h.logf("the tree:%v", h.last())
+	}
+	return err
+}
+
+func (h *history) killUndo(member, scope string) {
+	cmd := h.undoCommand(member, path.Join(h.dir, scope), h.base, "--yes")
+	point := fmt.Sprintf("undo.%s=kill@%d", choose(h, "stepped", "drafted"), 1+h.IntN(4))
 	cmd.Env = append(cmd.Env, "LCFS_FAULT="+point)
 	_ = cmd.Run() // it may be done before the point
-	h.log = append(h.log, fmt.Sprintln(point, h.describeTree("bob", h.dir)))
-	if h.IntN(2) == 0 {
-		h.log = append(h.log, h.takeSnapshot()+"\n")
+	h.logf("the tree:%v\n%s: lcfs undo with %s", h.last(), member, point)
+	if h.recordCommand(); h.IntN(2) == 0 {
+		h.addSnapshot()
 	}
 }
 
-// checkContents checks that no content is deleted, that the work of the others is not set aside,
-// and that the report lists each file in which the culprit's work remains.
-func (h *history) checkContents(damaged, after []string, r report, top string) error {
-	isBad := func(content string) bool {
-		return strings.HasPrefix(content, "=laptop") && !slices.Contains(listContents(h.log[:1]), content)
+func (h *history) tryRestore() (r run, err error) {
+	h.makeChanges(1+h.IntN(20), choose(h, []string{"laptop"}, []string{"alice", "laptop"})...)
+	damaged, member, scope := h.model, choose(h, "alice", "laptop"), h.chooseScope(h.model[0].tree)
+	args, exact := []string{"restore-files", "--from", h.base}, h.IntN(2) == 0
+	if exact {
+		args = append(args, "--exact")
 	}
-	for _, content := range listContents(damaged) {
-		if !slices.Contains(listContents(after), content) {
-			return fmt.Errorf("%s is deleted", content)
-		}
-		if !isBad(content) && !slices.Contains(listContents(dropAside(after)), content) {
-			return fmt.Errorf("%s is set aside", content)
-		}
+	if r = h.applyCommand(member, scope, args...); r.err != nil {
+		return r, fmt.Errorf("restore-files has failed")
 	}
-	for _, word := range dropAside(after) {
-		path, _, _ := strings.Cut(word, "=")
-		listed := false
-		for _, c := range r.Changes {
-			listed = listed || (c.Action == "conflict" || c.Action == "lost") && strings.HasPrefix(top+"/"+path+"/", c.Path+"/")
-		}
-		if isBad(contentWord.FindString(word)) && !listed {
-			return fmt.Errorf("%s stays, and is not listed", word)
-		}
+	if !slices.ContainsFunc(listPaths(scope, damaged.last()), func(p string) bool {
+		author := damaged.findAuthor(damaged.last().at[p].ino, getContent)
+		return author != member && author != byBase
+	}) {
+		r.culprit = member
 	}
-	return nil
+	err = cmp.Or(h.checkNothingDeleted(damaged.last()), h.checkRestored(r, exact),
+		h.checkOutside(scope, damaged.last()))
+	again := h.runCommand(member, scope, append(args, "--dry-run")...)
+	if err == nil && (again.err != nil || slices.ContainsFunc(h.last().paths, func(p string) bool {
+		return again.lists(p, "restore", "replace", "permissions", "set_aside")
+	})) {
+		err = fmt.Errorf("the next run has more to do:\n%s", again.said)
+	}
+	return r, h.addTree(err)
+}
+
+// tryCleanUp lets the members go on with their work, and then runs the clean-up that r has printed.
+func (h *history) tryCleanUp(r run) error {
+	_, advice, found := strings.Cut(r.said, "\n  lcfs clean-up ")
+	if !found {
+		if slices.ContainsFunc(h.last().paths, func(p string) bool { return r.lists(p, "replace", "set_aside") }) {
+			return h.addTree(fmt.Errorf("the command prints no clean-up"))
+		}
+		return nil
+	}
+	advice, _, _ = strings.Cut(advice, "\n")
+	args := strings.Split(string(harness.Output(h, exec.Command("bash", "-c", `printf '\0%s' `+advice))), "\x00")
+	args[0] = "clean-up"
+	scope := path.Join(".", strings.TrimPrefix(args[len(args)-1], h.locate(r.member, ".")))
+	if !slices.Contains(args, "--by") {
+		r.culprit = ""
+	}
+	c := cleanUp{history: h, first: r, setAside: len(h.model) - 1}
+	c.snapshots = slices.Collect(maps.Values(h.snapshotTrees))
+	h.makeChanges(choose(h, 0, 2, 6), "alice", "bob", "laptop")
+	if !h.last().at[scope].isDir() && h.last().at[scope].ino != h.model[c.setAside].at[scope].ino {
+		return nil // the path of the advice is gone
+	}
+	c.before = h.model
+	return h.addTree(c.check(h.applyCommand(r.member, scope, args[:len(args)-1]...)))
 }

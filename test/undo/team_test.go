@@ -88,9 +88,11 @@ func (m *team) takeSnapshot() (name string) {
 	return name
 }
 
+type reportedChange struct{ Action, Path, Machine string }
+
 type report struct {
 	Done    bool
-	Changes []struct{ Action, Path, Machine string }
+	Changes []reportedChange
 	Counts  map[string]int
 	said    string
 }
