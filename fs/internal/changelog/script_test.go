@@ -10,7 +10,9 @@ import (
 
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits/editstest"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
 )
 
 // TestScripts runs testdata/*.txt; see package editstest. The query prints the newest entry first:
@@ -27,10 +29,15 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 }
 
 func readLog(v *editstest.Volume, words []string, options map[string]string) (Log, error) {
+	return readWrappedLog(v, words, options, func(m Moment) Moment { return m })
+}
+
+func readWrappedLog(v *editstest.Volume, words []string, options map[string]string,
+	wrap func(Moment) Moment) (Log, error) {
 	volume := Volume{Top: v.Stat(options["top"]).Ino, Edits: v.NewReader(), PlanSearch: v.PlanSearch,
 		Open: func(_ context.Context, names [2]string) ([2]Moment, diff.SameBytes, error) {
 			was, is := v.FindMoment(names[before]), v.FindMoment(names[after])
-			return [2]Moment{was, is},
+			return [2]Moment{wrap(was), wrap(is)},
 				func(_ context.Context, a ops.Attr) (bool, error) { return was.HasSameContent(a.Ino, is, a.Ino) }, nil
 		}}
 	for _, s := range v.Snapshots() {
@@ -81,6 +88,30 @@ func TestManyEntries(t *testing.T) {
 	}, input)
 	if want := "(a directory, truncated oldest=s2)\n(a directory oldest=s2)"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
+	}
+}
+
+// countingMoment counts its listings.
+type countingMoment struct {
+	Moment
+	lists *int
+}
+
+func (m countingMoment) List(ctx context.Context, dir lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error) {
+	*m.lists++
+	return m.Moment.List(ctx, dir)
+}
+
+// TestIdleSpans lists a directory only in the span that has changed it.
+func TestIdleSpans(t *testing.T) {
+	input := "pc: write d/a\n" + strings.Repeat("snapshot\npc: write other\n", 9) + "laptop: write d/a\nlog d since=s1"
+	lists := 0
+	got := editstest.Run(t, func(v *editstest.Volume, words []string, options map[string]string) ([]string, error) {
+		log, err := readWrappedLog(v, words, options, func(m Moment) Moment { return countingMoment{m, &lists} })
+		return describeLog(log), err
+	}, input)
+	if !strings.HasPrefix(got, "changed d/a by=laptop") || lists > 2 {
+		t.Errorf("after %d listings, the log is\n%s", lists, got)
 	}
 }
 

@@ -215,6 +215,11 @@ func (s *span) searchTrees(ctx context.Context, dirs []*binding) (err error) {
 	if t.plan, err = s.planSearch(ctx, dirs...); err != nil {
 		return err
 	}
+	if isIdle, err := t.isIdle(ctx, dirs[0]); err != nil {
+		return err
+	} else if isIdle && len(dirs) == 1 {
+		t.present = nil
+	}
 	for seen := map[lcfs.Ino]bool{}; len(t.present)+len(t.past) > 0; {
 		var b *binding
 		if len(t.present) > 0 {
@@ -235,6 +240,24 @@ func (s *span) searchTrees(ctx context.Context, dirs []*binding) (err error) {
 	}
 	s.isBroad = true
 	return s.loadOtherHalves(ctx, s.selected)
+}
+
+// isIdle reports whether two snapshots have the same tree in a directory, so that it needs no
+// listing. A plan may name its own directories although they have not changed.
+func (t *treeSearch) isIdle(ctx context.Context, b *binding) (bool, error) {
+	inos, isNarrow := t.plan.ListInodes()
+	if t.endsNow() || len(inos) > 1 || !isNarrow && t.plan.MustVisit(b.ino) || len(t.ofName[b.ino]) > 0 {
+		return false, nil
+	}
+	var versions [2]uint64
+	for end, m := range t.moments {
+		attrs, err := diff.ReadAttrs(ctx, m, b.ino)
+		if versions[end] = attrs[b.ino].V; err != nil || versions[end] == 0 {
+			return false, err
+		}
+	}
+	_, known, err := t.lookUp(ctx, place{b.ino, "any"}) // a snapshot may lack the project
+	return known && versions[before] == versions[after], err
 }
 
 // planSearch finds the changed inodes below some directories, and loads their edits.
