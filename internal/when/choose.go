@@ -24,13 +24,20 @@ type Snapshot struct {
 type When struct {
 	Text string
 	Time time.Time // zero if Text is only a name
+
+	isUpTo   bool // UpTo has read Text
+	isFuture bool // Time lies after the day on which Text was read
 }
 
 // Since reads a text with ParseSince.
 func Since(text string, now time.Time) When { return readText(text, now, ParseSince) }
 
 // UpTo reads a text with ParseMoment.
-func UpTo(text string, now time.Time) When { return readText(text, now, ParseMoment) }
+func UpTo(text string, now time.Time) When {
+	w := readText(text, now, ParseMoment)
+	w.isUpTo = true
+	return w
+}
 
 func readText(text string, now time.Time, parse func(string, time.Time) (time.Time, error)) When {
 	if name, ok := strings.CutPrefix(strings.TrimSuffix(text, "/"), ByName); ok && name != "" {
@@ -38,7 +45,8 @@ func readText(text string, now time.Time, parse func(string, time.Time) (time.Ti
 	}
 	w := When{Text: strings.TrimSpace(text)}
 	if at, err := parse(text, now); err == nil && w.Text != "0" { // scripts count their snapshots from 0
-		w.Time = at
+		tomorrow := time.Date(now.Year(), now.Month(), now.Day()+1, 0, 0, 0, 0, now.Location())
+		w.Time, w.isFuture = at, !at.Before(tomorrow)
 	}
 	return w
 }
@@ -58,6 +66,9 @@ func (w When) Choose(all []Snapshot) (int, error) {
 	const op = "find a snapshot"
 	if i := w.FindNamed(all); i >= 0 {
 		return i, nil
+	}
+	if err := w.RefuseFuture(all); err != nil {
+		return -1, err
 	}
 	if len(all) == 0 {
 		return -1, lcfs.Errorf(op, lcfs.NotFound, "the volume has no snapshot").WithRemedy("see 'lcfs snapshot schedule'")
@@ -88,6 +99,14 @@ func (w When) Choose(all []Snapshot) (int, error) {
 			WithRemedy("choose one by its name: %s", spellAll(all[:min(len(all), shown)]))
 	}
 	return last, nil
+}
+
+// RefuseFuture fails if Since or UpTo has read a day after today that names no snapshot.
+func (w When) RefuseFuture(all []Snapshot) error {
+	if !w.isFuture || w.FindNamed(all) >= 0 {
+		return nil
+	}
+	return lcfs.Errorf("find a snapshot", lcfs.NotFound, "%q lies in the future", w.Text).WithRemedy("check the date")
 }
 
 func spellAll(all []Snapshot) string {
@@ -121,16 +140,23 @@ func (w When) findText(all []Snapshot) int {
 	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Name == w.Text })
 }
 
-// Warning returns a sentence if w means a time although a snapshot has this name, or else "".
-// quote turns a text into a word of the shell.
+// Warning returns a sentence if w means a time although a snapshot has this name, or if a name
+// hides the beginning of its day; or else "". quote turns a text into a word of the shell.
 func (w When) Warning(all []Snapshot, quote func(string) string) string {
 	i := w.findText(all)
-	if i < 0 || w.FindNamed(all) == i {
+	if i < 0 {
 		return ""
 	}
+	taken := all[i].Taken.In(w.Time.Location()).Format(time.DateTime)
+	if w.FindNamed(all) == i {
+		if w.isUpTo || w.Time.Format(time.DateOnly) != w.Text || all[i].Taken.Sub(w.Time) < time.Minute {
+			return ""
+		}
+		return fmt.Sprintf("%s means the snapshot with this name, which was taken %s; for the whole day, write %s",
+			quote(w.Text), taken, quote(w.Text+" 00:00"))
+	}
 	return fmt.Sprintf("%s means the time %s, and not the snapshot with this name, which was taken %s; for that one, write %s",
-		quote(w.Text), w.Time.Format(time.DateTime), all[i].Taken.In(w.Time.Location()).Format(time.DateTime),
-		quote(Spell(w.Text)))
+		quote(w.Text), w.Time.Format(time.DateTime), taken, quote(Spell(w.Text)))
 }
 
 // hasOwnDate reports whether a snapshot's name is the day or the minute in which it was taken.

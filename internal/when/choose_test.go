@@ -52,6 +52,7 @@ func TestChooseByTime(t *testing.T) {
 		"2h": "evening", "1d": "b", "1w": "old",
 		"2w": "", "2026-12-01": "", "tomorrow": "", "-3h": "", "h": "", "": "", ByName: "",
 	}
+	same["2026-12-21 23:59"], same["2026-12-22"], same["2027-12-21 10:00"] = "the upgrade", "", ""
 	wantChoices(t, all, Since, same)
 	wantChoices(t, all, UpTo, same)
 	wantChoices(t, all, Since, map[string]string{"yesterday": "midnight", "2026-12-20": "midnight"})
@@ -87,8 +88,12 @@ func TestNameLikeTime(t *testing.T) {
 	}
 	for _, name := range own {
 		wantChoices(t, all, Since, map[string]string{name: name})
-		if got := Since(name, now).Warning(all, strconv.Quote); got != "" {
+		got := Since(name, now).Warning(all, strconv.Quote)
+		if isDay := name == own[0]; isDay && !strings.HasSuffix(got, `"2026-12-21 00:00"`) || !isDay && got != "" {
 			t.Errorf("the warning for %s is %q", name, got)
+		}
+		if got := UpTo(name, now).Warning(all, strconv.Quote); got != "" {
+			t.Errorf("the warning up to %s is %q", name, got)
 		}
 	}
 }

@@ -69,7 +69,8 @@ A name that reads as a time needs the form .snapshots/NAME. For the history of t
   lcfs log --by laptop --since yesterday --json`,
 		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := completeLogQuery(cmd, &query); err != nil {
+			since, err := completeLogQuery(cmd, &query)
+			if err != nil {
 				return err
 			}
 			path, err := choosePath(args, "show the log",
@@ -81,7 +82,9 @@ A name that reads as a time needs the form .snapshots/NAME. For the history of t
 			if err != nil {
 				return err
 			}
-			target.CheckWhen(cmd, p, q, when.When{Text: query.Since, Time: query.SinceTime})
+			if all, _ := target.CheckWhen(cmd, p, q, since); since.RefuseFuture(all) != nil {
+				return cli.UsageError(cmd, "--since %q lies in the future", since.Text)
+			}
 			log, err := p.Log(cmd.Context(), q, query)
 			if err != nil {
 				return cli.Fail("show the log of "+path, err, "")
@@ -101,15 +104,15 @@ A name that reads as a time needs the form .snapshots/NAME. For the history of t
 }
 
 // completeLogQuery checks the options, and reads --since as a time if it is one.
-func completeLogQuery(cmd *cobra.Command, q *fs.LogQuery) error {
+func completeLogQuery(cmd *cobra.Command, q *fs.LogQuery) (when.When, error) {
 	for _, name := range []string{"since", "by"} {
 		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
-			return cli.UsageError(cmd, "--%s is empty", name)
+			return when.When{}, cli.UsageError(cmd, "--%s is empty", name)
 		}
 	}
 	since := when.Since(q.Since, time.Now())
 	q.Since, q.SinceTime = since.Text, since.Time
-	return nil
+	return since, nil
 }
 
 // choosePath returns the argument, or else the working directory, or else the only mount.
