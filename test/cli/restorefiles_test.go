@@ -57,8 +57,11 @@ func TestRestoreFiles(t *testing.T) {
 	chooseBesideName(t, h, point)
 	restoreMovedPaths(t, h, point)
 	restoreKilled(t, h, point)
+	restoreHindered(t, h, point)
+	wantText(t, h.refused(t, 2, "log", "--since", "2099-01-01", point), "lies in the future")
 	for _, c := range []struct{ path, from, want string }{
 		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
+		{"/docs", "2099-01-01", `find a snapshot: "2099-01-01" lies in the future`},
 		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
 		{"/locked/a", "before", "bring back @/mnt/locked/a: permission denied; "},
 		{"/none", "before", "bring back @/mnt/none: snapshot before does not have it; 'ls' of .snapshots in a directory"},
@@ -164,6 +167,31 @@ func restoreKilled(t *testing.T, h *home, point string) {
 	}
 	shell(`cd shop; diff -r --no-dereference -x '*.until-*' . .snapshots/open; test a -ef b -a a -ef sub/c
 		test "$(cat db.*until-* db-journal.until-* | xargs)" = "new journal"`)
+}
+
+// restoreHindered restores despite a directory's mode or a quota, or follows the advice.
+func restoreHindered(t *testing.T, h *home, point string) {
+	t.Helper()
+	shell := func(script string) { h.shell(t, `set -e; cd "$1"; `+script, point) }
+	restore := func(path string, status int) string {
+		cmd := h.command("restore-files", point+path, "--from", "free", "--yes")
+		says, _ := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != status || status != 0 && strings.Contains(string(says), "clean-up") {
+			t.Errorf("the restore of %s ends with %v:\n%s", path, cmd.ProcessState, says)
+		}
+		return string(says)
+	}
+	h.run(t, "project", "create", point+"/full", "--quota", "10M")
+	shell(`mkdir -p closed/sub fixed; echo 1 >closed/sub/f; echo 1 >fixed/f; chmod 555 fixed
+		head -c 6M /dev/urandom >full/f`)
+	h.run(t, "snapshot", "create", "free")
+	shell(`chmod 644 closed; echo 22 >fixed/f; head -c 6M /dev/urandom >full/f; sync full/f`)
+	restore("/closed", 0)
+	wantText(t, restore("/fixed", 1), point+"/fixed is read-only, and needs 'chmod u+w'")
+	shell(`chmod u+w fixed`)
+	wantText(t, restore("/fixed", 0), "clean-up")
+	shell(`test "$(cat closed/sub/f fixed/f | xargs)" = "1 1"; test ! -w fixed`)
+	wantText(t, restore("/full", 1), "raise the quota")
 }
 
 // interruptQuestion presses Ctrl-C when a command asks for confirmation.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
@@ -40,6 +41,7 @@ type restoreFiles struct {
 	paths                   []restorePath
 	restorer                *treecopy.Restorer
 	lacking                 map[string]bool // errors for the projects that the snapshot lacks
+	failure                 error           // the first
 	report                  restoreReport
 }
 
@@ -55,6 +57,7 @@ Nothing is deleted or overwritten. If a file has other content now, the present 
 with ".until-" and the time added to its name. A file with the same content gets its old mode, owner, access control
 lists and extended attributes back. Files that are not in the snapshot are listed, and stay; --exact sets them aside,
 too. A database needs that, as a newer journal would corrupt it. If PATH is a symbolic link, only the link is restored.
+A deleted project comes back as a plain directory, without its quota.
 
 In the end, the command compares the files with the snapshot. If one still differs, it is listed, and the exit status is
 1. Restored files share their bytes with the snapshot. To look at the old files first, open .snapshots in the directory
@@ -156,11 +159,20 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	}
 	cleanUps := r.describeCleanUps(ctx, plan)
 	err := r.checkResult(ctx, targets, r.runPlan(ctx, plan))
-	if len(cleanUps) > 0 {
-		fmt.Fprintln(r.out, "Check the result, and that you need nothing of the newer versions. Then remove the files that "+
-			"were set aside:\n  "+strings.Join(cleanUps, "\n  "))
+	if len(cleanUps) > 0 && (err == nil || slices.ContainsFunc(plan.Changes, isSetAside)) {
+		fmt.Fprintln(r.out, "Check the result ('lcfs verify' reads it all), and that you need nothing of the newer "+
+			"versions. Then remove the files that were set aside:\n  "+strings.Join(cleanUps, "\n  "))
 	}
 	return err
+}
+
+// isSetAside reports whether a change has set its file aside, even if it has failed after that.
+func isSetAside(c *treecopy.Change) bool {
+	if c.Aside == "" {
+		return false
+	}
+	_, err := os.Lstat(describeChange(c).Aside)
+	return err == nil
 }
 
 // compare returns the differences from the snapshot, and counts the files that it cannot compare.
@@ -229,12 +241,24 @@ func (r *restoreFiles) checkResult(ctx context.Context, targets []treecopy.Targe
 	switch {
 	case len(rest.Changes) > 0:
 		return cli.Fail("bring back files", fmt.Errorf("the result differs from the snapshot in %s, see above",
-			units.Count(len(rest.Changes), "file")),
-			"stop the programs that change them, become root for files of other users, and "+again)
+			units.Count(len(rest.Changes), "file")), r.findRemedy()+", and "+again)
 	case failed+unknown > 0:
 		return cli.Fail("bring back files", fmt.Errorf("%s failed, see above", units.Count(failed+unknown, "step")), again)
 	}
 	return nil
+}
+
+// findRemedy returns the action that lets a further run restore the files that still differ.
+func (r *restoreFiles) findRemedy() string {
+	switch {
+	case errors.Is(r.failure, unix.EDQUOT):
+		return "raise the quota"
+	case errors.Is(r.failure, unix.ENOSPC):
+		return "make room as 'lcfs status' says"
+	case errors.Is(r.failure, unix.EACCES):
+		return "get the permission to write their directories"
+	}
+	return "stop the programs that change them, become root for files of other users"
 }
 
 // beginPass gives the restorer a new copier. finish returns the number of its failures.
@@ -253,6 +277,7 @@ func (r *restoreFiles) skipMissingProjects(c *treecopy.Copier) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !errors.Is(err, treecopy.ErrLacking) {
+			r.failure = cmp.Or(r.failure, err)
 			failed(err)
 		} else if text := cli.OneLine(err); !r.lacking[text] {
 			r.lacking[text] = true

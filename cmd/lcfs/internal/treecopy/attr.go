@@ -48,9 +48,11 @@ func copyPermissions(from sourceFile, src, copied *os.File) error {
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
 		if errors.Is(err, unix.EPERM) && !from.exact {
-			// Only root may give files away. The copy keeps this user as its owner, so drop setuid
-			// and setgid.
-			mode &^= 0o6000
+			// Only root may give files away, but a member may give them to a group. Another group
+			// gets no more rights than all users have.
+			if mode &^= unix.S_ISUID; unix.Chown(path, -1, int(from.Gid)) != nil {
+				mode &^= unix.S_ISGID | 0o070&^(mode<<3)
+			}
 		} else if err != nil {
 			return err
 		}

@@ -103,7 +103,7 @@ func (d *Dir) OpenFile(name string, flags int, mode uint32) (*os.File, error) {
 		if err == nil {
 			return os.NewFile(uintptr(fd), d.path(name)), nil
 		}
-		if flags&unix.O_DIRECTORY != 0 && isMissingFromSnapshot(d.procPath(name), err) {
+		if flags&unix.O_TMPFILE == unix.O_DIRECTORY && isMissingFromSnapshot(d.procPath(name), err) {
 			err = ErrLacking
 		}
 		if !errors.Is(err, unix.EINTR) {
@@ -119,6 +119,16 @@ var ErrLacking = errors.New("the snapshot lacks this project, because its snapsh
 // ErrLacking. The kernel checks permissions itself, so any other EACCES comes from the mount.
 func isMissingFromSnapshot(path string, err error) bool {
 	return errors.Is(err, unix.EACCES) && unix.Access(path, unix.R_OK) == nil
+}
+
+// explainReadOnly adds a remedy to the error of changing a name in d, if the mode of d forbids
+// that. A step keeps the mode of a live directory, as a kill could make a change last.
+func (d *Dir) explainReadOnly(err error) error {
+	var st unix.Stat_t
+	if !errors.Is(err, unix.EACCES) || unix.Fstat(d.Fd(), &st) != nil || st.Mode&0o200 != 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the directory %s is read-only, and needs 'chmod u+w'", err, d.path(""))
 }
 
 // errSwapped means that another process gave the name to another file in the meantime.

@@ -59,7 +59,7 @@ func (d *Dir) giveEntryToGroup(ctx context.Context, name string, gid uint32, fai
 		return err
 	}
 	defer f.Close()
-	if isMountRoot(int(f.Fd())) {
+	if isMountRoot(int(f.Fd()), "") {
 		return nil
 	}
 	isDir, err := giveFileToGroup(f, gid)

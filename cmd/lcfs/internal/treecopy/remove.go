@@ -78,7 +78,7 @@ func (l *level) enterSubdir(name string) (*level, error) {
 	case err != nil:
 	case here.Dev != there.Dev:
 		err = errors.New("it is another filesystem")
-	case isMountRoot(int(f.Fd())):
+	case isMountRoot(int(f.Fd()), ""):
 		err = errors.New("it is a bind mount")
 	case there.Mode&0o700 != 0o700:
 		err = unix.Chmod(procFDPath(f), 0o700)
@@ -113,10 +113,11 @@ func (l *level) removeEmptied(sub *Dir) error {
 	return nil
 }
 
-// isMountRoot reports whether fd is the top of a mount. Linux before 5.8 does not say.
-func isMountRoot(fd int) bool {
+// isMountRoot reports whether a name in fd, or fd itself for "", is the top of a mount. Linux
+// before 5.8 does not say.
+func isMountRoot(fd int, name string) bool {
 	var st unix.Statx_t
-	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &st)
+	err := unix.Statx(fd, name, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &st)
 	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -131,11 +132,21 @@ func (c *comparison) findParent(t Target) (*dirPair, error) {
 	p := in.newSubdir(change)
 	if change.is == nil {
 		change.makes, c.parents = p, append(c.parents, change)
+	} else if change.isCovered(now) {
+		return nil, now.pathError("compare", change.name, errCovered)
 	} else if !isDir(change.is) {
 		return nil, fmt.Errorf("%s is no directory any more: restore it as a whole, or move it away", change.Path)
 	}
 	c.above[t] = p
 	return p, nil
+}
+
+var errCovered = errors.New("a mount covers it; unmount that, or restore the paths beside it")
+
+// isCovered reports whether a mount shows another file under the name, which exists in now. A bind
+// mount may have the device of now.
+func (c *Change) isCovered(now *Dir) bool {
+	return c.is.Dev != c.in.is.dev || c.name != "." && !isOriginal(c.was, c.is) && isMountRoot(now.Fd(), c.name)
 }
 
 func isDir(st *unix.Stat_t) bool { return st != nil && st.Mode&unix.S_IFMT == unix.S_IFDIR }
@@ -151,6 +162,9 @@ func (c *comparison) compareName(ctx context.Context, in *dirPair, past, now *Di
 	from, is := change.findFiles(past, now)
 	if isDir(change.was) && isDir(change.is) {
 		return c.compareDirs(ctx, change, from, is)
+	}
+	if change.is != nil && change.isCovered(now) {
+		return now.pathError("compare", name, errCovered)
 	}
 	if isDir(change.was) {
 		if dir, err := past.Dir(name); err == nil {
@@ -218,11 +232,15 @@ func (c *comparison) compareDirs(ctx context.Context, change *Change, from, is s
 	if err != nil {
 		return err
 	}
-	if is.Dev != change.in.is.dev {
+	if change.isCovered(is.dir) {
 		if len(old) == 0 {
 			return nil
 		}
-		return is.dir.pathError("compare", is.name, errors.New("another filesystem is mounted there"))
+		return is.dir.pathError("compare", is.name, errCovered)
+	}
+	if from.Mode&0o500 == 0o500 && isClosedToOwner(is) {
+		c.addChange(change, Permitted, "its mode hides its files from this run; 'chmod -R u+rX' shows them")
+		return nil
 	}
 	now, err := is.dir.openExpectedDir(is.name, is.Stat_t)
 	if err != nil {
@@ -250,6 +268,12 @@ func (c *comparison) compareDirs(ctx context.Context, change *Change, from, is s
 		}
 	}
 	return nil
+}
+
+// isClosedToOwner reports whether this user owns a directory, but may not list or search it.
+func isClosedToOwner(f sourceFile) bool {
+	return f.Mode&0o500 != 0o500 && int(f.Uid) == os.Geteuid() &&
+		unix.Access(f.dir.procPath(f.name), unix.R_OK|unix.X_OK) != nil
 }
 
 // findNewer finds the names that are neither in the sorted list old, nor set aside. They go first,

@@ -67,6 +67,9 @@ func (r *restoreRun) runChange(ctx context.Context, c *Change) (err error) {
 	if !r.isAsPlanned(c, to.Stat_t) {
 		return r.now.pathError("bring back", c.name, ErrChanged)
 	}
+	if c.Outcome != Permitted {
+		defer func() { err = r.now.explainReadOnly(err) }()
+	}
 	switch {
 	case c.makes != nil:
 		return r.makeParent(c, from, to)

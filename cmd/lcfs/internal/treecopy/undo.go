@@ -94,7 +94,7 @@ func (u stepRunner) closeDirs() {
 	clear(u.dirs)
 }
 
-func (u stepRunner) runStep(s undoplan.Step) error {
+func (u stepRunner) runStep(s undoplan.Step) (err error) {
 	for dir := path.Dir(string(s.To.Path)); dir != "." && dir != "/"; dir = path.Dir(dir) {
 		if _, found := u.unsafe.Load(dir); found {
 			return u.Top.pathError("bring back", string(s.To.Path), errors.New("a directory above lacks its old permissions"))
@@ -116,10 +116,13 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 		permissions := cmp.Or(from.like, &from)
 		permissions.Mode = undoplan.CloseMode(permissions.Mode)
 	}
+	if s.Action != undoplan.Permit && s.Action != undoplan.SetTimes {
+		defer func() { err = to.dir.explainReadOnly(err) }()
+	}
 	switch {
 	case s.Action == undoplan.Remove:
 		u.changed.Store(s.To.Ino, true) // its other names get a new ctime
-		return to.dir.removeName(to.name, s.To.Mode&unix.S_IFMT == unix.S_IFDIR)
+		return removePlanned(to, s.To)
 	case s.Action == undoplan.Move:
 		return u.moveFile(from, to, s.Inside)
 	case s.Action == undoplan.Permit && s.To.Ino != 0 && u.hasNewPermissions(to.Stat_t, s.To.Version):
@@ -132,6 +135,21 @@ func (u stepRunner) runStep(s undoplan.Step) error {
 			unix.UtimesNanoAt(to.dir.Fd(), to.name, []unix.Timespec{like.Atim, like.Mtim}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	return u.createFile(s, from, to)
+}
+
+// removePlanned removes a name. In a tree that was set aside, it makes a read-only directory
+// writable for good.
+func removePlanned(f sourceFile, planned undoplan.File) error {
+	isDir := planned.Mode&unix.S_IFMT == unix.S_IFDIR
+	isAside := func(name string) bool { _, stamp := undoplan.CutStamp(name); return stamp != "" }
+	err := f.dir.removeName(f.name, isDir)
+	if !errors.Is(err, unix.EACCES) || !slices.ContainsFunc(strings.Split(path.Dir(string(planned.Path)), "/"), isAside) {
+		return err
+	}
+	if is, e := f.dir.statExisting("."); e != nil || unix.Chmod(procFDPath(f.dir.f), is.Mode&0o7777|0o200) != nil {
+		return err
+	}
+	return f.dir.removeName(f.name, isDir)
 }
 
 // findFile opens the directory of a name, and checks both against the plan. Stat_t is nil for a

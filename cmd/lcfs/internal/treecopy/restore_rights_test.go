@@ -1,0 +1,121 @@
+package treecopy
+
+import (
+	"errors"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/internal/undoplan"
+)
+
+func bindMount(t *testing.T, source, point string) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("mounting needs root")
+	}
+	must(t, unix.Mount(source, point, "", unix.MS_BIND, ""))
+	t.Cleanup(func() { must(t, unix.Unmount(point, unix.MNT_DETACH)) })
+}
+
+// runAsMember runs f with the rights of user 1001, whose group is 100, and who is in group 2000.
+// Goroutines that f starts have the rights of root.
+func runAsMember(f func() error) error {
+	ended := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with the goroutine
+		err := errors.Join(unix.Setgroups([]int{2000}), unix.Setfsgid(100))
+		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, 0, 1001, 0); errno != 0 {
+			err = errno
+		}
+		if err == nil {
+			err = f()
+		}
+		ended <- err
+	}()
+	return <-ended
+}
+
+// TestRestoreBesideBindMount changes nothing in a bind mount of the same filesystem.
+func TestRestoreBesideBindMount(t *testing.T) {
+	for _, c := range []struct {
+		source, point, path string
+		want                error
+	}{
+		{"store", "d", ".", errCovered}, {"store", "d", "d/f", errCovered}, {"store/f", "d/f", ".", errCovered},
+		{"store", "empty", ".", nil},
+	} {
+		t.Run(c.point+" in "+c.path, func(t *testing.T) {
+			dir := t.TempDir()
+			runShell(t, dir, `mkdir -p past/d past/empty; echo 1 >past/d/f; cp -a past now; cp -a past/d store
+				touch store/other; chmod -R go= store`)
+			bindMount(t, dir+"/"+c.source, dir+"/now/"+c.point)
+			var got error
+			r := &Restorer{Copier: NewCopier(func(err error) { got = err }), SetsAside: true}
+			wantOutcomes(t, r.Compare(t.Context(), findTargets(dir, c.path)), dir+"/now", nil)
+			if !errors.Is(got, c.want) {
+				t.Errorf("the comparison fails with %v, not %v", got, c.want)
+			}
+		})
+	}
+}
+
+// TestUndoBesideBindMount covers a planned directory. No step reaches the files in the mount.
+func TestUndoBesideBindMount(t *testing.T) {
+	top, store := t.TempDir(), t.TempDir()
+	steps := planSampleSteps(t, top)
+	steps["remove"] = undoplan.Step{Action: undoplan.Remove, To: steps["replace"].To}
+	must(t, os.Link(top+"/d/f", store+"/f"))
+	bindMount(t, store, top+"/d")
+	for name, step := range steps {
+		u := &Undoer{Copier: NewCopier(nil), Top: openDir(t, top), Ended: func(_ undoplan.Step, err error) {
+			if !errors.Is(err, ErrChanged) {
+				t.Errorf("the step %s ends with %v", name, err)
+			}
+		}}
+		must(t, u.RunStages(t.Context(), [][]undoplan.Step{{step}}))
+	}
+}
+
+// TestCopyOfColleague gives no group more rights than it had.
+func TestCopyOfColleague(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing the user needs root")
+	}
+	top := t.TempDir()
+	runShell(t, top, `chmod 777 .; mkdir dir; touch file foreign; chown 1000:2000 dir file; chown 1000:3000 foreign
+		chmod 2775 dir; chmod 4660 file; chmod 2674 foreign`)
+	dir := openDir(t, top)
+	for name, want := range map[string][2]uint32{"dir": {2000, 0o2775}, "file": {2000, 0o660}, "foreign": {100, 0o644}} {
+		must(t, runAsMember(func() error { return newRestorer(t).Copy(t.Context(), dir, name, dir, name+"2") }))
+		is, err := dir.statExisting(name + "2")
+		must(t, err)
+		if got := [2]uint32{is.Gid, is.Mode & 0o7777}; got != want {
+			t.Errorf("%s has the group %d and the mode %o", name, got[0], got[1])
+		}
+	}
+}
+
+// TestStepInReadOnlyDir names the remedy, unless the directory has been set aside.
+func TestStepInReadOnlyDir(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing the user needs root")
+	}
+	top := t.TempDir()
+	step := undoplan.Step{Action: undoplan.Remove, To: planSampleSteps(t, top)["replace"].To}
+	runShell(t, top, "chmod 755 .; chown 1001 d; chmod 555 d")
+	is, err := openDir(t, top).statExisting(".")
+	must(t, err)
+	r := stepRunner{&Undoer{Top: openDir(t, top), device: is.Dev}, map[string]*Dir{}}
+	defer r.closeDirs()
+	err = runAsMember(func() error { return r.runStep(step) })
+	if !errors.Is(err, unix.EACCES) || !strings.Contains(err.Error(), top+"/d is read-only") {
+		t.Errorf("the step ends with %v", err)
+	}
+	must(t, os.Rename(top+"/d", top+"/d"+kept))
+	step.To.Path = "d" + kept + "/f"
+	must(t, runAsMember(func() error { return r.runStep(step) }))
+}
