@@ -3,7 +3,10 @@ package fs
 import (
 	"bytes"
 	"context"
+	"slices"
+	"time"
 
+	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/fs/internal/undo"
@@ -26,17 +29,43 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 		if err != nil {
 			return nil, err
 		}
+		silent, err := cfg.Edits.FlushAll(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if first > 0 && q.Since != all[first].Name && all[first].Taken.After(q.SinceTime) && !q.SinceTime.IsZero() {
+			// The base is from a moment after the time, and may have the first damage.
+			if early, err := hasEditsSince(ctx, cfg, all[first-1:first+1], q.SinceTime); err != nil {
+				return nil, err
+			} else if early {
+				first--
+				base := undo.Moment{Name: all[first].Name, Number: all[first].Number}
+				cfg.Moments = slices.Insert(cfg.Moments, 0, base)
+			}
+		}
 		plan, err := undo.MakePlan(ctx, cfg)
 		if err != nil {
 			return nil, err
 		}
 		plan.Snapshot, plan.Taken = all[first].Name, all[first].Taken
+		plan.Active = plan.Active || cfg.Machines.HasMountAmong(cfg.Culprit, silent)
 		plan.SnapshotsDir, err = v.snapshots.Dir(ctx)
 		return plan, err
 	})
 }
 
-// prepareUndo finds the machine, and has all mounts flush.
+// hasEditsSince reports whether the culprit has changed anything between two snapshots, at a time
+// or later.
+func hasEditsSince(ctx context.Context, cfg undo.Config, ends []SnapshotInfo, at time.Time) (found bool, _ error) {
+	err := cfg.Edits.Scan(ctx, ends[0].Number, ends[1].Number, func(list []edits.Edit) {
+		found = found || slices.ContainsFunc(list, func(e edits.Edit) bool {
+			return slices.Contains(cfg.Culprit, e.Machine) && !e.Time.Before(at)
+		})
+	})
+	return found, err
+}
+
+// prepareUndo finds the machine, and gives the planner its sources.
 func (v *Volume) prepareUndo(ctx context.Context, q undoplan.Request, infos []SnapshotInfo) (cfg undo.Config,
 	err error) {
 	cfg = undo.Config{Edits: v.newEditReader(), Top: v.top, Whole: v.top == v.RootIno(), Path: string(q.Path),
@@ -53,7 +82,7 @@ func (v *Volume) prepareUndo(ctx context.Context, q undoplan.Request, infos []Sn
 	}
 	cfg.Moments = append(cfg.Moments, undo.Moment{})
 	cfg.Aside = v.prepareAside(undoplan.AsideRequest{Path: q.Path, Now: q.Now}, infos, cfg.Edits)
-	return cfg, cfg.Edits.Flush(ctx)
+	return cfg, nil
 }
 
 // openTree returns the snapshot with a number, or the present for 0.

@@ -102,3 +102,25 @@ func testUndoManyLinks(t *testing.T) {
 	}
 	must(t, v.Close(bg))
 }
+
+// TestUndoBase gives a minute whose first snapshot has the damage already. The culprit's mount is
+// then cut off, which the plan must say.
+func TestUndoBase(t *testing.T) {
+	withLaptop(t, map[string]string{"a": "good"}, func(l *laptop) {
+		office := openVolume(l, l.office)
+		defer func() { must(l, office.Close(bg)) }()
+		takeSnapshot(l.T, office, "early")
+		minute := time.Now().Truncate(time.Minute).Add(time.Minute)
+		time.Sleep(time.Until(minute) + time.Second)
+		l.save(map[string]string{"a": "bad"})
+		takeSnapshot(l.T, office, "late")
+		for _, cut := range []bool{false, true} {
+			l.setCut(cut)
+			plan, err := office.PlanUndo(bg, undoplan.Request{Machine: "creator", Since: minute.Format("15:04"),
+				SinceTime: minute, Now: time.Now()})
+			if must(l, err); plan.Snapshot != "early" || len(plan.Items) != 1 || plan.Active != cut {
+				l.Errorf("cut off: %v; the plan is %+v", cut, plan)
+			}
+		}
+	})
+}

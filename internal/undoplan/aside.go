@@ -2,6 +2,7 @@ package undoplan
 
 import (
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -21,4 +22,12 @@ func AsideName(name string, now time.Time, number int) string {
 		cut--
 	}
 	return name[:cut] + end
+}
+
+// IsAsideNameOf reports whether AsideName may have made aside of name.
+func IsAsideNameOf(aside, name string) bool {
+	old, stamp := CutStamp(aside)
+	plain := strings.TrimRight(old, "0123456789")
+	isCut := len(aside) > maxName-utf8.UTFMax && strings.HasPrefix(name, strings.TrimSuffix(plain, "."))
+	return stamp != "" && (old == name || plain != old && plain == name+"." || isCut)
 }

@@ -23,14 +23,18 @@ type AsideRequest struct {
 
 	// The versions that Machine has written since the Snapshot are damage. Both may be empty.
 	Machine, Snapshot string
-	Until             string // in AsideLayout: files that were set aside later are no damage; "": all are
-	HasLosses         bool   // the machine has destroyed versions that no snapshot has
+	Until             string    // in AsideLayout: files that were set aside later are no damage; "": all are
+	Begin             time.Time // versions from before are no damage
+	HasLosses         *bool     // AsidePage.HasLosses of the previous page
 }
 
 // AsidePage has the verdicts for some directories. A directory comes before its content.
 type AsidePage struct {
 	Files []AsideFile
 	Next  *Path // nil on the last page
+	// HasLosses says whether the machine has destroyed versions that no snapshot has. It is nil
+	// until a verdict depends on that.
+	HasLosses *bool
 }
 
 // AsideFile is a name that is set aside, or lies in such a directory.

@@ -38,4 +38,3 @@ func changeDuringCleanUp(t *testing.T, h *home, mount string) {
 	wantText(t, string(said), "opened"+stamp+": it is open on creator")
 	h.shellIn(t, mount+"/late", `test ! -e idle*; ls opened* written* filled*/new kept/f; rm -r ../late`)
 }
-

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -29,6 +30,10 @@ func TestCleanUp(t *testing.T) {
 	m.tryLinks()
 	m.tryRestoredFiles()
 	m.tryInterruptedUndo()
+	m.tryNeighbours()
+	m.tryEarlierWork()
+	m.tryLinkInPath()
+	m.tryReplacedSnapshot()
 }
 
 var printedCleanUp = regexp.MustCompile(`(?m)^  lcfs (clean-up .*)`)
@@ -224,4 +229,60 @@ func (m *team) tryOwnFiles() {
 	m.runScript("laptop", dir, "for f in busy* d*/busy; do put $f y; touch -m -d @9 $f; done; mkdir $(echo d*)/new")
 	m.runCleanUp(said, "", "remove damage laptop", "remove damage laptop", "spare arrived laptop",
 		"spare changed laptop", "spare changed laptop")
+}
+
+// tryNeighbours undoes one file. Its clean-up must leave the files of an earlier run alone, and a
+// file that has changed since, even after a further rename.
+func (m *team) tryNeighbours() {
+	const dir = "neighbours"
+	since := m.damageDir(dir, "put a 1; put b 1; put c 1; mkdir keep", "put a work; put b x; put c x")
+	m.MustRun(m, "restore-files", "--yes", "--from", since, m.path("alice", dir+"/a"))
+	m.runCleanUp(m.undoAnyway(dir+"/b", since), "", "remove damage laptop")
+	m.expectWords(dir, "a=1 a~=work b=1 c=x keep/")
+	m.runScript("alice", dir, "rm a.*")
+	said := m.undoAnyway(dir, since)
+	m.runScript("laptop", dir, "printf y >>$(echo c.*); mv c.* keep/")
+	m.runCleanUp(said, "", "spare changed laptop")
+}
+
+// tryEarlierWork gives a time. The machine's work from before is set aside, but is no damage.
+func (m *team) tryEarlierWork() {
+	const dir = "earlier"
+	m.damageDir(dir, "", "put thesis work")
+	at := time.Now().Add(time.Second).Truncate(time.Second)
+	time.Sleep(time.Until(at))
+	m.runScript("laptop", dir, "put note x")
+	m.runCleanUp(m.undoAnyway(dir, at.Format(time.DateTime)), "", "remove damage laptop", "spare only_copy laptop")
+}
+
+// tryLinkInPath names a path that leads through a link of the culprit, and one that ends in a link.
+func (m *team) tryLinkInPath() {
+	const dir = "linked path"
+	since := m.damageDir(dir, "mkdir -p d/sub e/sub; put e/a 1; ln -s e good", "rm -r d; ln -s e d; put e/a x")
+	said, err := m.undoCommand("alice", dir+"/d/sub", since, "--yes").CombinedOutput()
+	if err == nil || !bytes.Contains(said, []byte("leads through the link")) {
+		m.Errorf("%v: %s", err, said)
+	}
+	m.MustRun(m, "undo", "--by", "laptop", "--since", since, "--yes", m.path("alice", dir)+"/good/")
+	m.expectWords(dir, "d>e e/ e/a=1 e/a~=x e/sub/ good>e")
+}
+
+// tryReplacedSnapshot gives the snapshot's name to a new one while undo runs.
+func (m *team) tryReplacedSnapshot() {
+	const dir = "rotated"
+	since := m.damageDir(dir, "put a 1; mkdir d", "put a x; mv d e")
+	cmd := m.undoCommand("alice", dir, since, "--yes")
+	points := m.TempDir()
+	m.must(os.WriteFile(points+"/undo.stepped", []byte("stall"), 0o600))
+	cmd.Env = append(cmd.Env, "LCFS_FAULT="+points)
+	m.must(cmd.Start())
+	m.must(unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil))
+	m.MustRun(m, "snapshot", "delete", since)
+	m.MustRun(m, "snapshot", "create", since)
+	m.MustRun(m, "log", m.path("alice", dir)) // the mount reads the list of snapshots anew
+	m.must(cmd.Process.Signal(unix.SIGCONT))
+	if cmd.Wait() == nil {
+		m.Error("undo has ended with 0")
+	}
+	m.expectWords(dir, "a=x d/")
 }

@@ -98,7 +98,7 @@ func (j *judge) readPresent() (err error) {
 	if j.open, err = j.FindOpen(j.ctx, files); err != nil {
 		return err
 	}
-	if j.attrs, err = j.readAttrs(none, j.Present, inos); err != nil {
+	if j.attrs, err = j.readAttrs(none, inos); err != nil {
 		return err
 	}
 	var since uint64
@@ -121,7 +121,14 @@ func (j *judge) readPresent() (err error) {
 	return err
 }
 
-func (j *judge) readAttrs(snapshot int, m diff.Moment, inos []lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+// readAttrs reads inodes in a snapshot, or for none in the present.
+func (j *judge) readAttrs(snapshot int, inos []lcfs.Ino) (_ map[lcfs.Ino]ops.Attr, err error) {
+	m := j.Present
+	if snapshot != none {
+		if m, err = j.OpenSnapshot(j.ctx, snapshot); err != nil {
+			return nil, err
+		}
+	}
 	return diff.ReadAttrsDespite(j.ctx, m, inos,
 		func(err error) bool { return diff.IsOmitted(err) || lcfs.KindOf(err) == lcfs.Corrupt },
 		func(ino lcfs.Ino, _ error) { j.faulty[inodeAt{snapshot, ino}] = true })
@@ -154,7 +161,8 @@ func (j *judge) dateName(n *name) {
 			at = link.Time
 		}
 		// later changes raise the ctime
-		n.since = asideSince{top: n.Ino, stamp: stamp, link: link, time: time.Unix(0, min(a.Ctime, at.UnixNano()))}
+		n.since = asideSince{top: n.Ino, stamp: stamp, link: link, isMarked: isMark,
+			time: time.Unix(0, min(a.Ctime, at.UnixNano()))}
 	}
 }
 
@@ -166,10 +174,14 @@ func (s asideSince) precedes(e *edits.Edit) bool { return s.link == nil || e.Ord
 func (j *judge) findLateChange(n *name) *edits.Edit {
 	if list := j.changes[n.Ino]; len(list) > 0 && n.since.precedes(list[len(list)-1]) {
 		return list[len(list)-1]
-	} else if len(list) > 0 || j.links[linkKey{n.dir, n.Ino, n.Name}] != nil { // it is not private
-		return nil
 	}
-	a := j.attrs[n.Ino]
+	a, machine := j.attrs[n.Ino], j.creators[n.Ino]
+	if link := j.links[linkKey{n.dir, n.Ino, n.Name}]; link != nil || len(j.changes[n.Ino]) > 0 { // it is not private
+		if !n.since.isMarked { // otherwise the times also tell of a write before a further rename
+			return nil
+		}
+		machine = cmp.Or(link, &edits.Edit{Machine: machine}).Machine
+	}
 	var isLate bool
 	switch since := n.since.time.UnixNano(); {
 	case n.Ino == n.since.top && a.Mtime == a.Ctime: // the rename has changed only the ctime
@@ -184,7 +196,7 @@ func (j *judge) findLateChange(n *name) *edits.Edit {
 	if !isLate {
 		return nil
 	}
-	return &edits.Edit{Machine: j.creators[n.Ino], Time: time.Unix(0, a.Ctime)}
+	return &edits.Edit{Machine: machine, Time: time.Unix(0, a.Ctime)}
 }
 
 // findSnapshot returns the newest snapshot up to a number, or none.
@@ -197,6 +209,7 @@ func (j *judge) findSnapshot(number uint64) int {
 // history describes the writes to a file. Touches do not count.
 type history struct {
 	writer  edits.MachineID // of the present version
+	written time.Time       // of the last write with an edit
 	foreign *edits.Edit     // the last write that is not the culprit's
 	below   int             // the newest snapshot before the culprit's last run of writes, or none
 	copyIn  int             // the last snapshot before the setting aside, unless a write has followed it
@@ -215,7 +228,7 @@ func (j *judge) readHistory(n *name) history {
 			continue
 		}
 		before := j.findSnapshot(e.Snapshot)
-		if h.writer = e.Machine; before >= h.copyIn {
+		if h.writer, h.written = e.Machine, e.Time; before >= h.copyIn {
 			h.copyIn = none
 		}
 		if !slices.Contains(j.culprit, e.Machine) {
@@ -240,11 +253,7 @@ func (j *judge) readSnapshots() error {
 	}
 	delete(wanted, none)
 	for snapshot, inos := range wanted {
-		m, err := j.OpenSnapshot(j.ctx, snapshot)
-		if err != nil {
-			return err
-		}
-		attrs, err := j.readAttrs(snapshot, m, inos)
+		attrs, err := j.readAttrs(snapshot, inos)
 		if err != nil {
 			return err
 		}
@@ -274,14 +283,31 @@ func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
 		f.Verdict, f.Machine, f.Time = undoplan.HasChanged, j.Machines.Name(late.Machine), late.Time
 	case j.Enters != nil:
 		f.Verdict = undoplan.IsOnlyCopy
-	case j.Until != "" && n.since.stamp > j.Until || !j.isDamage(n.Ino, h, isOwn):
+	case j.Until != "" && n.since.stamp > j.Until || !j.isDamage(n.Ino, h, isOwn) || j.isBeforeDamage(n.Ino, h):
 		return j.findCopy(n.Ino, h, f)
-	case j.HasLosses:
-		f.Verdict = undoplan.MayHoldRemains
 	default:
-		f.Verdict = undoplan.IsDamage
+		return j.judgeDamage(f)
 	}
 	return nil
+}
+
+func (j *judge) judgeDamage(f *undoplan.AsideFile) error {
+	if j.page.HasLosses == nil {
+		found, err := j.findLosses()
+		if j.page.HasLosses = &found; err != nil {
+			return err
+		}
+	}
+	if f.Verdict = undoplan.IsDamage; *j.page.HasLosses {
+		f.Verdict = undoplan.MayHoldRemains
+	}
+	return nil
+}
+
+// isBeforeDamage reports whether a file was last written between the base and Begin.
+func (j *judge) isBeforeDamage(ino lcfs.Ino, h history) bool {
+	a := j.attrs[ino]
+	return cmp.Or(h.written, time.Unix(0, max(a.Mtime, a.Btime))).Before(j.Begin)
 }
 
 // isDamage reports whether a file holds only the culprit's work, and versions that snapshots have.

@@ -17,7 +17,7 @@ import (
 
 // TestScripts runs testdata/*.txt; see package editstest. The query:
 //
-//	judge [PATH] [since=SNAPSHOT] [until=~N] [losses=yes] [open=PATH] [page=N]
+//	judge [PATH] [since=SNAPSHOT] [until=~N] [begin=TIME] [open=PATH] [page=N]
 //
 // With since, the culprit is laptop. desk has the open file.
 func TestScripts(t *testing.T) { editstest.RunScripts(t, answerQuery) }
@@ -26,7 +26,7 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 	ctx, now, snapshots := context.Background(), v.FindMoment("now"), v.Snapshots()
 	cfg := Config{Present: now, Top: lcfs.RootIno, Edits: v.NewReader(),
 		AsideRequest: undoplan.AsideRequest{Path: undoplan.Path(strings.Join(words[1:], "")), Now: time.Now().UTC(),
-			Snapshot: options["since"], HasLosses: options["losses"] != ""},
+			Snapshot: options["since"], Begin: editstest.ParseTime(options["begin"])},
 		OpenSnapshot: func(_ context.Context, i int) (diff.Moment, error) { return snapshots[i], nil },
 		SameContent: func(_ context.Context, i int, was, is ops.Attr) (bool, error) {
 			return snapshots[i].HasSameContent(was.Ino, now, is.Ino)
@@ -55,7 +55,7 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 		for _, f := range page.Files {
 			lines = append(lines, editstest.FormatLine(string(f.Verdict)+" "+string(f.Path), "by", f.Machine, "in", f.CopyIn))
 		}
-		if cfg.After = page.Next; cfg.After == nil {
+		if cfg.After, cfg.HasLosses = page.Next, page.HasLosses; cfg.After == nil {
 			return append(lines, "end"), nil
 		}
 		lines = append(lines, "next page")

@@ -21,8 +21,6 @@ import (
 const (
 	pageSize = 8192 // names that are set aside, and directories
 	maxDepth = 2048 // directories inside one another; no path that the kernel takes is deeper
-	// A name that is so long may have been cut to make room for its suffix.
-	cutName = lcfs.MaxName - 3
 )
 
 // Config holds the arguments of Judge.
@@ -62,10 +60,11 @@ func isDir(e metadata.Entry) bool { return e.Type == meta.TypeDir>>12 }
 
 // asideSince says when a run has set a file or a directory aside.
 type asideSince struct {
-	top   lcfs.Ino
-	stamp string
-	link  *edits.Edit // nil if the rename has no edit
-	time  time.Time
+	top      lcfs.Ino
+	stamp    string
+	link     *edits.Edit // nil if the rename has no edit
+	time     time.Time
+	isMarked bool // the atime of top has the moment
 }
 
 // walker collects the names of one page.
@@ -81,7 +80,7 @@ type walker struct {
 
 // Judge returns one page of verdicts. Kind NotFound: Path, the machine or the snapshot is unknown.
 func Judge(ctx context.Context, cfg Config) (*undoplan.AsidePage, error) {
-	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path)}
+	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path), page: undoplan.AsidePage{HasLosses: cfg.HasLosses}}
 	var after []string
 	if cfg.After != nil {
 		after = splitPath(*cfg.After)
@@ -162,7 +161,5 @@ func (w *walker) isOnRoute(depth int, name string) bool {
 	if depth >= len(w.route) || name == w.route[depth] {
 		return true
 	}
-	old, stamp := undoplan.CutStamp(name)
-	return stamp != "" && depth == len(w.route)-1 &&
-		(old == w.route[depth] || len(name) >= cutName && strings.HasPrefix(w.route[depth], old))
+	return depth == len(w.route)-1 && undoplan.IsAsideNameOf(name, w.route[depth])
 }

@@ -91,6 +91,13 @@ func (ms Machines) Find(text string) ([]MachineID, error) {
 	return found, nil
 }
 
+// HasMountAmong reports whether one of some mounts, each as HOST:PATH, is on the host of a machine.
+func (ms Machines) HasMountAmong(ids []MachineID, mounts []string) bool {
+	return slices.ContainsFunc(ids, func(id MachineID) bool {
+		return slices.ContainsFunc(mounts, func(at string) bool { return strings.HasPrefix(at, ms.all[id].host+":") })
+	})
+}
+
 // match returns the sorted ids that fit a text best. The host comes last, because a machine can
 // claim any host name.
 func (ms Machines) match(text string) (found []MachineID) {

@@ -47,8 +47,14 @@ func explainOldMasters(err error) error {
 
 // Flush has the volume's mounts send their pending changes, as far as the mounts answer.
 func (r *Reader) Flush(ctx context.Context) error {
-	_, err := r.master.FlushMounts(ctx)
-	return explainOldMasters(err)
+	_, err := r.FlushAll(ctx)
+	return err
+}
+
+// FlushAll is Flush, and returns HOST:PATH for each mount that has not answered.
+func (r *Reader) FlushAll(ctx context.Context) (silent []string, _ error) {
+	silent, err := r.master.FlushMounts(ctx)
+	return silent, explainOldMasters(err)
 }
 
 // Read returns the edits since a snapshot. With only, it returns just the edits of these inodes'
@@ -66,7 +72,7 @@ func (r *Reader) ReadBetween(ctx context.Context, since, until uint64, only ...l
 		for ; len(only) > 0 && len(q.Only) < maxOnly; only = only[1:] {
 			q.Only = append(q.Only, uint64(only[0]))
 		}
-		if err := r.readPages(ctx, q, &list); err != nil {
+		if err := r.readPages(ctx, q, &list, refuseTooMany); err != nil {
 			return List{}, err
 		}
 	}
@@ -83,7 +89,27 @@ func compareEdits(a, b Edit) int {
 		cmp.Compare(a.Name, b.Name), cmp.Compare(a.Ino, b.Ino), cmp.Compare(a.Machine, b.Machine))
 }
 
-func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List) error {
+// Scan passes the edits between two snapshots to visit, page by page, in no order and perhaps
+// twice. until = 0 is the present. The slice is valid only during the call.
+func (r *Reader) Scan(ctx context.Context, since, until uint64, visit func([]Edit)) error {
+	list := &List{Forgotten: map[MachineID]int64{}}
+	return r.readPages(ctx, &wire.ListEdits{Since: since, Until: until}, list, func(*List) error {
+		visit(list.Edits)
+		list.Edits = list.Edits[:0]
+		return nil
+	})
+}
+
+func refuseTooMany(list *List) error {
+	if len(list.Edits) <= maxEdits {
+		return nil
+	}
+	return lcfs.Errorf("read edits", lcfs.Limit, "the volume has more than %d changes in that time", maxEdits).
+		WithRemedy("choose a later time, or use 'lcfs snapshot diff' and 'lcfs restore-files'")
+}
+
+// readPages appends to list, and calls added after each page.
+func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List, added func(*List) error) error {
 	for {
 		page, err := r.master.ListEdits(ctx, q)
 		if err != nil {
@@ -94,9 +120,8 @@ func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List) e
 				return err
 			}
 		}
-		if len(list.Edits) > maxEdits {
-			return lcfs.Errorf("read edits", lcfs.Limit, "the volume has more than %d changes in that time", maxEdits).
-				WithRemedy("choose a later time, or use 'lcfs snapshot diff' and 'lcfs restore-files'")
+		if err := added(list); err != nil {
+			return err
 		}
 		if len(page.GetNext()) == 0 {
 			list.First = page.GetFirst()

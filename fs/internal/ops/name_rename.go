@@ -161,15 +161,16 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	Touch(tx, src, now)
 	Touch(tx, dst, now)
 	tx.Edit(n).Ctime = now
-	markAside(tx, n, r.newName, now)
-	markAside(tx, left, r.name, now)
+	markAside(tx, n, r.name, r.newName, now)
+	markAside(tx, left, r.newName, r.name, now)
 	return n, old, nil
 }
 
 // markAside keeps the moment at which a file is set aside in its atime. The rename may get no edit,
 // and 'lcfs clean-up' must tell its ctime from that of a later change. n may be nil.
-func markAside(tx *metadata.Tx, n *metadata.Node, name string, now int64) {
-	if _, stamp := undoplan.CutStamp(name); n != nil && stamp != "" {
+func markAside(tx *metadata.Tx, n *metadata.Node, from, to string, now int64) {
+	_, before := undoplan.CutStamp(from)
+	if _, stamp := undoplan.CutStamp(to); n != nil && stamp != "" && stamp != before {
 		tx.Edit(n).Atime = now
 	}
 }

@@ -73,7 +73,9 @@ func (p *planner) compareInode(at place, e entry) {
 			func(t *edits.Edit) bool { return last == nil || p.momentBefore(t) > p.momentBefore(last) }) != nil {
 			continue
 		}
-		if first, differs := p.findUnrecordedChange(part.kind, last, inodeAt{p.present, e.ino}); differs {
+		if last != nil && last.Machine == 0 {
+			p.addConflict(at, e.isDir, last)
+		} else if first, differs := p.findUnrecordedChange(part.kind, last, inodeAt{p.present, e.ino}); differs {
 			p.addUnexplained(at, e, "its "+part.name+" changed", first.moment)
 		}
 	}

@@ -25,6 +25,7 @@ func (p *planner) enterDir(f *folder, route []string) {
 		if p.planName(at, route[1:]); len(route) == 1 && (!p.settled[at] || p.isVacated(now.ino)) {
 			p.planOldName(at, now.ino)
 		}
+		p.listMovedPath(at)
 		return
 	}
 	if f.at.in == nil || f.at.in.onRoute {
@@ -52,6 +53,29 @@ func (p *planner) planOldName(at place, ino lcfs.Ino) {
 	old := p.findLast(ino, isKind(edits.Unlink), p.isByCulprit)
 	if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name {
 		p.planName(place{at.in, old.Name}, nil)
+	}
+}
+
+// listMovedPath lists a name on the way to Path whose file or directory another machine has taken
+// elsewhere, perhaps with damage. The walk does not follow it.
+func (p *planner) listMovedPath(at place) {
+	for _, o := range p.listOccupants(at.in.inos, at.name) {
+		if o.link == nil && p.isByOther(o.unlink) && o.entry != at.entry() && p.isAlive(o.ino) &&
+			(o.isDir || p.isSpoiled(o.ino)) && !p.isTouched(o) {
+			p.found = true
+			p.addConflict(at, o.isDir, o.unlink).Reason = p.Machines.Name(o.unlink.Machine) +
+				" has moved it away; run undo for its new path"
+		}
+	}
+}
+
+// listReplacedDirs lists the new directories that other machines have put in the place of damaged
+// ones. They may be copies, as after 'lcfs project create'.
+func (p *planner) listReplacedDirs() {
+	for at, old := range p.replacedDirs {
+		if f := p.folders[old.ino]; f != nil && f.hasItems {
+			p.addConflict(at, true, old.unlink)
+		}
 	}
 }
 
@@ -151,6 +175,9 @@ func (p *planner) keepEntry(at place, v verdict, route []string) {
 		return
 	}
 	p.settleName(at)
+	if old := v.occupants[0]; now.isDir && old.isDir && old.ino != now.ino && p.isByOther(old.unlink) && v.wanted < 0 {
+		p.replacedDirs[at] = old
+	}
 	changed := len(route) == 0 && p.mayHaveChanged(at)
 	switch search := p.findSearch(at); {
 	case now.isDir && (len(route) > 0 || search == nil || search.MustVisit(now.ino)):

@@ -40,6 +40,9 @@ func (p *planner) findSource(at place, occupants []occupant) (s source) {
 		}
 		if (newest || p.isTouched(o)) && (p.isSpoiled(o.ino) || !p.isAlive(o.ino)) {
 			lost := p.listLaterWork(edits.Content, inodeAt{old.moment, o.ino})
+			if p.isByOther(o.unlink) { // the culprit has not destroyed the versions after its own
+				lost = slices.DeleteFunc(lost, func(e *edits.Edit) bool { return e.Order > s.before.Order })
+			}
 			if made := p.inferCreation(o.ino); s.file == nil && len(lost) == 0 && !p.isCulpritsOwn(o.ino) {
 				lost = append(lost, made)
 			}
@@ -73,7 +76,8 @@ func (p *planner) repairFile(at place, occupants []occupant) {
 	if p.findLast(now.ino, isKind(edits.Content), p.isByCulprit) == nil {
 		if p.isAdopted(occupants) {
 			p.addConflict(at, false, written)
-		} else if written == nil && p.isByOther(now.link) && p.isCulpritsOwn(now.ino) {
+		} else if written == nil && p.isByOther(now.link) && p.isCulpritsOwn(now.ino) ||
+			p.inheritsPermissions(at, occupants) {
 			p.addConflict(at, false, now.link)
 		}
 		p.planPermissions(at, now.entry)
@@ -85,6 +89,10 @@ func (p *planner) repairFile(at place, occupants []occupant) {
 		p.addLosses(at, false, s.lost...)
 	case p.isByOther(later):
 		p.addFileConflict(at, later, s)
+		if harm := p.findLast(now.ino, isKind(edits.Content), p.isByCulprit, isWrite); harm != nil && s.ino == now.ino {
+			p.addLosses(at, false, slices.DeleteFunc(p.listLaterWork(edits.Content, s.inodeAt),
+				func(e *edits.Edit) bool { return e.Order > harm.Order })...)
+		}
 	case s.file != nil:
 		p.copyBack(at, s, now.ino)
 		return

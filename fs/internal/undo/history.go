@@ -153,6 +153,9 @@ func (h *history) findGoodVersion(kind edits.Kind, before *edits.Edit) (old inod
 			}
 			return old, true
 		}
+		if !bad && h.faulty[old] == "" { // the inode is younger
+			break
+		}
 	}
 	return inodeAt{}, false
 }
@@ -191,7 +194,7 @@ func (h *history) locateOld(old inodeAt, dirs []lcfs.Ino) *undoplan.File {
 		}
 		if ino == h.Top {
 			return &undoplan.File{Snapshot: h.Moments[old.moment].Name, Path: joinBackward(names),
-				Version: undoplan.Version{Ino: uint64(old.ino)}}
+				Version: undoplan.Version{Ino: uint64(old.ino), Ctime: h.readAttr(old.moment, old.ino).Ctime}}
 		}
 	}
 	return nil

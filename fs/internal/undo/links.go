@@ -23,17 +23,17 @@ type linkedFile struct {
 // hasGoodName reports whether a live inode has a name that the culprit has not given it, and that
 // is not set aside.
 func (p *planner) hasGoodName(ino lcfs.Ino) bool {
-	p.loadNames(ino)
-	for _, at := range p.names[ino] {
-		if at.entry().ino != ino || slices.ContainsFunc(at.listNamesUpward(), isAside) {
-			continue
-		}
-		list := p.listOccupants(at.in.inos, at.name)
-		if p.settled[at] || len(list) > 0 && !p.isStray(list[len(list)-1]) {
-			return true
-		}
+	if _, known := p.goodNames[ino]; !known {
+		p.loadNames(ino)
+		p.goodNames[ino] = slices.ContainsFunc(p.names[ino], func(at place) bool {
+			if at.entry().ino != ino || slices.ContainsFunc(at.listNamesUpward(), isAside) {
+				return false
+			}
+			list := p.listOccupants(at.in.inos, at.name)
+			return p.settled[at] || len(list) > 0 && !p.isStray(list[len(list)-1])
+		})
 	}
-	return false
+	return p.goodNames[ino]
 }
 
 func (p *planner) isIntact(ino lcfs.Ino) bool {

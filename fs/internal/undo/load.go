@@ -126,7 +126,7 @@ func (h *history) followAcrossBorder(e *edits.Edit) {
 	case hasOtherEnd:
 	case e.Kind == edits.Unlink:
 		h.needDirs(inodeAt{h.present, e.Ino})
-	default:
+	case h.isByCulprit(e):
 		h.needDirs(inodeAt{h.momentBefore(e), e.Ino})
 	}
 }

@@ -177,7 +177,7 @@ func (m *moments) addName(moment int, l *listing, name string, e entry) {
 // lookUp returns the inode under a name. In a later snapshot, it lists a large directory only after
 // many calls. So the cost follows the changes, however many snapshots they are spread over.
 func (m *moments) lookUp(moment int, dir lcfs.Ino, name string) entry {
-	const smallDir, namesPerLookup = 256, 8 // a lookup costs about as much as so many listed names
+	const smallDir, namesPerLookup = 16, 8 // a lookup costs about as much as so many listed names
 	l, size := m.listings[inodeAt{moment, dir}], 0
 	for _, end := range []int{base, m.present} {
 		if known := m.listings[inodeAt{end, dir}]; known != nil {

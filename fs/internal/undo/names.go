@@ -3,8 +3,6 @@ package undo
 import (
 	"cmp"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"lcfs/fs/internal/edits"
 	"lcfs/internal/undoplan"
@@ -19,11 +17,7 @@ func isAside(name string) bool {
 // isRename reports whether a Link does more than to set aside the name of another edit. A machine
 // that renames a file and then sets it aside leaves only its last Link.
 func isRename(link, from *edits.Edit) bool {
-	old, stamp := undoplan.CutStamp(link.Name)
-	plain := strings.TrimSuffix(strings.TrimRight(old, "0123456789"), ".")
-	isCut := len(link.Name) > lcfs.MaxName-utf8.UTFMax && strings.HasPrefix(from.Name, plain)
-	isNumbered := plain == from.Name && strings.HasPrefix(old, plain+".")
-	return stamp == "" || link.Dir != from.Dir || old != from.Name && !isNumbered && !isCut
+	return link.Dir != from.Dir || !undoplan.IsAsideNameOf(link.Name, from.Name)
 }
 
 // occupant is an inode that has had a name for some time.
@@ -118,7 +112,7 @@ func (h *history) isTouched(o occupant) bool {
 	renamed := h.findLast(o.ino, isKind(edits.Link), func(e *edits.Edit) bool {
 		return e.Order >= o.unlink.Order && isRename(e, o.unlink)
 	})
-	return renamed == nil && h.isSpoiled(o.ino)
+	return renamed == nil && h.findLast(o.ino, isKind(edits.Content), h.isByCulprit) != nil
 }
 
 // isRemovedByOther reports whether another machine has removed an occupant. Moving a stray away

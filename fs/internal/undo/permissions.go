@@ -144,6 +144,25 @@ func (p *planner) planPermissions(at place, e entry) {
 	}
 }
 
+// inheritsPermissions reports whether another machine has replaced a file whose permissions the
+// culprit has changed, and has not brought the old ones back. Editors and undo copy permissions.
+func (p *planner) inheritsPermissions(at place, occupants []occupant) bool {
+	now := occupants[len(occupants)-1]
+	if !p.isByOther(now.link) || p.findLast(now.ino, isKind(edits.Permissions)) != nil {
+		return false
+	}
+	for _, o := range slices.Backward(occupants[:len(occupants)-1]) {
+		if last := p.findLast(o.ino, isKind(edits.Permissions)); last != nil {
+			if !p.isByCulprit(last) || o.isDir {
+				return false
+			}
+			old := p.findOldPermissions(at, last)
+			return old.file != nil && !p.hasPermissionsOf(now.ino, old)
+		}
+	}
+	return false
+}
+
 const noOldPermissions = "no snapshot has its old mode and owner"
 
 // planStandInPermissions gives a new directory the permissions of a deleted one, unless another

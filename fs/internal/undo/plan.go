@@ -113,19 +113,21 @@ type planner struct {
 	tree
 	// pinned has the inodes that must stay as they are, with the edit that is the reason, if any. A
 	// walk that adds one is void.
-	pinned    map[lcfs.Ino]*edits.Edit
-	settled   map[place]bool    // the name has its final file, or will get it by exchange
-	named     map[lcfs.Ino]bool // the inode has a settled name
-	strays    []stray
-	origins   map[place]place           // for each name that vacateName has given, the vacated one
-	arrivals  map[place]stray           // the strays that have moved back, with their first places
-	restored  map[lcfs.Ino]bool         // a copy takes the place of these inodes
-	copies    map[copyKey]undoplan.File // the first copy of each file
-	linked    map[lcfs.Ino]*linkedFile  // unless the history has all edits
-	permitted map[lcfs.Ino]bool
-	found     bool // the walk has reached Path
-	hasAside  bool // it has found names that an earlier run has set aside
-	hasDoubts bool // it has found a change without an edit
+	pinned       map[lcfs.Ino]*edits.Edit
+	settled      map[place]bool    // the name has its final file, or will get it by exchange
+	named        map[lcfs.Ino]bool // the inode has a settled name
+	strays       []stray
+	origins      map[place]place           // for each name that vacateName has given, the vacated one
+	arrivals     map[place]stray           // the strays that have moved back, with their first places
+	restored     map[lcfs.Ino]bool         // a copy takes the place of these inodes
+	copies       map[copyKey]undoplan.File // the first copy of each file
+	linked       map[lcfs.Ino]*linkedFile  // unless the history has all edits
+	replacedDirs map[place]occupant        // by another machine, with the old directory
+	goodNames    map[lcfs.Ino]bool         // caches hasGoodName
+	permitted    map[lcfs.Ino]bool
+	found        bool // the walk has reached Path
+	hasAside     bool // it has found names that an earlier run has set aside
+	hasDoubts    bool // it has found a change without an edit
 
 	items []undoplan.Item
 	// The steps, by stages. Only in early and in late does their order matter.
@@ -138,11 +140,12 @@ func walkTree(h *history, route []string, pinned map[lcfs.Ino]*edits.Edit) *plan
 	p := &planner{tree: newTree(h), pinned: pinned, named: map[lcfs.Ino]bool{},
 		settled: map[place]bool{}, restored: map[lcfs.Ino]bool{}, copies: map[copyKey]undoplan.File{},
 		permitted: map[lcfs.Ino]bool{}, origins: map[place]place{}, arrivals: map[place]stray{},
-		linked: map[lcfs.Ino]*linkedFile{}}
+		linked: map[lcfs.Ino]*linkedFile{}, replacedDirs: map[place]occupant{}, goodNames: map[lcfs.Ino]bool{}}
 	p.found = len(route) == 0
 	p.enterDir(p.loadFolder(h.Top, place{}), route)
 	p.judgeStrays()
 	p.listSplitLinks()
+	p.listReplacedDirs()
 	return p
 }
 
@@ -174,6 +177,9 @@ func groupMoves(steps []undoplan.Step) (stages [][]undoplan.Step) {
 
 // addItem lists the fate of a name. The result is valid until the next call.
 func (p *planner) addItem(o undoplan.Outcome, at place, isDir bool) *undoplan.Item {
+	for f := at.in; f != nil && !f.hasItems; f = f.at.in {
+		f.hasItems = true
+	}
 	p.items = append(p.items, undoplan.Item{Outcome: o, Path: at.path(), IsDir: isDir})
 	return &p.items[len(p.items)-1]
 }

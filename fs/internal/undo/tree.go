@@ -13,13 +13,14 @@ import (
 
 // folder is a directory of the tree that the steps so far have left.
 type folder struct {
-	at      place      // of the top: the zero place
-	inos    []lcfs.Ino // as listOccupants takes them
-	entries map[string]entry
-	entered bool         // the walk has been here, so the folder does not move any more
-	keeps   bool         // the folder has more than junk
-	onRoute bool         // the folder lies above Path
-	search  *diff.Search // nil: anything in the folder may have changed
+	at       place      // of the top: the zero place
+	inos     []lcfs.Ino // as listOccupants takes them
+	entries  map[string]entry
+	entered  bool         // the walk has been here, so the folder does not move any more
+	keeps    bool         // the folder has more than junk
+	hasItems bool         // the plan lists something at or below its names
+	onRoute  bool         // the folder lies above Path
+	search   *diff.Search // nil: anything in the folder may have changed
 }
 
 // place is a name in a folder.

@@ -22,6 +22,7 @@ import (
 	"lcfs/internal/undoplan"
 	"lcfs/internal/units"
 	"lcfs/internal/when"
+	"lcfs/pkg/lcfs"
 )
 
 // cleanUp holds the options and the state of one run of 'lcfs clean-up'.
@@ -42,25 +43,25 @@ type cleanUp struct {
 func cleanUpCommand() *cobra.Command {
 	c := &cleanUp{}
 	c.cmd = &cobra.Command{
-		Use: "clean-up [PATH]", Short: "Remove the files that undo or restore-files has set aside",
+		Use: "clean-up [PATH…]", Short: "Remove the files that undo or restore-files has set aside",
 		Long: `Removes the files and directories at and below PATH whose names end in ".until-" and a time, and those that
 were set aside from PATH itself. The default is the working directory, or else the only mount. 'lcfs undo' and
 'lcfs restore-files' print this command with the right options.
 
 A file goes if it keeps another name, if a snapshot from before it was set aside has it, or if it is damage: the work of
-the machine that --by names, since the snapshot of --since. The command spares and lists each file that is open on any
+the machine that --by names, since the time of --since. The command spares and lists each file that is open on any
 machine, that has arrived or changed since it was set aside, or that may be the only copy of other work.
 
-If 'lcfs undo' lists a version as lost, any file of that machine may hold its remains. They then all stay, until you
-add --accept-losses. To keep a spared file, give it another name. --discard removes the rest for good, except for open
-files.
+If that machine has destroyed a version that no snapshot has, anywhere in the volume, any of its files may hold the
+remains. They then all stay, until you add --accept-losses. To keep a spared file, give it a name without ".until-".
+--discard removes the rest for good, except for open files.
 
 The command first shows its plan, and asks. If it is interrupted, run it again. The exit status is 1 if it spares a
 file.`,
 		Example: `  lcfs clean-up --dry-run /mnt/team
   lcfs clean-up --by laptop --since 14:00 /mnt/team
   lcfs clean-up --discard report.txt.until-2026-12-20_16.30.05`,
-		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
+		Args: cli.ArgsBetween(0, 1<<20, "any number of PATHs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := c.fetchVerdicts(cmd.Context(), args); err != nil {
 				return err
@@ -107,42 +108,76 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 	if err := c.checkOptions(); err != nil {
 		return err
 	}
-	top, err := choosePath(args, "clean up", "name a file or directory in a mount")
-	if err != nil {
-		return err
+	if len(args) == 0 {
+		top, err := choosePath(args, "clean up", "name a file or directory in a mount")
+		if args = []string{top}; err != nil {
+			return err
+		}
 	}
-	if c.process, c.place, err = target.FindFile(ctx, top); err != nil {
-		return err
-	}
-	r, plan := &c.request, &undoplan.Plan{}
-	r.Path, r.Now, c.process.OnSlow = undoplan.Path(c.place.Path), time.Now(), nil
+	r := &c.request
+	r.Now = time.Now()
 	since := when.Since(c.since, r.Now)
-	target.CheckWhen(c.cmd, c.process, c.place, since)
+	if c.acceptsLosses {
+		r.HasLosses = new(false)
+	}
 	var found atomic.Int64
 	defer cli.ShowProgress(ctx, c.cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("making the plan, %s, %s", units.Count(found.Load(), "file"), units.RoughDuration(time.Since(r.Now)))
 	})()
-	if r.Machine != "" {
-		plan, err = c.process.PlanUndo(ctx, c.place, undoplan.Request{Machine: r.Machine, Since: since.Text,
-			SinceTime: since.Time, Path: findAsideRoot(r.Path), Now: r.Now})
+	var items []undoplan.Item
+	for i, top := range args {
+		p, q, err := target.FindFile(ctx, top)
 		if err != nil {
+			return err
+		} else if i == 0 {
+			c.process, c.place, p.OnSlow = p, q, nil
+			target.CheckWhen(c.cmd, p, q, since)
+		} else if q.Mount != c.place.Mount {
+			return cli.UsageError(c.cmd, "%s lies in another mount than %s", top, args[0])
+		}
+		r.Path = undoplan.Path(q.Path)
+		planned, err := c.fetchUndoItems(ctx, since)
+		for more := true; more && err == nil; more = r.After != nil {
+			var page *undoplan.AsidePage
+			if page, err = c.process.JudgeAside(ctx, c.place, *r); err == nil {
+				c.files, r.After, r.HasLosses = append(c.files, page.Files...), page.Next, page.HasLosses
+				found.Store(int64(len(c.files)))
+			}
+		}
+		if items = append(items, planned...); err != nil {
 			return cli.Fail("clean up "+top, err, "")
 		}
-		isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost && i.Reason == "" } // not just a mode
-		r.Snapshot = plan.Snapshot
-		r.HasLosses = !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isLost))
-	}
-	for more := true; more; more = r.After != nil {
-		page, err := c.process.JudgeAside(ctx, c.place, *r)
-		if err != nil {
-			return cli.Fail("clean up "+top, err, "")
-		}
-		c.files, r.After = append(c.files, page.Files...), page.Next
-		found.Store(int64(len(c.files)))
 	}
 	slices.SortFunc(c.files, func(a, b undoplan.AsideFile) int { return cmp.Compare(a.Path, b.Path) })
-	c.completeVerdicts(plan)
+	c.files = slices.CompactFunc(c.files, func(a, b undoplan.AsideFile) bool { return a.Path == b.Path })
+	c.completeVerdicts(items)
 	return nil
+}
+
+// fetchUndoItems returns the plan of undo for the request's path, and completes the request.
+func (c *cleanUp) fetchUndoItems(ctx context.Context, since when.When) ([]undoplan.Item, error) {
+	r := &c.request
+	if r.Machine == "" {
+		return nil, nil
+	}
+	q := undoplan.Request{Machine: r.Machine, Since: since.Text, SinceTime: since.Time, Path: findAsideRoot(r.Path),
+		Now: r.Now}
+	plan, err := c.process.PlanUndo(ctx, c.place, q)
+	if lcfs.KindOf(err) == lcfs.NotFound && q.Path != "" { // a private file leaves no edit under its old name
+		q.Path = undoplan.Path(path.Dir(string(q.Path)))
+		plan, err = c.process.PlanUndo(ctx, c.place, q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.Snapshot = plan.Snapshot; since.Text != plan.Snapshot {
+		r.Begin = since.Time
+	}
+	isUnknown := func(i undoplan.Item) bool { return i.Outcome == undoplan.Unknown }
+	if !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isUnknown)) {
+		r.HasLosses = new(true)
+	}
+	return plan.Items, nil
 }
 
 // findAsideRoot cuts a path before its first name that is set aside: undo has no plan below that.
@@ -157,9 +192,9 @@ func findAsideRoot(p undoplan.Path) undoplan.Path {
 }
 
 // completeVerdicts applies the rules that need all pages, or the plan of undo.
-func (c *cleanUp) completeVerdicts(plan *undoplan.Plan) {
+func (c *cleanUp) completeVerdicts(planned []undoplan.Item) {
 	unknown, vacated, parked := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, i := range plan.Items {
+	for _, i := range planned {
 		switch i.Outcome {
 		case undoplan.Unknown:
 			unknown[path.Clean(string(i.Path))] = true
@@ -167,7 +202,7 @@ func (c *cleanUp) completeVerdicts(plan *undoplan.Plan) {
 			vacated[string(i.Path)] = true
 		}
 	}
-	for _, i := range plan.Items { // after restore-files, a copy has the old name
+	for _, i := range planned { // after restore-files, a copy has the old name
 		if i.Outcome == undoplan.MovesBack && !vacated[string(i.Path)] {
 			parked[string(i.From)] = true
 		}

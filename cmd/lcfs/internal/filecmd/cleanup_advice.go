@@ -17,13 +17,26 @@ import (
 )
 
 // describeCleanUp returns the command for the files that a run has set aside at a time. machine may
-// be empty.
-func describeCleanUp(machine, snapshot string, at time.Time, top string) string {
-	if machine == "" {
-		return "lcfs clean-up " + cli.QuoteForShell(top)
+// be empty; since is quoted. The paths must not be wider than the user's: they declare the damage.
+func describeCleanUp(machine, since string, at time.Time, paths []string) string {
+	command := "lcfs clean-up"
+	if machine != "" {
+		command += fmt.Sprintf(" --by %s --since %s --until %s", cli.QuoteForShell(machine), since,
+			at.Format(undoplan.AsideLayout))
 	}
-	return fmt.Sprintf("lcfs clean-up --by %s --since %s --until %s %s", cli.QuoteForShell(machine),
-		target.QuoteSnapshot(snapshot), at.Format(undoplan.AsideLayout), cli.QuoteForShell(top))
+	for _, path := range paths {
+		command += " " + cli.QuoteForShell(path)
+	}
+	return command
+}
+
+// quoteSince returns the beginning of the damage for a run that has gone back to a snapshot. The
+// work between that snapshot and the user's time is set aside, too, but is no damage.
+func quoteSince(given when.When, base when.Snapshot) string {
+	if at := given.Time.Truncate(time.Second); given.Text != base.Name && at.After(base.Taken) {
+		return cli.QuoteForShell(at.Local().Format(time.DateTime))
+	}
+	return target.QuoteSnapshot(base.Name)
 }
 
 // describeCleanUps returns the commands for the files that a plan will set aside.
@@ -34,19 +47,29 @@ func (r *restoreFiles) describeCleanUps(ctx context.Context, plan *treecopy.Plan
 			holding[at] = true
 		}
 	}
-	done := map[string]bool{}
+	type options struct{ mount, snapshot, machine string }
+	var order []options
+	paths := map[options][]string{}
 	for _, p := range r.paths {
-		top := p.path()
-		if !holding[top] {
-			continue
+		if top := p.path(); holding[top] {
+			o := options{p.mount, p.snapshot, findOwnWork(ctx, top, p.snapshot)}
+			if paths[o] == nil {
+				order = append(order, o)
+			}
+			paths[o] = append(paths[o], top)
 		}
-		if len(r.paths) > filesShown {
-			top = max(filepath.Dir(top), p.mount)
+	}
+	for _, o := range order {
+		since, remark := target.QuoteSnapshot(o.snapshot), ""
+		if p, q, err := daemon.ServingFile(ctx, o.mount); err != nil {
+			remark = "   # as the user who has mounted the volume"
+		} else if from := when.UpTo(r.from, r.now); o.machine != "" && from.Time.Before(r.now) {
+			all, _ := p.ListSnapshots(ctx, q) // a mount that has answered findOwnWork lists them
+			if i := slices.IndexFunc(all, func(s when.Snapshot) bool { return s.Name == o.snapshot }); i >= 0 {
+				since = quoteSince(from, all[i])
+			}
 		}
-		if !done[top] {
-			done[top] = true
-			commands = append(commands, describeCleanUp(findOwnWork(ctx, top, p.snapshot), p.snapshot, r.now, top))
-		}
+		commands = append(commands, describeCleanUp(o.machine, since, r.now, paths[o])+remark)
 	}
 	return commands
 }

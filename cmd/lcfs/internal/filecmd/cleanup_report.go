@@ -41,7 +41,7 @@ var verdictTexts = map[undoplan.Verdict]string{
 	undoplan.HasArrived:     ": WHO has put it there after the rest was set aside",
 	undoplan.HasChanged:     ": WHO has changed it since it was set aside",
 	undoplan.IsOnlyCopy:     ": it may be the only copy of the work of WHO",
-	undoplan.MayHoldRemains: ": it may hold the remains of a version that 'lcfs undo --dry-run' lists as lost",
+	undoplan.MayHoldRemains: ": it may hold the remains of a version that 'lcfs undo --dry-run' of the whole mount lists",
 	undoplan.IsUnfinished:   ": 'lcfs undo' has yet to move it back",
 	undoplan.IsUnknown:      ": it is damaged, or lies in a project without snapshots",
 }

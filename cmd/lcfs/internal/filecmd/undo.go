@@ -49,8 +49,8 @@ func undoCommand() *cobra.Command {
 		Long: `Brings back the files that one machine has changed, renamed or deleted, and sets aside those that it has
 created. A file that another machine has changed later stays as it is. PATH is a file or directory, which need not exist
 any more; the default is the working directory, or else the only mount. 'lcfs log' shows the names of machines.
-The time follows the changes below PATH. If a changed file was ever moved or hard-linked into another directory, the
-masters search for its names, at worst in the whole volume.
+The time follows the changes below PATH, and the names in the directories above it. If a changed file was ever moved or
+hard-linked into another directory, the masters search for its names, at worst in the whole volume.
 
 WHEN is a time (14:00, yesterday, 2026-12-20), an age (30m, 2h, 3d), the name of a snapshot, or "latest". A name that
 reads as a time needs the form .snapshots/NAME. The command undoes all changes of the machine since the last snapshot up
@@ -105,6 +105,10 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	resolved, links, err := resolveParents(path)
+	if err == nil && len(links) > 0 {
+		path = resolved
+	}
 	p, q, err := target.FindFile(ctx, path)
 	if err != nil {
 		return err
@@ -121,6 +125,13 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	if r.SinceTime.After(r.Now) && r.Since != u.plan.Snapshot {
 		return cli.UsageError(u.cmd, "--since %q lies in the future", r.Since)
 	}
+	past := filepath.Join(u.mount, u.plan.SnapshotsDir, u.plan.Snapshot)
+	if err := refuseChangedLinks(links, u.mount, past); err != nil {
+		return cli.Fail(u.describeAction(), err, "")
+	}
+	if is, err := os.Lstat(path); err == nil && is.Mode()&os.ModeSymlink != 0 {
+		u.cmd.PrintErrln("lcfs: warning: " + cli.Escape(path) + " is a link, and the files that it leads to stay as they are")
+	}
 	u.report = newUndoReport(u.plan, u.mount, r.Machine, u.dry)
 	return nil
 }
@@ -135,7 +146,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		return err
 	}
 	if u.plan.Active {
-		u.cmd.PrintErrln("lcfs: warning: the machine is still changing files; stop it, or shut it out with 'lcfs key remove'")
+		u.cmd.PrintErrln("lcfs: warning: the machine is still changing files, or its mount does not answer; stop it, or shut it out with 'lcfs key remove'")
 	}
 	if u.dry {
 		fmt.Fprintln(out, "nothing was changed (--dry-run)")
@@ -164,8 +175,8 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		if u.hasLosses() {
 			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; the clean-up spares them.")
 		}
-		fmt.Fprintln(out, "Restart programs that had the files open, and check the result. Then remove the files that "+
-			"were set aside:\n  "+u.describeRemoval())
+		fmt.Fprintln(out, "Restart programs that had the files open, and check the result; 'lcfs verify' reads it all. "+
+			"Then remove the files that were set aside:\n  "+u.describeRemoval())
 	}
 	return u.explainRemains()
 }
@@ -195,7 +206,10 @@ func (u *undoRun) describeResume() string {
 	return "run the command again with --since " + target.QuoteSnapshot(u.plan.Snapshot)
 }
 
-func (u *undoRun) hasLosses() bool { return u.report.Counts[undoplan.Lost] > 0 || u.plan.Forgotten > 0 }
+func (u *undoRun) hasLosses() bool {
+	isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost && i.Reason == "" } // not just a mode
+	return slices.ContainsFunc(u.plan.Items, isLost) || u.report.Counts[undoplan.Unknown] > 0 || u.plan.Forgotten > 0
+}
 
 // asideSuffix ends the names of the files that this run sets aside.
 func (u *undoRun) asideSuffix() string {
@@ -207,20 +221,23 @@ func (u *undoRun) setsAside(s undoplan.Step) bool {
 	return s.Aside != "" && s.To.Ino != 0 || strings.HasSuffix(string(s.To.Path), u.asideSuffix())
 }
 
-// findAsideTop returns a directory around all files that this run sets aside.
-func (u *undoRun) findAsideTop() string {
-	top := filepath.Join(u.mount, string(u.request.Path))
-	for _, c := range u.report.Changes {
-		for c.Aside != "" && top != u.mount && !strings.HasPrefix(c.Aside, top+"/") {
-			top = filepath.Dir(top)
-		}
-	}
-	return top
-}
-
 // describeRemoval returns the command that removes the files which this run sets aside.
 func (u *undoRun) describeRemoval() string {
-	return describeCleanUp(u.request.Machine, u.plan.Snapshot, u.request.Now, u.findAsideTop())
+	top := filepath.Join(u.mount, string(u.request.Path))
+	var paths []string
+	for _, c := range u.report.Changes {
+		if _, isBelow := daemon.Below(top, c.Path); c.Aside != "" && c.Path != top && !isBelow {
+			paths = append(paths, c.Aside)
+		} else if c.Aside != "" && !slices.Contains(paths, top) {
+			paths = append(paths, top)
+		}
+	}
+	if paths == nil {
+		paths = []string{top}
+	}
+	since := quoteSince(when.When{Text: u.request.Since, Time: u.request.SinceTime},
+		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken})
+	return describeCleanUp(u.request.Machine, since, u.request.Now, paths)
 }
 
 // runPlan runs the steps, and makes them durable.
@@ -284,8 +301,11 @@ func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
 	next, err := u.process.PlanUndo(ctx, u.place, r)
 	stop()
 	switch {
-	case lcfs.KindOf(err) == lcfs.NotFound && u.isPathSetAside():
+	case lcfs.KindOf(err) == lcfs.NotFound && u.isPathGone():
 		return nil
+	case err == nil && !next.Taken.Equal(u.plan.Taken):
+		return u.fail(cli.ExitFailure, "snapshot "+u.plan.Snapshot+" has been replaced, so the result is not checked",
+			"run the command again with another snapshot from before the damage")
 	case err != nil:
 		return u.fail(cli.ExitFailure, "the steps are done, but the result is not checked: "+cli.Reason(err),
 			u.describeResume())
@@ -297,10 +317,11 @@ func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// isPathSetAside reports whether the run takes the name away that the user has given.
-func (u *undoRun) isPathSetAside() bool {
+// isPathGone reports whether the run takes the name away that the user has given.
+func (u *undoRun) isPathGone() bool {
 	return slices.ContainsFunc(u.plan.Items, func(i undoplan.Item) bool {
-		return i.Outcome == undoplan.IsSetAside && i.Path == u.request.Path
+		return i.Outcome == undoplan.IsSetAside && i.Path == u.request.Path ||
+			i.Outcome == undoplan.MovesBack && i.From == u.request.Path
 	})
 }
 

@@ -49,6 +49,7 @@ type inode struct {
 	content string
 	xattrs  map[string]string
 	names   map[string]lcfs.Ino
+	stamp   string // of the last name that has set it aside
 }
 
 func newVolume(failAt int) *Volume {
@@ -65,7 +66,7 @@ func (v *Volume) takeSnapshot() {
 	s := &Moment{snapshotfs.Info{Number: number, Name: fmt.Sprint("s", number), Taken: time.Now()}, v,
 		map[lcfs.Ino]*inode{}}
 	for ino, n := range v.now.inodes {
-		s.inodes[ino], v.public[ino] = &inode{n.Inode, n.content, maps.Clone(n.xattrs), maps.Clone(n.names)}, true
+		s.inodes[ino], v.public[ino] = &inode{n.Inode, n.content, maps.Clone(n.xattrs), maps.Clone(n.names), ""}, true
 	}
 	v.snapshots = append(v.snapshots, s)
 }
@@ -232,8 +233,8 @@ func (v *Volume) addName(at string, n *inode) {
 	if dir.names[name], v.now.inodes[n.Ino] = n.Ino, n; n.IsDir() {
 		n.Parent = dir.Ino
 	}
-	if _, stamp := undoplan.CutStamp(name); stamp != "" {
-		n.Atime = v.commit.Time.UnixNano()
+	if _, stamp := undoplan.CutStamp(name); stamp != "" && stamp != n.stamp {
+		n.Atime, n.stamp = v.commit.Time.UnixNano(), stamp
 	}
 	n.Nlink++
 	v.touchInode(dir)
