@@ -76,7 +76,8 @@
 // range of the inode's number names the creator (edit_machine.go). Each edit of a name gives the
 // inode and the directory a row. So a recorded Link is followed by its Unlink, and a removed name
 // keeps its whole path. A project whose snapshots are off has edits only for the inodes in older
-// snapshots.
+// snapshots. A file that leaves it gets a write of machine 0, which is unknown. Where no snapshot
+// and no row can show such a gap, the state counts a forgotten change of machine 0.
 //
 // Most rows are about something that a snapshot or the present has, which bounds their number. The
 // others are transient, and have a limit. Beyond it the state only counts the removed names.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 )
 
 // The limits of an interval. The last two apply in a further volume with a quota.
@@ -140,6 +141,29 @@ func (v *interval) beganWith(s EditSubject, row *EditRow) bool {
 		return v.isInSnapshots(s.Ino)
 	}
 	return len(row.Edits) > 0 && row.Edits[0].Kind == EditUnlink && v.isInSnapshots(row.Edits[0].Ino)
+}
+
+// countHiddenGaps counts a forgotten change for each project that the dropped snapshot s lacks.
+// Edits are missing there, and mounts learn that only from a snapshot. So it is enough if the
+// snapshot before or after s lacks the project, too, or if the project has come and gone since.
+func (h *history) countHiddenGaps(s uint64) {
+	all := h.timeline()
+	later := all[len(all.before(s)):]
+	for _, key := range h.keysWithPrefix(idKey(tOmission, s), lcfs.MaxProjects) {
+		top := mustParse(key, h.get(key), parseRecord[omission]).Top
+		id, n := lcfs.ProjectID(be.Uint64(key[len(key)-8:])), h.volumeOfInode(top)
+		lacks := func(snapshot uint64) bool { return h.get(omissionKey(snapshot, id)) != nil }
+		next := slices.IndexFunc(later, func(e timelineEntry) bool { return !e.going && e.scope.Includes(n) })
+		if lacks(all.before(s).newestReadable(n)) || next >= 0 && lacks(later[next].number) {
+			continue
+		}
+		v, ok := h.findInterval(n, s)
+		if ok && h.hasVolume(n) && (h.getCurrent(meta.Inodes.Key(top)) != nil || v.isInSnapshots(top)) {
+			v.loadTotals()
+			v.totals.countForgotten(0, 1)
+			v.saveTotals()
+		}
+	}
 }
 
 // freeEdits moves about limit edit rows of the dropped snapshot s to the bases of their intervals,

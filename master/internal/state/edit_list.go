@@ -20,8 +20,8 @@ type ListedEdits struct {
 type EditPage struct {
 	Rows []ListedEdits
 	Next []byte // nil on the last page
-	// Forgotten counts the removed names whose rows found no room. Only the last page has it, so
-	// that no name counts twice.
+	// Forgotten counts the removed names whose rows found no room; machine 0 counts other gaps.
+	// Only the last page has it, so that no name counts twice.
 	Forgotten map[MachineID]int64
 
 	left int // lookups, rows and edits that the page may still cost
@@ -52,11 +52,16 @@ func (v *View) ListEdits(since, until uint64, only []lcfs.Ino, from []byte) *Edi
 		}
 	}
 	page.Forgotten = map[MachineID]int64{}
+	row, further := v.r.furtherVolume(v.r.volume)
 	isOutside := func(s Snapshot) bool { return s.Number < since || s.Number >= until }
 	for _, s := range slices.DeleteFunc(v.r.snapshots(), isOutside) {
 		totals, _ := readRow(v.r, editTotalsKey(s.Number, v.r.volume), parseRecord[editTotals])
 		for _, f := range totals.Forgotten {
 			page.Forgotten[f.Machine] += f.Count
+		}
+		// The mounts cannot see that a snapshot lacks their whole volume.
+		if further && since != 0 && v.r.m.totals.touches && v.r.get(omissionKey(s.Number, row.Project)) != nil {
+			page.Forgotten[0] = max(page.Forgotten[0], 1)
 		}
 	}
 	return page

@@ -57,12 +57,14 @@ func (t *tx) recordEdits(sid lcfs.SessionID, c *meta.Commit, changes []meta.Chan
 	for i := range changes {
 		r.inodes[i].Change, r.at[changes[i].Ino] = &changes[i], &r.inodes[i]
 	}
-	r.recordNames(r.listChangedNames(c))
+	names := r.listChangedNames(c)
 	if t.m.totals.touches {
+		r.recordUnknownWriters(names)
 		r.noteNewBytes(c)
 	} else {
 		r.guessNewContent(c)
 	}
+	r.recordNames(names)
 	r.noteChangedXattrs(c)
 	for i := range r.inodes {
 		r.recordInode(&r.inodes[i])
@@ -93,6 +95,28 @@ func (r *editRecorder) isPrivate(n *editedInode) bool {
 func (r *editRecorder) isOmitted(n *editedInode, id lcfs.ProjectID, p inodePart) bool {
 	_, lacks := r.h.findOmission(r.base, id, p)
 	return lacks && !r.isInSnapshots(n.Ino)
+}
+
+// recordUnknownWriters finds the inodes that leave a project without snapshots, where any machine
+// may have written them. The files below a directory are too many, so they count as forgotten.
+func (r *editRecorder) recordUnknownWriters(names []changedName) {
+	for _, name := range names {
+		n, dir := name.inode, name.dir
+		if name.kind != EditLink || n.Old.V == 0 || !r.isOmitted(n, n.Old.Project(), inodePart{ino: n.Ino}) ||
+			r.isOmitted(n, dir.Project(), inodePart{dir.Ino, true}) {
+			continue
+		}
+		switch n.Mode & meta.TypeMask {
+		case meta.TypeDir:
+			r.loadTotals()
+			r.totals.countForgotten(0, 1)
+		case meta.TypeFile:
+			e := r.newEdit(EditContent, n)
+			e.Machine = 0
+			r.extendRow(EditSubject{Ino: n.Ino}, &EditRow{Edits: []Edit{e}})
+			n.judged, n.private = true, false
+		}
+	}
 }
 
 // listChangedNames returns the removed names and then the new ones, without those that only get a

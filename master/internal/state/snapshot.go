@@ -158,6 +158,9 @@ func (t *tx) dropSnapshot(k *DropSnapshot) *Result {
 			}
 		}
 	}
+	if t.m.totals.touches {
+		t.countHiddenGaps(s.Number)
+	}
 	return &Result{}
 }
 
