@@ -36,7 +36,7 @@ func (r *Restorer) Run(ctx context.Context, plan *Plan, done func(*Change)) {
 		} else if c.makes == nil {
 			done(c)
 		}
-		_ = r.Fault.At("undo.stepped")
+		run.undoer.endStep()
 	}
 	for _, c := range slices.Backward(plan.parents) {
 		if c.is != nil && c.was.Mode&0o700 != 0o700 {

@@ -79,13 +79,15 @@ func (u *Undoer) runSteps(ctx context.Context, steps []undoplan.Step) {
 		if err != nil && steps[i].Action == undoplan.Permit {
 			u.unsafe.Store(string(steps[i].To.Path), true)
 		}
-		_ = u.Fault.At("undo.stepped")
+		u.endStep()
 		u.Ended(steps[i], err)
 		if len(r.dirs) > mostOpen {
 			r.closeDirs()
 		}
 	}
 }
+
+func (u *Undoer) endStep() { _ = u.Fault.At("undo.stepped") }
 
 func (u stepRunner) closeDirs() {
 	for _, dir := range u.dirs {
