@@ -143,18 +143,18 @@ func (v *interval) beganWith(s EditSubject, row *EditRow) bool {
 	return len(row.Edits) > 0 && row.Edits[0].Kind == EditUnlink && v.isInSnapshots(row.Edits[0].Ino)
 }
 
-// countHiddenGaps counts a forgotten change for each project that the dropped snapshot s lacks.
-// Edits are missing there, and mounts learn that only from a snapshot. So it is enough if the
-// snapshot before or after s lacks the project, too, or if the project has come and gone since.
+// countHiddenGaps counts a forgotten change for each project that s lacks; s is dropped or
+// temporary. Edits are missing there, and mounts learn that only from a snapshot that they see. No
+// count is needed if such a neighbour of s lacks the project, too, or if it has come and gone.
 func (h *history) countHiddenGaps(s uint64) {
-	all := h.timeline()
+	all := slices.DeleteFunc(slices.Clone(h.timeline()), func(e timelineEntry) bool { return e.going || e.temporary })
 	later := all[len(all.before(s)):]
 	for _, key := range h.keysWithPrefix(idKey(tOmission, s), lcfs.MaxProjects) {
 		top := mustParse(key, h.get(key), parseRecord[omission]).Top
 		id, n := lcfs.ProjectID(be.Uint64(key[len(key)-8:])), h.volumeOfInode(top)
 		lacks := func(snapshot uint64) bool { return h.get(omissionKey(snapshot, id)) != nil }
-		next := slices.IndexFunc(later, func(e timelineEntry) bool { return !e.going && e.scope.Includes(n) })
-		if lacks(all.before(s).newestReadable(n)) || next >= 0 && lacks(later[next].number) {
+		next := slices.IndexFunc(later, func(e timelineEntry) bool { return e.scope.Includes(n) })
+		if lacks(all.before(s).newest(n)) || next >= 0 && lacks(later[next].number) {
 			continue
 		}
 		v, ok := h.findInterval(n, s)

@@ -116,6 +116,27 @@ func TestDroppedSnapshotLeavesGap(t *testing.T) {
 	}
 }
 
+func TestTemporarySnapshotIsGap(t *testing.T) {
+	w := newEditors(t, 0)
+	id, _ := w.createProjectIn(w.root, "project")
+	first := w.takeSnapshot(AllVolumes)
+	w.setSnapshots(id, true)
+	w.mustApply(&TakeSnapshot{Name: TemporaryPrefix + "a"})
+	w.expectGap(first, true)
+
+	second := w.takeSnapshot(AllVolumes)
+	w.mustApply(&TakeSnapshot{Name: TemporaryPrefix + "b"})
+	w.expectGap(second, false)
+
+	w.setSnapshots(id, false)
+	third := w.takeSnapshot(AllVolumes)
+	w.setSnapshots(id, true)
+	dropped := w.takeSnapshot(AllVolumes)
+	w.mustApply(&TakeSnapshot{Name: TemporaryPrefix + "c"})
+	w.mustApply(&DropSnapshot{dropped})
+	w.expectGap(third, true)
+}
+
 func TestShortLivedProjectLeavesNoGap(t *testing.T) {
 	w := newEditors(t, 0)
 	first := w.takeSnapshot(AllVolumes)

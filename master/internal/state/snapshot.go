@@ -132,6 +132,9 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	}
 	t.putSnapshot(taken)
 	t.omitProjects(totals.Latest, k.Scope)
+	if totals.touches && taken.IsTemporary() {
+		t.countHiddenGaps(taken.Number)
+	}
 	return &Result{}
 }
 
@@ -158,7 +161,7 @@ func (t *tx) dropSnapshot(k *DropSnapshot) *Result {
 			}
 		}
 	}
-	if t.m.totals.touches {
+	if t.m.totals.touches && !s.IsTemporary() {
 		t.countHiddenGaps(s.Number)
 	}
 	return &Result{}

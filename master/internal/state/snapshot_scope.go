@@ -75,9 +75,10 @@ func (r *reader) hidesSnapshot(s Snapshot) bool { return r.confined && !r.showsS
 type timeline []timelineEntry
 
 type timelineEntry struct {
-	number uint64
-	scope  Scope
-	going  bool
+	number    uint64
+	scope     Scope
+	going     bool
+	temporary bool
 }
 
 // timeline returns all snapshots. Every changed row needs them, so the Machine caches them.
@@ -85,7 +86,7 @@ func (h *history) timeline() timeline {
 	if h.m.timeline == nil {
 		h.m.timeline = timeline{}
 		for _, s := range h.snapshots() {
-			h.m.timeline = append(h.m.timeline, timelineEntry{s.Number, s.Scope, s.Going})
+			h.m.timeline = append(h.m.timeline, timelineEntry{s.Number, s.Scope, s.Going, s.IsTemporary()})
 		}
 	}
 	return h.m.timeline
