@@ -71,7 +71,7 @@ var verbs = []struct {
 	{"patch", 1, func(c *change) error { return c.write(c.oldPath(file.isRegular), 0, c.putWord) }},
 	{"append", 2, func(c *change) error { return c.write(c.oldPath(file.isRegular), os.O_APPEND, c.putWord) }},
 	{"copy", 1, (*change).copyFile},
-	{"copy-defragmented", 5, (*change).copyDefragmented},
+	{"copy-defragmented", 2, (*change).copyDefragmented},
 	{"save", 2, func(c *change) error { return c.save(c.oldPath(isNoDir), c.putBytes) }},
 	{"sed-i", 1, func(c *change) error { return c.filter("") }},
 	{"gzip", 1, func(c *change) error { return c.filter(".gz") }},
@@ -115,20 +115,34 @@ func (h *history) makeChanges(n int, members ...string) {
 		weighted = []int{choose(h, weighted...), choose(h, weighted...), choose(h, weighted...)}
 	}
 	for range n {
-		h.tries++
-		member, verb := choose(h, members...), verbs[choose(h, weighted...)]
-		c := &change{h, member, fmt.Sprintf("<%s%d>", member, h.tries), []string{verb.name}}
-		err := verb.try(c)
-		if err == nil {
-			h.logf("%s: %s", member, strings.Join(c.said, " "))
-		} else if !slices.ContainsFunc(refusals, func(e error) bool { return errors.Is(err, e) }) {
-			h.Fatal(member, c.said, err)
-		}
-		h.model = append(h.model, step{h.readTree(h.locate(member, "."), h.last()), member})
+		verb := verbs[choose(h, weighted...)]
+		h.tryChange(choose(h, members...), verb.name, verb.try)
 		if h.base != "" && h.IntN(14) == 0 {
 			h.addSnapshot()
 		}
 	}
+}
+
+// makeDamage is makeChanges, and often begins with changes of laptop that 'ls' does not show.
+func (h *history) makeDamage(members ...string) {
+	for range choose(h, 0, 2, 3) {
+		h.tryChange("laptop", "copy-defragmented", (*change).copyDefragmented)
+	}
+	if h.IntN(2) == 0 {
+		h.tryChange("laptop", "setfacl", (*change).setAccessList)
+	}
+	h.makeChanges(1+h.IntN(choose(h, 4, 20, 20)), members...)
+}
+
+func (h *history) tryChange(member, verb string, try func(*change) error) {
+	h.tries++
+	c := &change{h, member, fmt.Sprintf("<%s%d>", member, h.tries), []string{verb}}
+	if err := try(c); err == nil {
+		h.logf("%s: %s", member, strings.Join(c.said, " "))
+	} else if !slices.ContainsFunc(refusals, func(e error) bool { return errors.Is(err, e) }) {
+		h.Fatal(member, c.said, err)
+	}
+	h.model = append(h.model, step{h.readTree(h.locate(member, "."), h.last()), member})
 }
 
 func (c *change) note(s string) string {

@@ -193,9 +193,9 @@ func (h *history) tryUndo() (r run, err error) {
 		h.makeChanges(choose(h, 0, 0, 2, 5), "alice", "bob")
 		want = h.snapshotTrees[h.addSnapshot()]
 		next = fmt.Sprint("s", h.snapshots+1)
-		h.makeChanges(1+h.IntN(20), "laptop")
+		h.makeDamage("laptop")
 	} else {
-		h.makeChanges(1+h.IntN(20), "alice", "bob", "laptop", "laptop")
+		h.makeDamage("alice", "bob", "laptop", "laptop")
 	}
 	if _, exists := h.snapshotTrees[next]; exists && h.IntN(2) == 0 {
 		h.MustRun(h, "snapshot", "delete", next)
@@ -246,7 +246,7 @@ func (h *history) killUndo(member, scope string) {
 }
 
 func (h *history) tryRestore() (r run, err error) {
-	h.makeChanges(1+h.IntN(20), choose(h, []string{"laptop"}, []string{"alice", "laptop"})...)
+	h.makeDamage(choose(h, []string{"laptop"}, []string{"alice", "laptop"})...)
 	damaged, member, scope := h.model, choose(h, "alice", "laptop"), h.chooseScope(h.model[0].tree)
 	args, exact := []string{"restore-files", "--from", h.base}, h.IntN(2) == 0
 	if exact {
