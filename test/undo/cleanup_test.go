@@ -235,14 +235,15 @@ func (m *team) tryOwnFiles() {
 // file that has changed since, even after a further rename.
 func (m *team) tryNeighbours() {
 	const dir = "neighbours"
-	since := m.damageDir(dir, "put a 1; put b 1; put c 1; mkdir keep", "put a work; put b x; put c x")
+	since := m.damageDir(dir, "put a 1; put b 1; put c 1; put e 1; mkdir keep",
+		"put a work; put b x; put c x; put e x")
 	m.MustRun(m, "restore-files", "--yes", "--from", since, m.path("alice", dir+"/a"))
 	m.runCleanUp(m.undoAnyway(dir+"/b", since), "", "remove damage laptop")
-	m.expectWords(dir, "a=1 a~=work b=1 c=x keep/")
+	m.expectWords(dir, "a=1 a~=work b=1 c=x e=x keep/")
 	m.runScript("alice", dir, "rm a.*")
 	said := m.undoAnyway(dir, since)
-	m.runScript("laptop", dir, "printf y >>$(echo c.*); mv c.* keep/")
-	m.runCleanUp(said, "", "spare changed laptop")
+	m.runScript("laptop", dir, "printf y >>$(echo c.*); mv c.* keep/; save $(echo e.*) y")
+	m.runCleanUp(said, "", "spare changed laptop", "spare changed laptop")
 }
 
 // tryEarlierWork gives a time. The machine's work from before is set aside, but is no damage.

@@ -161,7 +161,11 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	Touch(tx, src, now)
 	Touch(tx, dst, now)
 	tx.Edit(n).Ctime = now
-	markAside(tx, n, r.name, r.newName, now)
+	if old != nil && left != old { // no run overwrites a file, so n has changed after the setting aside
+		markAside(tx, n, r.name, r.newName, now-1)
+	} else {
+		markAside(tx, n, r.name, r.newName, now)
+	}
 	markAside(tx, left, r.newName, r.name, now)
 	return n, old, nil
 }

@@ -76,8 +76,8 @@ func (p *planner) repairFile(at place, occupants []occupant) {
 	if p.findLast(now.ino, isKind(edits.Content), p.isByCulprit) == nil {
 		if p.isAdopted(occupants) {
 			p.addConflict(at, false, written)
-		} else if written == nil && p.isByOther(now.link) && p.isCulpritsOwn(now.ino) ||
-			p.inheritsPermissions(at, occupants) {
+		} else if p.isByOther(now.link) && p.isCulpritsOwn(now.ino) &&
+			p.findLast(now.ino, isKind(edits.Content), isWrite) == nil || p.inheritsPermissions(at, occupants) {
 			p.addConflict(at, false, now.link)
 		}
 		p.planPermissions(at, now.entry)
