@@ -30,7 +30,7 @@ type Plan struct {
 	Items []Item `json:",omitempty"` // for people, sorted by path
 	// Stages run one after another. The steps of one stage do not depend on one another.
 	Stages [][]Step `json:",omitempty"`
-	// Forgotten counts the changes in the whole volume that the masters had no room to record, and
+	// Forgotten counts the changes in the whole volume that the masters have not recorded, and
 	// that may concern the machine. Most are removals of files that no snapshot has.
 	Forgotten int64
 	Active    bool // the machine has changed files while the plan was made

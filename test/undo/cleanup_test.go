@@ -253,7 +253,11 @@ func (m *team) tryEarlierWork() {
 	at := time.Now().Add(time.Second).Truncate(time.Second)
 	time.Sleep(time.Until(at))
 	m.runScript("laptop", dir, "put note x")
-	m.runCleanUp(m.undoAnyway(dir, at.Format(time.DateTime)), "", "remove damage laptop", "spare only_copy laptop")
+	said := m.undoAnyway(dir, at.Format(time.DateTime))
+	if strings.Count(said, at.Format(time.RFC3339)) != 2 {
+		m.Errorf("the advice for an interruption and the clean-up should both give the time with its zone:\n%s", said)
+	}
+	m.runCleanUp(said, "", "remove damage laptop", "spare only_copy laptop")
 }
 
 // tryLinkInPath names a path that leads through a link of the culprit, and one that ends in a link.

@@ -304,10 +304,12 @@ func (j *judge) judgeDamage(f *undoplan.AsideFile) error {
 	return nil
 }
 
-// isBeforeDamage reports whether a file was last written between the base and Begin.
+// isBeforeDamage reports whether a file was created or last written between the base and Begin.
 func (j *judge) isBeforeDamage(ino lcfs.Ino, h history) bool {
 	a := j.attrs[ino]
-	return cmp.Or(h.written, time.Unix(0, max(a.Mtime, a.Btime))).Before(j.Begin)
+	_, isOld := j.old[inodeAt{j.base, ino}]
+	return cmp.Or(h.written, time.Unix(0, max(a.Mtime, a.Btime))).Before(j.Begin) ||
+		!isOld && time.Unix(0, a.Btime).Before(j.Begin)
 }
 
 // isDamage reports whether a file holds only the culprit's work, and versions that snapshots have.

@@ -161,5 +161,8 @@ func (w *walker) isOnRoute(depth int, name string) bool {
 	if depth >= len(w.route) || name == w.route[depth] {
 		return true
 	}
-	return depth == len(w.route)-1 && undoplan.IsAsideNameOf(name, w.route[depth])
+	// A numbered or shortened name may be that of another file, so only the given run's counts.
+	old, stamp := undoplan.CutStamp(name)
+	return depth == len(w.route)-1 && undoplan.IsAsideNameOf(name, w.route[depth]) &&
+		(old == w.route[depth] || w.Until == "" || stamp == w.Until)
 }

@@ -60,7 +60,7 @@ func (p *planner) planOldName(at place, ino lcfs.Ino) {
 // elsewhere, perhaps with damage. The walk does not follow it.
 func (p *planner) listMovedPath(at place) {
 	for _, o := range p.listOccupants(at.in.inos, at.name) {
-		if o.link == nil && p.isByOther(o.unlink) && o.entry != at.entry() && p.isAlive(o.ino) &&
+		if !p.isByCulprit(o.link) && p.isByOther(o.unlink) && o.entry != at.entry() && p.isAlive(o.ino) &&
 			(o.isDir || p.isSpoiled(o.ino)) && !p.isTouched(o) {
 			p.found = true
 			p.addConflict(at, o.isDir, o.unlink).Reason = p.Machines.Name(o.unlink.Machine) +

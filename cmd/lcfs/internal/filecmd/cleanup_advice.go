@@ -34,7 +34,7 @@ func describeCleanUp(machine, since string, at time.Time, paths []string) string
 // work between that snapshot and the user's time is set aside, too, but is no damage.
 func quoteSince(given when.When, base when.Snapshot) string {
 	if at := given.Time.Truncate(time.Second); given.Text != base.Name && at.After(base.Taken) {
-		return cli.QuoteForShell(at.Local().Format(time.DateTime))
+		return cli.QuoteForShell(at.Local().Format(time.RFC3339))
 	}
 	return target.QuoteSnapshot(base.Name)
 }

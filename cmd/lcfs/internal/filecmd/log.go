@@ -217,7 +217,7 @@ func printLogNotes(cmd *cobra.Command, r logReport) {
 			units.Count(r.Unlisted[name], "change"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Forgotten)) {
-		cli.PrintSuccess(cmd, "%s has also changed or removed %s somewhere in the volume; the masters had no room to record that",
+		cli.PrintSuccess(cmd, "%s has also changed or removed %s somewhere in the volume; the masters have not recorded that",
 			name, units.Count(r.Forgotten[name], "file"))
 	}
 }

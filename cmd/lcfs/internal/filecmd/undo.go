@@ -201,9 +201,14 @@ func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// describeResume names the base, because a word such as "latest" or "2h" may soon mean another one.
+// describeResume names the base or the time, because "latest" or "2h" may soon mean another one.
 func (u *undoRun) describeResume() string {
-	return "run the command again with --since " + target.QuoteSnapshot(u.plan.Snapshot)
+	return "run the command again with --since " + u.quoteSince()
+}
+
+func (u *undoRun) quoteSince() string {
+	return quoteSince(when.When{Text: u.request.Since, Time: u.request.SinceTime},
+		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken})
 }
 
 func (u *undoRun) hasLosses() bool {
@@ -235,9 +240,7 @@ func (u *undoRun) describeRemoval() string {
 	if paths == nil {
 		paths = []string{top}
 	}
-	since := quoteSince(when.When{Text: u.request.Since, Time: u.request.SinceTime},
-		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken})
-	return describeCleanUp(u.request.Machine, since, u.request.Now, paths)
+	return describeCleanUp(u.request.Machine, u.quoteSince(), u.request.Now, paths)
 }
 
 // runPlan runs the steps, and makes them durable.

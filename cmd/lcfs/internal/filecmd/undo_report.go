@@ -122,7 +122,7 @@ func (r *undoReport) printPlan(w io.Writer, whole bool) error {
 		}
 	}
 	if r.Forgotten > 0 {
-		fmt.Fprintf(out, "  %-11s %s anywhere in the volume, which the masters had no room to record\n",
+		fmt.Fprintf(out, "  %-11s %s anywhere in the volume, which the masters have not recorded\n",
 			"unknown", units.Count(r.Forgotten, "change"))
 	}
 	if len(counts) == 0 {
