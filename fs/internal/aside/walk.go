@@ -79,6 +79,7 @@ type walker struct {
 }
 
 // Judge returns one page of verdicts. Kind NotFound: Path, the machine or the snapshot is unknown.
+// With Until, Path may be gone: a user or an interrupted clean-up has removed that run's files.
 func Judge(ctx context.Context, cfg Config) (*undoplan.AsidePage, error) {
 	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path), page: undoplan.AsidePage{HasLosses: cfg.HasLosses}}
 	var after []string
@@ -88,7 +89,7 @@ func Judge(ctx context.Context, cfg Config) (*undoplan.AsidePage, error) {
 	if err := w.enterDir(cfg.Top, nil, nil, after, cfg.After != nil); err != nil {
 		return nil, err
 	}
-	if !w.found && len(w.route) > 0 && cfg.After == nil {
+	if !w.found && len(w.route) > 0 && cfg.After == nil && cfg.Until == "" {
 		return nil, lcfs.Errorf("find the path", lcfs.NotFound, "no file has this name, or was set aside from it")
 	}
 	return &w.page, w.judgeNames()

@@ -163,7 +163,8 @@ func (c *cleanUp) fetchUndoItems(ctx context.Context, since when.When) ([]undopl
 	q := undoplan.Request{Machine: r.Machine, Since: since.Text, SinceTime: since.Time, Path: findAsideRoot(r.Path),
 		Now: r.Now}
 	plan, err := c.process.PlanUndo(ctx, c.place, q)
-	if lcfs.KindOf(err) == lcfs.NotFound && q.Path != "" { // a private file leaves no edit under its old name
+	// A private file or directory leaves no edit under its old name.
+	for lcfs.KindOf(err) == lcfs.NotFound && path.Clean(string(q.Path)) != "." {
 		q.Path = undoplan.Path(path.Dir(string(q.Path)))
 		plan, err = c.process.PlanUndo(ctx, c.place, q)
 	}
