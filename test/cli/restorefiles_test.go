@@ -183,15 +183,37 @@ func restoreHindered(t *testing.T, h *home, point string) {
 	}
 	h.run(t, "project", "create", point+"/full", "--quota", "10M")
 	shell(`mkdir -p closed/sub fixed; echo 1 >closed/sub/f; echo 1 >fixed/f; chmod 555 fixed
+		mkdir -p cache/mod; echo 1 | tee cache/f cache/mod/f; chmod 555 cache cache/mod
+		mkdir team; mkdir -m 0 team/private team/lost; echo 1 >team/z
 		head -c 6M /dev/urandom >full/f`)
 	h.run(t, "snapshot", "create", "free")
 	shell(`chmod 644 closed; echo 22 >fixed/f; head -c 6M /dev/urandom >full/f; sync full/f`)
 	restore("/closed", 0)
-	wantText(t, restore("/fixed", 1), point+"/fixed is read-only, and needs 'chmod u+w'")
+	wantText(t, restore("/fixed/f", 1), point+"/fixed is read-only, and needs 'chmod u+w'")
 	shell(`chmod u+w fixed`)
 	wantText(t, restore("/fixed", 0), "clean-up")
 	shell(`test "$(cat closed/sub/f fixed/f | xargs)" = "1 1"; test ! -w fixed`)
 	wantText(t, restore("/full", 1), "raise the quota")
+
+	shell(`chmod u+w cache; rm cache/f; echo 22 >cache/mod/f; chmod u-w cache`)
+	killed := h.command("restore-files", point+"/cache", "--from", "free", "--yes")
+	killed.Env = append(killed.Env, "LCFS_FAULT=undo.drafted=kill")
+	_ = killed.Run()
+	shell(`test -w cache/mod; test ! -w cache`)
+	restore("/cache", 0)
+	shell(`test "$(cat cache/f cache/mod/f | xargs)" = "1 1"; test ! -w cache/mod`)
+
+	shell(`rmdir team/lost; echo 22 >team/z`)
+	for _, option := range []string{"--dry-run", "--yes", "--json"} { // the last one has nothing to do
+		says := h.refused(t, 1, "restore-files", point+"/team", "--from", "free", option)
+		wantText(t, says, "2 paths cannot be compared")
+		if strings.Count(says, "team/private: permission denied") != 1 {
+			t.Errorf("%s does not name the closed directory once:\n%s", option, says)
+		}
+	}
+	shell(`test "$(cat team/z)" = 1; test ! -e team/lost`)
+	says, _ := h.command("restore-files", point+"/team", "--from", "free", "--json").Output()
+	wantText(t, string(says), `"path": "`+point+`/team/private"`)
 }
 
 // interruptQuestion presses Ctrl-C when a command asks for confirmation.

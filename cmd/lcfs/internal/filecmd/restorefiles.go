@@ -41,12 +41,12 @@ type restoreFiles struct {
 	paths                   []restorePath
 	restorer                *treecopy.Restorer
 	lacking                 map[string]bool // errors for the projects that the snapshot lacks
-	failure                 error           // the first
+	told                    map[string]bool // the other errors that were printed
 	report                  restoreReport
 }
 
 func restoreFilesCommand() *cobra.Command {
-	r := &restoreFiles{chosen: map[string]string{}, lacking: map[string]bool{}}
+	r := &restoreFiles{chosen: map[string]string{}, lacking: map[string]bool{}, told: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "restore-files PATH… --from WHEN", Short: "Bring back files and directories from a snapshot",
 		Long: `Restores files and directories from the last snapshot that is not after WHEN. WHEN is a time (14:00,
@@ -59,9 +59,9 @@ lists and extended attributes back. Files that are not in the snapshot are liste
 too. A database needs that, as a newer journal would corrupt it. If PATH is a symbolic link, only the link is restored.
 A deleted project comes back as a plain directory, without its quota.
 
-In the end, the command compares the files with the snapshot. If one still differs, it is listed, and the exit status is
-1. Restored files share their bytes with the snapshot. To look at the old files first, open .snapshots in the directory
-that they are or were in.`,
+In the end, the command compares the files with the snapshot. If one still differs or cannot be compared, it is listed,
+and the exit status is 1. Restored files share their bytes with the snapshot. To look at the old files first, open
+.snapshots in the directory that they are or were in.`,
 		Example: `  lcfs restore-files report.txt --from 14:00
   lcfs restore-files /mnt/data/project --from yesterday --dry-run
   lcfs restore-files . --from before-the-upgrade --exact --yes`,
@@ -83,7 +83,7 @@ that they are or were in.`,
 				r.out, r.report = r.warn, restoreReport{DryRun: r.dry, Changes: []restoredFile{}}
 			}
 			err := r.run(cmd.Context(), args)
-			if r.asJSON && (err == nil || len(r.report.Changes)+len(r.report.Differs) > 0) {
+			if r.asJSON && (err == nil || len(r.report.Changes)+len(r.report.Differs)+len(r.report.Uncompared) > 0) {
 				err = cmp.Or(err, cli.PrintJSON(cmd.OutOrStdout(), r.report))
 			}
 			return err
@@ -131,7 +131,7 @@ func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
 
 // confirmAndRestore shows the plan, asks, and carries the plan out.
 func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy.Target) error {
-	plan, failed := r.compare(ctx, targets)
+	plan := r.compare(ctx, targets)
 	if ctx.Err() != nil {
 		return cli.Fail("bring back files", errors.New("interrupted"), "nothing was changed")
 	}
@@ -145,14 +145,11 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	r.printPlan(plan)
 	r.warnOfJournals(targets)
 	switch {
-	case failed > 0:
-		return cli.Fail("bring back files", fmt.Errorf("%s cannot be compared, so nothing was changed",
-			units.Count(failed, "file")), "see above")
 	case len(plan.Changes) == 0:
-		return nil
+		return r.checkCompared()
 	case r.dry:
 		_, err := fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
-		return err
+		return cmp.Or(err, r.checkCompared())
 	}
 	if err := r.askToProceed(ctx); err != nil {
 		return err
@@ -175,14 +172,25 @@ func isSetAside(c *treecopy.Change) bool {
 	return err == nil
 }
 
-// compare returns the differences from the snapshot, and counts the files that it cannot compare.
-func (r *restoreFiles) compare(ctx context.Context, targets []treecopy.Target) (plan *treecopy.Plan, failed int) {
+// compare returns the differences from the snapshot, and reports the files that it cannot compare.
+func (r *restoreFiles) compare(ctx context.Context, targets []treecopy.Target) *treecopy.Plan {
 	for mount := range r.chosen {
 		_ = fs.SyncAll(mount) // for changes through mappings; the mount knows of all others
 	}
 	finish := r.beginPass(ctx)
-	plan = r.restorer.Compare(ctx, targets)
-	return plan, finish()
+	defer finish()
+	plan := r.restorer.Compare(ctx, targets)
+	r.report.Uncompared = describeReasons(plan.Uncompared)
+	return plan
+}
+
+// checkCompared fails if the last comparison has left files out.
+func (r *restoreFiles) checkCompared() error {
+	if len(r.report.Uncompared) == 0 {
+		return nil
+	}
+	return cli.Fail("bring back files", fmt.Errorf("%s cannot be compared, see above",
+		units.Count(len(r.report.Uncompared), "path")), "become root for files of other users; --json lists all paths")
 }
 
 func (r *restoreFiles) askToProceed(ctx context.Context) error {
@@ -199,8 +207,8 @@ func (r *restoreFiles) askToProceed(ctx context.Context) error {
 	return nil
 }
 
-// runPlan makes the changes durable, and returns the number of failures.
-func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed int) {
+// runPlan makes the changes durable, and returns the failures.
+func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed []error) {
 	var counts restoreCounts
 	finish := r.beginPass(ctx)
 	r.restorer.Run(ctx, plan, func(c *treecopy.Change) {
@@ -224,64 +232,62 @@ func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed
 }
 
 // checkResult compares the files with the snapshot again, and lists those that still differ.
-func (r *restoreFiles) checkResult(ctx context.Context, targets []treecopy.Target, failed int) error {
+func (r *restoreFiles) checkResult(ctx context.Context, targets []treecopy.Target, failed []error) error {
 	again := "run the command again with --from " + target.QuoteSnapshot(r.report.Snapshot)
-	rest, unknown := r.compare(ctx, targets)
+	rest := r.compare(ctx, targets)
 	if ctx.Err() != nil {
 		return cli.Fail("bring back files", errors.New("interrupted"), again)
 	}
-	for _, c := range rest.Changes {
-		f := newRestoredFile(c.Path)
-		f.Reason = c.Reason
-		r.report.Differs = append(r.report.Differs, f)
-	}
+	r.report.Differs = describeReasons(rest.Changes)
 	r.printLines(len(rest.Changes), func(i int) (label, text string) {
 		return "differs", rest.Changes[i].Path + ": " + rest.Changes[i].Reason
 	})
 	switch {
 	case len(rest.Changes) > 0:
 		return cli.Fail("bring back files", fmt.Errorf("the result differs from the snapshot in %s, see above",
-			units.Count(len(rest.Changes), "file")), r.findRemedy()+", and "+again)
-	case failed+unknown > 0:
-		return cli.Fail("bring back files", fmt.Errorf("%s failed, see above", units.Count(failed+unknown, "step")), again)
+			units.Count(len(rest.Changes), "file")), findRemedy(cmp.Or(failed...))+", and "+again)
+	case len(failed) > 0:
+		return cli.Fail("bring back files", fmt.Errorf("%s failed, see above", units.Count(len(failed), "step")), again)
 	}
-	return nil
+	return r.checkCompared()
 }
 
 // findRemedy returns the action that lets a further run restore the files that still differ.
-func (r *restoreFiles) findRemedy() string {
+func findRemedy(failure error) string {
 	switch {
-	case errors.Is(r.failure, unix.EDQUOT):
+	case errors.Is(failure, unix.EDQUOT):
 		return "raise the quota"
-	case errors.Is(r.failure, unix.ENOSPC):
+	case errors.Is(failure, unix.ENOSPC):
 		return "make room as 'lcfs status' says"
-	case errors.Is(r.failure, unix.EACCES):
+	case errors.Is(failure, unix.EACCES):
 		return "get the permission to write their directories"
 	}
 	return "stop the programs that change them, become root for files of other users"
 }
 
-// beginPass gives the restorer a new copier. finish returns the number of its failures.
-func (r *restoreFiles) beginPass(ctx context.Context) (finish func() int) {
-	r.restorer.Copier, finish = newCopier(ctx, r.warn)
-	r.restorer.Whole = true
-	r.skipMissingProjects(r.restorer.Copier)
-	return finish
-}
-
-// skipMissingProjects names each project that the snapshot lacks once, and lets the restore go on.
-func (r *restoreFiles) skipMissingProjects(c *treecopy.Copier) {
+// beginPass gives the restorer a new copier, which prints only the failures that no earlier pass
+// had. finish returns all its failures, except for the projects that the snapshot lacks.
+func (r *restoreFiles) beginPass(ctx context.Context) (finish func() []error) {
 	var mu sync.Mutex
-	failed := c.Failed
+	var failed []error
+	c, end := newCopier(ctx, r.warn)
+	c.Whole, r.restorer.Copier = true, c
 	c.Failed = func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if !errors.Is(err, treecopy.ErrLacking) {
-			r.failure = cmp.Or(r.failure, err)
-			failed(err)
-		} else if text := cli.OneLine(err); !r.lacking[text] {
-			r.lacking[text] = true
+		text, told := cli.OneLine(err), r.told
+		if errors.Is(err, treecopy.ErrLacking) {
+			told = r.lacking
+		} else if failed = append(failed, err); len(failed) > filesShown && !r.dry {
+			return
+		}
+		if !told[text] {
+			told[text] = true
 			fmt.Fprintln(r.warn, "lcfs: "+text)
 		}
+	}
+	return func() []error {
+		end()
+		return failed
 	}
 }

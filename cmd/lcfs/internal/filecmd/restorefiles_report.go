@@ -15,13 +15,14 @@ import (
 
 // restoreReport is the JSON form of a plan, or of its outcome.
 type restoreReport struct {
-	Snapshot  string         `json:"snapshot"`
-	DryRun    bool           `json:"dry_run"`
-	Changes   []restoredFile `json:"changes"`
-	Unchanged int            `json:"unchanged"`
-	Newer     []restoredFile `json:"not_in_snapshot,omitempty"`
-	Moved     []restoredFile `json:"moved,omitempty"`
-	Differs   []restoredFile `json:"still_differs,omitempty"`
+	Snapshot   string         `json:"snapshot"`
+	DryRun     bool           `json:"dry_run"`
+	Changes    []restoredFile `json:"changes"`
+	Unchanged  int            `json:"unchanged"`
+	Newer      []restoredFile `json:"not_in_snapshot,omitempty"`
+	Moved      []restoredFile `json:"moved,omitempty"`
+	Differs    []restoredFile `json:"still_differs,omitempty"`
+	Uncompared []restoredFile `json:"not_compared,omitempty"`
 }
 
 type restoredFile struct {
@@ -55,6 +56,15 @@ func describeChange(c *treecopy.Change) restoredFile {
 		f.Aside = filepath.Join(filepath.Dir(c.Path), c.Aside)
 	}
 	return f
+}
+
+func describeReasons(changes []*treecopy.Change) (files []restoredFile) {
+	for _, c := range changes {
+		f := newRestoredFile(c.Path)
+		f.Reason = c.Reason
+		files = append(files, f)
+	}
+	return files
 }
 
 // printSources names the snapshot, and each directory whose files come from another path.

@@ -48,10 +48,9 @@ func copyPermissions(from sourceFile, src, copied *os.File) error {
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
 		if errors.Is(err, unix.EPERM) && !from.exact {
-			// Only root may give files away, but a member may give them to a group. Another group
-			// gets no more rights than all users have.
+			// Only root may give files away, but a member may give them to a group.
 			if mode &^= unix.S_ISUID; unix.Chown(path, -1, int(from.Gid)) != nil {
-				mode &^= unix.S_ISGID | 0o070&^(mode<<3)
+				from.regrouped, mode = true, narrowMode(mode, src)
 			}
 		} else if err != nil {
 			return err
@@ -63,7 +62,58 @@ func copyPermissions(from sourceFile, src, copied *os.File) error {
 	if from.Mode&unix.S_IFMT == unix.S_IFLNK || from.dressed {
 		return nil
 	}
+	if is := new(unix.Stat_t); mode&unix.S_ISGID != 0 && unix.Stat(path, is) == nil && is.Mode&0o7777 == mode {
+		return nil // see lendsGroup
+	}
 	return unix.Chmod(path, mode)
+}
+
+// narrowMode returns the mode for a copy of src that has another group. Users move between the
+// group and the others, so both get only their common rights.
+func narrowMode(mode uint32, src *os.File) uint32 {
+	if list, _ := Xattr(procFDPath(src), acls[0]); len(list) > 0 { // the group's bits are its mask
+		return mode&^(unix.S_ISGID|0o007) | narrowACL(list)
+	}
+	return mode&^(unix.S_ISGID|0o077) | (mode>>3&mode&7)*0o011
+}
+
+// narrowACL does the same to an access control list, in place, and returns the others' rights.
+// Named users and groups keep theirs. The layout is that of linux/posix_acl_xattr.h.
+func narrowACL(list []byte) uint32 {
+	const group, namedGroup, mask, other = 0x04, 0x08, 0x10, 0x20
+	var denied [256]byte // by tag
+	for i := 4; i+8 <= len(list); i += 8 {
+		denied[list[i]] |= ^list[i+2]
+	}
+	common := ^(denied[group] | denied[mask] | denied[other])
+	for i := 4; i+8 <= len(list); i += 8 {
+		switch list[i] {
+		case group:
+			list[i+2] = common &^ denied[namedGroup] // a user may be in both groups
+		case other:
+			list[i+2] = common
+		}
+	}
+	return uint32(common & 7)
+}
+
+// isOutsideGroup reports whether this user may not give files to a group. Every chmod by such a
+// user clears the set-group-ID bit of the group's files.
+func isOutsideGroup(gid uint32) bool {
+	groups, _ := os.Getgroups()
+	return os.Geteuid() != 0 && !slices.Contains(append(groups, os.Getegid()), int(gid))
+}
+
+// lendsGroup reports whether new files in d inherit a group that this user cannot give them.
+func (d *Dir) lendsGroup(gid uint32) bool {
+	var is unix.Stat_t
+	return isOutsideGroup(gid) && unix.Fstat(d.Fd(), &is) == nil && is.Mode&0o2700 == 0o2700 && is.Gid == gid
+}
+
+// lacksACL reports whether a name surely lacks an access control list.
+func (d *Dir) lacksACL(name, list string) bool {
+	_, err := unix.Lgetxattr(d.procPath(name), list, nil)
+	return errors.Is(err, unix.ENODATA)
 }
 
 // matchPermissions gives a file the owner, the mode and exactly the extended attributes of another.
@@ -113,7 +163,10 @@ func copyXattrs(from sourceFile, src, path string) error {
 		names = append(slices.Delete(names, i, i+1), acls[0])
 	}
 	for _, name := range names {
-		value, err := readWithGrowingBuffer(func(b []byte) (int, error) { return unix.Getxattr(src, name, b) })
+		value, err := Xattr(src, name)
+		if from.regrouped && slices.Contains(acls, name) {
+			narrowACL(value)
+		}
 		if err == nil {
 			err = unix.Setxattr(path, name, value, 0)
 		}

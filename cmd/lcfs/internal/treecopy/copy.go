@@ -90,13 +90,14 @@ type sourceFile struct {
 	dir  *Dir
 	name string
 	*unix.Stat_t
-	dressed bool        // the copy is created with its final owner and mode
-	exact   bool        // Copier.Exact
-	like    *sourceFile // if set, the copy gets the permissions of this file
+	dressed   bool        // the copy is created with its final owner and mode
+	regrouped bool        // the copy has another group
+	exact     bool        // Copier.Exact
+	like      *sourceFile // if set, the copy gets the permissions of this file
 }
 
-// copyEntry implements Copy. If top is set, the copy may inherit access control lists from to,
-// which must be removed.
+// copyEntry implements Copy. If top is set, the copy may inherit a group from to, and access
+// control lists, which must be removed.
 func (c *Copier) copyEntry(ctx context.Context, from sourceFile, to *Dir, as string, top bool) (err error) {
 	from.exact = c.Exact
 	switch from.Mode & unix.S_IFMT {
@@ -120,7 +121,7 @@ func (c *Copier) copyDir(ctx context.Context, from sourceFile, to *Dir, as strin
 	if to.depth >= maxDepth {
 		return from.dir.pathError("copy", from.name, errTooDeep)
 	}
-	made, err := to.createDir(as)
+	made, err := to.createDir(as, from)
 	if err != nil {
 		return err
 	}
@@ -139,8 +140,11 @@ func (c *Copier) copyDirContent(ctx context.Context, from sourceFile, dst *Dir, 
 		return err
 	}
 	defer src.Close()
+	lends := top && dst.lendsGroup(from.Gid)
 	if top {
 		removeInheritedACLs(procFDPath(dst.f))
+	}
+	if top && !lends {
 		_ = dst.f.Chmod(0o700) // an inherited set-group-ID bit would give the copies another group
 	}
 	names, err := src.listNames()
@@ -159,7 +163,7 @@ func (c *Copier) copyDirContent(ctx context.Context, from sourceFile, dst *Dir, 
 			case err == nil && st.Dev != from.Dev:
 				err = src.pathError("copy", name, errors.New("it is another filesystem"))
 			case err == nil:
-				err = c.copyEntry(ctx, sourceFile{dir: src, name: name, Stat_t: st}, dst, name, false)
+				err = c.copyEntry(ctx, sourceFile{dir: src, name: name, Stat_t: st}, dst, name, lends)
 			}
 			if err != nil {
 				c.Failed(err)

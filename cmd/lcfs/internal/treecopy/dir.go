@@ -121,11 +121,32 @@ func isMissingFromSnapshot(path string, err error) bool {
 	return errors.Is(err, unix.EACCES) && unix.Access(path, unix.R_OK) == nil
 }
 
-// explainReadOnly adds a remedy to the error of changing a name in d, if the mode of d forbids
-// that. A step keeps the mode of a live directory, as a kill could make a change last.
-func (d *Dir) explainReadOnly(err error) error {
+// isReadOnly reports whether d lacks u+w, and this user may not write it.
+func (d *Dir) isReadOnly() bool {
 	var st unix.Stat_t
-	if !errors.Is(err, unix.EACCES) || unix.Fstat(d.Fd(), &st) != nil || st.Mode&0o200 != 0 {
+	return unix.Fstat(d.Fd(), &st) == nil && st.Mode&0o200 == 0 &&
+		unix.Faccessat(d.Fd(), ".", unix.W_OK, unix.AT_EACCESS) != nil
+}
+
+// setWritable sets or clears the owner's right to write d. It fails rather than lose another bit.
+func (d *Dir) setWritable(writable bool) error {
+	is, err := d.statExisting(".")
+	if err != nil {
+		return err
+	}
+	if is.Mode&unix.S_ISGID != 0 && isOutsideGroup(is.Gid) {
+		return unix.EPERM
+	}
+	if is.Mode &^= 0o200; writable {
+		is.Mode |= 0o200
+	}
+	return d.pathError("set attributes of", "", unix.Chmod(procFDPath(d.f), is.Mode&0o7777))
+}
+
+// explainReadOnly adds a remedy to the error of changing a name in d, if the mode of d forbids
+// that. A step changes the mode of a live directory only if the run after a kill would mend it.
+func (d *Dir) explainReadOnly(err error) error {
+	if !errors.Is(err, unix.EACCES) || !d.isReadOnly() {
 		return err
 	}
 	return fmt.Errorf("%w; the directory %s is read-only, and needs 'chmod u+w'", err, d.path(""))
@@ -153,8 +174,16 @@ func (d *Dir) openExpectedFile(name string, is *unix.Stat_t, flags int) (*os.Fil
 
 // createDir creates a directory and opens it. If another process swaps the directory in between,
 // createDir accepts the substitute only if it is empty and belongs to this user.
-func (d *Dir) createDir(name string) (*Dir, error) {
-	if err := unix.Mkdirat(d.Fd(), name, 0o700); err != nil {
+//
+// The directory is private, unless a later chmod to the mode of like would cost its set-group-ID
+// bit. like may be zero.
+func (d *Dir) createDir(name string, like sourceFile) (*Dir, error) {
+	mode := uint32(0o700)
+	if like.Stat_t != nil && like.Mode&unix.S_ISGID != 0 && d.lendsGroup(like.Gid) &&
+		d.lacksACL(".", acls[1]) && like.dir.lacksACL(like.name, acls[0]) {
+		mode |= like.Mode & 0o1777
+	}
+	if err := unix.Mkdirat(d.Fd(), name, mode); err != nil {
 		return nil, d.pathError("make", name, err)
 	}
 	made, err := d.Dir(name)

@@ -4,7 +4,7 @@
 //
 // A copy shares its bytes with the source (copy_file_range). It preserves names, hard links, holes,
 // times, modes, access control lists and other extended attributes. It preserves owners if the user
-// may give files away.
+// may give files away. A copy that loses its group gives no user more rights (attr.go).
 //
 // An Undoer carries out the plan of 'lcfs undo' (undo.go).
 //
@@ -13,7 +13,7 @@
 // A Restorer compares a tree with a snapshot (restore.go), and makes the planned changes with the
 // checks and steps of an Undoer (restore_run.go). Two files have the same bytes only if the mount
 // shows the same digest of their extents, or if reading them proves it (same.go). Times and sizes
-// only prove a difference.
+// only prove a difference. A step may open a read-only directory if the next comparison covers it.
 //
 // A path is resolved once. From then on a Dir holds each directory open, and all names are relative
 // to a Dir. A file or directory is opened only if it is still the inode that was examined, and

@@ -42,6 +42,8 @@ type Plan struct {
 	Changes   []*Change
 	Newer     []string // the paths that the snapshot lacks, unless the plan sets them aside
 	Unchanged int      // files that are as in the snapshot, without directories
+	// Uncompared has only Path and Reason. It omits the projects that the snapshot lacks.
+	Uncompared []*Change
 
 	parents []*Change           // the missing directories above the targets, outermost first
 	keepers map[inode]firstCopy // by a snapshot's file with several names: the file for them all
@@ -77,7 +79,7 @@ func (r *Restorer) Compare(ctx context.Context, targets []Target) *Plan {
 	c.keepers = map[inode]firstCopy{}
 	for _, t := range targets {
 		if err := c.compareTarget(ctx, t); err != nil {
-			r.Failed(err)
+			c.skipPath(filepath.Join(t.Now, t.Below), err)
 		}
 	}
 	for _, change := range c.copies { // after the originals, which may have names elsewhere
@@ -90,6 +92,12 @@ func (r *Restorer) Compare(ctx context.Context, targets []Target) *Plan {
 		}
 	}
 	return &c.Plan
+}
+
+func (c *comparison) skipPath(path string, err error) {
+	if c.Failed(err); !errors.Is(err, ErrLacking) {
+		c.Uncompared = append(c.Uncompared, &Change{Path: path, Reason: err.Error()})
+	}
 }
 
 func (c *comparison) compareTarget(ctx context.Context, t Target) error {
@@ -167,11 +175,11 @@ func (c *comparison) compareName(ctx context.Context, in *dirPair, past, now *Di
 		return now.pathError("compare", name, errCovered)
 	}
 	if isDir(change.was) {
-		if dir, err := past.Dir(name); err == nil {
-			dir.Close()
-		} else if errors.Is(err, ErrLacking) {
+		dir, err := past.Dir(name) // an empty directory would pass for its copy
+		if err != nil {
 			return err
 		}
+		dir.Close()
 	}
 	if change.is == nil {
 		c.addChange(change, Back, "it is missing")
@@ -257,14 +265,14 @@ func (c *comparison) compareDirs(ctx context.Context, change *Change, from, is s
 		defer func() { c.last = append(c.last, change) }()
 	}
 	in := change.in.newSubdir(change)
-	in.dir = now
+	in.dir, in.wasReadOnly = now, from.Mode&0o200 == 0
 	slices.Sort(old)
 	if err := c.findNewer(in, now, old); err != nil {
 		return err
 	}
 	for i := 0; i < len(old) && ctx.Err() == nil; i++ {
 		if err := c.compareName(ctx, in, past, now, old[i]); err != nil {
-			c.Failed(err)
+			c.skipPath(now.path(old[i]), err)
 		}
 	}
 	return nil

@@ -59,6 +59,8 @@ type dirPair struct {
 	name  string
 	is    inode // of the present; zero while the directory is missing
 	dir   *Dir  // of the present, only for paths; it may be closed
+	// wasReadOnly means that each comparison gives the directory a mode without u+w back.
+	wasReadOnly bool
 
 	asides    map[string]bool     // the taken names that end in a time; nil before reserveAside
 	leftovers map[string][]string // the present ones, by the part before the time

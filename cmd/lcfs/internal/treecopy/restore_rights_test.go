@@ -1,6 +1,8 @@
 package treecopy
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"os"
 	"runtime"
@@ -86,16 +88,72 @@ func TestCopyOfColleague(t *testing.T) {
 		t.Skip("changing the user needs root")
 	}
 	top := t.TempDir()
-	runShell(t, top, `chmod 777 .; mkdir dir; touch file foreign; chown 1000:2000 dir file; chown 1000:3000 foreign
-		chmod 2775 dir; chmod 4660 file; chmod 2674 foreign`)
+	runShell(t, top, `chmod 777 .; mkdir dir; touch file foreign barred; chown 1000:2000 dir file
+		chown 1000:3000 foreign barred; chmod 2775 dir; chmod 4660 file; chmod 2674 foreign; chmod 646 barred`)
 	dir := openDir(t, top)
-	for name, want := range map[string][2]uint32{"dir": {2000, 0o2775}, "file": {2000, 0o660}, "foreign": {100, 0o644}} {
+	for name, want := range map[string][2]uint32{
+		"dir": {2000, 0o2775}, "file": {2000, 0o660}, "foreign": {100, 0o644}, "barred": {100, 0o644},
+	} {
 		must(t, runAsMember(func() error { return newRestorer(t).Copy(t.Context(), dir, name, dir, name+"2") }))
 		is, err := dir.statExisting(name + "2")
 		must(t, err)
 		if got := [2]uint32{is.Gid, is.Mode & 0o7777}; got != want {
 			t.Errorf("%s has the group %d and the mode %o", name, got[0], got[1])
 		}
+	}
+}
+
+// encodeACL returns a list for the owner, user 1001, the group, group 4000, the mask and others.
+func encodeACL(rights string) []byte {
+	list := []byte{2, 0, 0, 0}
+	for i, id := range []uint32{1<<32 - 1, 1001, 1<<32 - 1, 4000, 1<<32 - 1, 1<<32 - 1} {
+		list = binary.LittleEndian.AppendUint32(append(list, 1<<i, 0, rights[i]-'0', 0), id)
+	}
+	return list
+}
+
+// TestCopyOfListedUser loses the group of a directory. The named users and groups keep their
+// rights, and no user gains one.
+func TestCopyOfListedUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing the user needs root")
+	}
+	for was, want := range map[string]string{"777570": "770570", "777175": "771175", "771775": "771771", "777757": "775755"} {
+		top := t.TempDir()
+		runShell(t, top, "chmod 777 .; mkdir d; chown 1000:3000 d")
+		for _, name := range acls {
+			if err := unix.Setxattr(top+"/d", name, encodeACL(was), 0); err != nil {
+				t.Skip(err)
+			}
+		}
+		dir := openDir(t, top)
+		must(t, runAsMember(func() error { return newRestorer(t).Copy(t.Context(), dir, "d", dir, "copy") }))
+		for _, name := range acls {
+			if got, err := Xattr(top+"/copy", name); !bytes.Equal(got, encodeACL(want)) {
+				t.Errorf("%s %s becomes %x, not %s: %v", name, was, got, want, err)
+			}
+		}
+	}
+}
+
+// TestRestoreInheritedGroup has an owner restore directories of a group without being a member.
+func TestRestoreInheritedGroup(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing the user needs root")
+	}
+	defer unix.Umask(unix.Umask(0))
+	for path, damage := range map[string]string{".": ":", "d/e/f": ":", "d": "touch ../now/d"} {
+		dir := t.TempDir()
+		runShell(t, dir, `chmod 755 . ..; mkdir -p past/d/e past/d/plain; cd past; touch d/e/f d/plain/f d/own
+			chown -R 1001:3000 .; chgrp 2000 d/own; chmod -R o= .; chmod g+s . d d/e; cp -a . ../now
+			rm -r ../now/d; `+damage)
+		r := newRestorer(t)
+		r.places = nil // no goroutines
+		must(t, runAsMember(func() error {
+			restoreAndProve(t, r, findTargets(dir, path))
+			return nil
+		}))
+		runShell(t, dir, `test "$(stat -c %a:%g now/d now/d/e | xargs)" = "2770:3000 2770:3000"`)
 	}
 }
 

@@ -1,6 +1,7 @@
 package treecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -68,6 +69,9 @@ func (r *restoreRun) runChange(ctx context.Context, c *Change) (err error) {
 		return r.now.pathError("bring back", c.name, ErrChanged)
 	}
 	if c.Outcome != Permitted {
+		if c.in.wasReadOnly && r.now.isReadOnly() && r.now.setWritable(true) == nil {
+			defer func() { err = cmp.Or(err, r.now.setWritable(false)) }()
+		}
 		defer func() { err = r.now.explainReadOnly(err) }()
 	}
 	switch {

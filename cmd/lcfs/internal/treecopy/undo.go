@@ -207,8 +207,7 @@ func (u stepRunner) findDir(below string, want undoplan.File) (*Dir, error) {
 			dir.Close()
 			return nil, cmp.Or(err, dir.pathError("open", "", ErrChanged))
 		}
-		_, err = unix.Getxattr(procFDPath(dir.f), acls[1], nil)
-		dir.plain = errors.Is(err, unix.ENODATA) && is.Mode&unix.S_ISGID == 0 && int(is.Uid) == os.Geteuid()
+		dir.plain = dir.lacksACL(".", acls[1]) && is.Mode&unix.S_ISGID == 0 && int(is.Uid) == os.Geteuid()
 	}
 	u.dirs[below] = dir
 	return dir, nil
@@ -291,23 +290,15 @@ func renamePlanned(from *Dir, name string, to *Dir, newName string, flags uint) 
 
 // checkContent fails if a directory contains anything but the planned versions.
 func (u *Undoer) checkContent(f sourceFile, planned map[uint64]undoplan.Version) error {
-	dir, err := f.dir.openExpectedDir(f.name, f.Stat_t)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	names, err := dir.listNames()
-	for i := 0; i < len(names) && err == nil; i++ {
-		sub := sourceFile{dir: dir, name: names[i]}
-		switch sub.Stat_t, err = dir.stat(sub.name); {
-		case err != nil || sub.Stat_t == nil:
-		case !u.isUnchanged(sub.Stat_t, planned[sub.Ino]):
-			err = dir.pathError("set aside", sub.name, ErrChanged)
-		case sub.Mode&unix.S_IFMT == unix.S_IFDIR && !planned[sub.Ino].Leaves:
-			err = u.checkContent(sub, planned)
+	return f.dir.forEachInSubdir(f.name, f.Stat_t, func(dir *Dir, name string, is *unix.Stat_t) error {
+		switch {
+		case !u.isUnchanged(is, planned[is.Ino]):
+			return dir.pathError("set aside", name, ErrChanged)
+		case isDir(is) && !planned[is.Ino].Leaves:
+			return u.checkContent(sourceFile{dir: dir, name: name, Stat_t: is}, planned)
 		}
-	}
-	return err
+		return nil
+	})
 }
 
 // createFile runs a step that creates a name. The file gets that name only when it is complete.
@@ -349,7 +340,7 @@ func (u *Undoer) createDraft(s undoplan.Step, from sourceFile, dir *Dir) error {
 		first := &firstCopy{is: inode{from.Dev, from.Ino}, path: from.dir.procPath(from.name)}
 		return dir.pathError("link", name, u.addHardLink(first, dir, name))
 	case undoplan.MakeDir:
-		made, err := dir.createDir(name)
+		made, err := dir.createDir(name, *cmp.Or(from.like, &from))
 		if err != nil {
 			return err
 		}
