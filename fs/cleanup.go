@@ -4,10 +4,13 @@ import (
 	"context"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"lcfs/fs/internal/aside"
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 )
@@ -54,7 +57,28 @@ func (v *Volume) prepareAside(q undoplan.AsideRequest, all []SnapshotInfo, r *ed
 		OpenSnapshot: func(ctx context.Context, i int) (diff.Moment, error) { return v.openTree(ctx, all[i].Number) },
 		SameContent: func(ctx context.Context, i int, was, is Attr) (bool, error) {
 			return v.hasSameContent(ctx, [2]uint64{all[i].Number, 0}, [2]Attr{was, is})
+		},
+		CanRead: func(ctx context.Context, i int, files []Attr) (bool, error) {
+			return v.canRead(ctx, all[i].Number, files)
 		}}
+}
+
+// canRead implements aside.Config.CanRead.
+func (v *Volume) canRead(ctx context.Context, snapshot uint64, files []Attr) (bool, error) {
+	const atOnce = 16
+	s, err := v.snapshots.FindByNumber(ctx, snapshot)
+	if err != nil {
+		return false, err
+	}
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(atOnce)
+	for _, a := range files {
+		readers.Go(func() error { return readUnshared(ctx, contentSource{snapshotfs.MetadataOf(s), s}, v.db, a) })
+	}
+	if err = readers.Wait(); lcfs.KindOf(err) == lcfs.Corrupt {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // findOpenFiles returns a machine for each of the inodes that a mount has open or mapped. Kind

@@ -57,7 +57,7 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 // hasEditsSince reports whether the culprit has changed anything between two snapshots, at a time
 // or later.
 func hasEditsSince(ctx context.Context, cfg undo.Config, ends []SnapshotInfo, at time.Time) (found bool, _ error) {
-	err := cfg.Edits.Scan(ctx, ends[0].Number, ends[1].Number, func(list []edits.Edit) {
+	_, err := cfg.Edits.Scan(ctx, ends[0].Number, ends[1].Number, func(list []edits.Edit) {
 		found = found || slices.ContainsFunc(list, func(e edits.Edit) bool {
 			return slices.Contains(cfg.Culprit, e.Machine) && !e.Time.Before(at)
 		})

@@ -23,18 +23,21 @@ type AsideRequest struct {
 
 	// The versions that Machine has written since the Snapshot are damage. Both may be empty.
 	Machine, Snapshot string
-	Until             string    // in AsideLayout: files that were set aside later are no damage; "": all are
+	Until             string    // in AsideLayout: only the files of this run are damage; "": those of all runs
 	Begin             time.Time // versions from before are no damage
-	HasLosses         *bool     // AsidePage.HasLosses of the previous page
+
+	// A page with damage looks for a Loss: it searches the volume's edits, which gives all pages
+	// the same result, and reads the versions that the damage has replaced.
+	SkipsSearch, SkipsReading bool
 }
 
 // AsidePage has the verdicts for some directories. A directory comes before its content.
 type AsidePage struct {
 	Files []AsideFile
 	Next  *Path // nil on the last page
-	// HasLosses says whether the machine has destroyed versions that no snapshot has. It is nil
-	// until a verdict depends on that.
-	HasLosses *bool
+	// Loss says why good work may exist only as remains in the damage, on any page. The command
+	// then changes IsDamage to MayHoldRemains.
+	Loss string `json:",omitempty"`
 }
 
 // AsideFile is a name that is set aside, or lies in such a directory.
@@ -66,6 +69,7 @@ const (
 	HasChanged     Verdict = "changed"
 	IsOnlyCopy     Verdict = "only_copy"
 	MayHoldRemains Verdict = "remains"
+	IsOfOtherRun   Verdict = "other_run"  // it would be damage without AsideRequest.Until
 	IsUnfinished   Verdict = "unfinished" // an interrupted undo has yet to move it back
 	IsUnknown      Verdict = "unknown"
 )

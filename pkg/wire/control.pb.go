@@ -5720,7 +5720,10 @@ type Edits struct {
 	Next  []byte                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`    // empty: this is the last page
 	First uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"` // snapshots with lower numbers have no edits
 	// On the last page, for the whole volume: by machine, the removed names whose edits found no room.
-	Forgotten     map[uint64]int64 `protobuf:"bytes,4,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Forgotten map[uint64]int64 `protobuf:"bytes,4,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// On the last page, without `only`: by machine, when it has first made or written any file. 0: it
+	// may have destroyed the work of others without an edit. Machine 0 stands for all.
+	Writers       map[uint64]int64 `protobuf:"bytes,5,rep,name=writers,proto3" json:"writers,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5779,6 +5782,13 @@ func (x *Edits) GetFirst() uint64 {
 func (x *Edits) GetForgotten() map[uint64]int64 {
 	if x != nil {
 		return x.Forgotten
+	}
+	return nil
+}
+
+func (x *Edits) GetWriters() map[uint64]int64 {
+	if x != nil {
+		return x.Writers
 	}
 	return nil
 }
@@ -14008,13 +14018,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x14\n" +
 	"\x05named\x18\x05 \x03(\x04R\x05named\x12\x18\n" +
-	"\atouches\x18\x06 \x01(\bR\atouches\"\xd2\x01\n" +
+	"\atouches\x18\x06 \x01(\bR\atouches\"\xc5\x02\n" +
 	"\x05Edits\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12;\n" +
-	"\tforgotten\x18\x04 \x03(\v2\x1d.lcfs.v1.Edits.ForgottenEntryR\tforgotten\x1a<\n" +
+	"\tforgotten\x18\x04 \x03(\v2\x1d.lcfs.v1.Edits.ForgottenEntryR\tforgotten\x125\n" +
+	"\awriters\x18\x05 \x03(\v2\x1b.lcfs.v1.Edits.WritersEntryR\awriters\x1a<\n" +
 	"\x0eForgottenEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
+	"\fWritersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9a\x01\n" +
 	"\aEditRow\x12\x1a\n" +
@@ -14645,7 +14659,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 197)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 198)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -14839,12 +14853,13 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*DashboardRequest)(nil),         // 189: lcfs.v1.DashboardRequest
 	(*DashboardReply)(nil),           // 190: lcfs.v1.DashboardReply
 	nil,                              // 191: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 192: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 193: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 194: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 195: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 196: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 197: lcfs.v1.SetReply.ValuesEntry
+	nil,                              // 192: lcfs.v1.Edits.WritersEntry
+	nil,                              // 193: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 194: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 195: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 196: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 197: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 198: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -14940,159 +14955,160 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	66,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
 	191, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	67,  // 93: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	72,  // 94: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	79,  // 95: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	79,  // 96: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	79,  // 97: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	85,  // 98: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	83,  // 99: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	85,  // 100: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 101: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	89,  // 102: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	89,  // 103: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	94,  // 104: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	95,  // 105: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	98,  // 106: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	100, // 107: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	101, // 108: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	102, // 109: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	96,  // 110: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	98,  // 111: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	83,  // 112: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 113: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	97,  // 114: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	25,  // 115: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	99,  // 116: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 117: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	104, // 118: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	106, // 119: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	108, // 120: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	109, // 121: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	82,  // 122: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	112, // 123: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	110, // 124: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	111, // 125: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	105, // 126: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	107, // 127: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	26,  // 128: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	25,  // 129: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	114, // 130: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	192, // 131: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	77,  // 132: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	193, // 133: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	194, // 134: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	79,  // 135: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	195, // 136: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	123, // 137: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	24,  // 138: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 139: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 140: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 141: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 142: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 143: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	151, // 144: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	156, // 145: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	159, // 146: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	159, // 147: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	196, // 148: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	197, // 149: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	178, // 150: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 151: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 152: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	185, // 153: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	188, // 154: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 155: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 156: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 157: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 158: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	93,  // 159: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	141, // 160: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	143, // 161: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	152, // 162: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	152, // 163: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	154, // 164: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	145, // 165: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	147, // 166: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	149, // 167: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	157, // 168: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	157, // 169: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	157, // 170: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	160, // 171: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	129, // 172: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	131, // 173: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	133, // 174: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	135, // 175: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	137, // 176: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	139, // 177: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	162, // 178: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	164, // 179: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	166, // 180: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	168, // 181: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	170, // 182: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	172, // 183: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	182, // 184: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	176, // 185: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	179, // 186: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	179, // 187: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	174, // 188: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	113, // 189: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	116, // 190: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	118, // 191: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	120, // 192: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	189, // 193: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	122, // 194: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	125, // 195: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	127, // 196: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	186, // 197: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 198: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 199: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 200: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 201: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	103, // 202: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	142, // 203: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	144, // 204: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	153, // 205: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	153, // 206: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	155, // 207: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	146, // 208: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	148, // 209: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	150, // 210: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	158, // 211: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	158, // 212: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	158, // 213: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	161, // 214: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	130, // 215: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	132, // 216: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	134, // 217: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	136, // 218: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	138, // 219: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	140, // 220: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	163, // 221: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	165, // 222: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	167, // 223: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	169, // 224: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	171, // 225: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	173, // 226: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	183, // 227: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	177, // 228: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	180, // 229: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	181, // 230: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	175, // 231: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	115, // 232: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	117, // 233: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	119, // 234: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	121, // 235: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	190, // 236: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	124, // 237: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	126, // 238: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	128, // 239: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	187, // 240: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	198, // [198:241] is the sub-list for method output_type
-	155, // [155:198] is the sub-list for method input_type
-	155, // [155:155] is the sub-list for extension type_name
-	155, // [155:155] is the sub-list for extension extendee
-	0,   // [0:155] is the sub-list for field type_name
+	192, // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Edits.WritersEntry
+	67,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	72,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	79,  // 96: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	79,  // 97: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	79,  // 98: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	85,  // 99: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	83,  // 100: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	85,  // 101: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 102: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	89,  // 103: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	89,  // 104: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	94,  // 105: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	95,  // 106: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	98,  // 107: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	100, // 108: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	101, // 109: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	102, // 110: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	96,  // 111: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	98,  // 112: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	83,  // 113: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 114: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	97,  // 115: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	25,  // 116: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	99,  // 117: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 118: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	104, // 119: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	106, // 120: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	108, // 121: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	109, // 122: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	82,  // 123: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	112, // 124: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	110, // 125: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	111, // 126: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	105, // 127: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	107, // 128: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	26,  // 129: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	25,  // 130: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	114, // 131: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	193, // 132: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	77,  // 133: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	194, // 134: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	195, // 135: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	79,  // 136: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	196, // 137: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	123, // 138: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	24,  // 139: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 140: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 141: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 142: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 143: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 144: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	151, // 145: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	156, // 146: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	159, // 147: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	159, // 148: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	197, // 149: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	198, // 150: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	178, // 151: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	24,  // 152: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	82,  // 153: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	185, // 154: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	188, // 155: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 156: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 157: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 158: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 159: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	93,  // 160: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	141, // 161: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	143, // 162: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	152, // 163: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	152, // 164: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	154, // 165: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	145, // 166: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	147, // 167: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	149, // 168: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	157, // 169: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	157, // 170: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	157, // 171: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	160, // 172: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	129, // 173: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	131, // 174: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	133, // 175: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	135, // 176: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	137, // 177: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	139, // 178: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	162, // 179: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	164, // 180: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	166, // 181: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	168, // 182: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	170, // 183: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	172, // 184: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	182, // 185: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	176, // 186: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	179, // 187: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	179, // 188: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	174, // 189: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	113, // 190: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	116, // 191: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	118, // 192: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	120, // 193: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	189, // 194: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	122, // 195: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	125, // 196: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	127, // 197: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	186, // 198: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 199: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 200: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 201: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 202: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	103, // 203: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	142, // 204: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	144, // 205: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	153, // 206: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	153, // 207: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	155, // 208: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	146, // 209: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	148, // 210: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	150, // 211: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	158, // 212: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	158, // 213: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	158, // 214: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	161, // 215: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	130, // 216: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	132, // 217: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	134, // 218: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	136, // 219: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	138, // 220: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	140, // 221: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	163, // 222: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	165, // 223: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	167, // 224: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	169, // 225: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	171, // 226: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	173, // 227: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	183, // 228: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	177, // 229: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	180, // 230: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	181, // 231: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	175, // 232: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	115, // 233: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	117, // 234: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	119, // 235: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	121, // 236: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	190, // 237: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	124, // 238: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	126, // 239: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	128, // 240: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	187, // 241: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	199, // [199:242] is the sub-list for method output_type
+	156, // [156:199] is the sub-list for method input_type
+	156, // [156:156] is the sub-list for extension type_name
+	156, // [156:156] is the sub-list for extension extendee
+	0,   // [0:156] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -15206,7 +15222,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   197,
+			NumMessages:   198,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -3,6 +3,7 @@ package undo
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
@@ -32,8 +34,12 @@ func TestCleanUp(t *testing.T) {
 	m.tryInterruptedUndo()
 	m.tryNeighbours()
 	m.tryEarlierWork()
+	m.tryIdleMachine()
+	m.tryEarlierRun()
 	m.tryLinkInPath()
 	m.tryReplacedSnapshot()
+	m.tryHiddenLosses()
+	m.tryCorruptSnapshot()
 }
 
 var printedCleanUp = regexp.MustCompile(`(?m)^  lcfs (clean-up .*)`)
@@ -250,14 +256,56 @@ func (m *team) tryNeighbours() {
 func (m *team) tryEarlierWork() {
 	const dir = "earlier"
 	m.damageDir(dir, "", "put thesis work")
-	at := time.Now().Add(time.Second).Truncate(time.Second)
-	time.Sleep(time.Until(at))
+	at := awaitNextSecond()
 	m.runScript("laptop", dir, "put note x")
 	said := m.undoAnyway(dir, at.Format(time.DateTime))
 	if strings.Count(said, at.Format(time.RFC3339)) != 2 {
 		m.Errorf("the advice for an interruption and the clean-up should both give the time with its zone:\n%s", said)
 	}
-	m.runCleanUp(said, "", "remove damage laptop", "spare only_copy laptop")
+	m.runCleanUp(said, "", "spare only_copy laptop", "spare remains laptop")
+	m.runCleanUp(said, "--accept-losses", "remove damage laptop", "spare only_copy laptop")
+}
+
+// tryIdleMachine gives a time before which the machine has done nothing.
+func (m *team) tryIdleMachine() {
+	const dir = "idle"
+	m.damageDir(dir, "put a 1", "")
+	at := awaitNextSecond()
+	m.runScript("laptop", dir, "put a x; put note x")
+	m.runCleanUp(m.undoAnyway(dir, at.Format(time.DateTime)), "", "remove damage laptop", "remove damage laptop")
+}
+
+func awaitNextSecond() time.Time {
+	at := time.Now().Add(time.Second).Truncate(time.Second)
+	time.Sleep(time.Until(at))
+	return at
+}
+
+// tryHiddenLosses destroys work whose loss no single edit shows.
+func (m *team) tryHiddenLosses() {
+	since := m.damageDir("again", "put a 1", "")
+	m.runScript("bob", "again", "put a work")
+	m.runScript("laptop", "again", "cat a >a.enc; put a x")
+	m.runScript("bob", "again", "printf more >>a")
+	m.runCleanUp(m.undoAnyway("again", since), "", "spare remains laptop")
+
+	m.MustRun(m, "project", "create", "--snapshots", "off", m.path("alice", "scratch"))
+	m.runScript("bob", "scratch", "put a work")
+	since = m.damageDir("packed", "", "cat ../scratch/a >a.tar; rm ../scratch/a")
+	m.runCleanUp(m.undoAnyway("packed", since), "", "spare remains laptop")
+}
+
+// tryEarlierRun restores a file twice. The user has kept the first version on purpose.
+func (m *team) tryEarlierRun() {
+	const dir = "twice"
+	since, said := m.damageDir(dir, "put a 1", ""), ""
+	for _, word := range []string{"work", "x"} {
+		m.runScript("alice", dir, "put a "+word)
+		awaitNextSecond()
+		said = m.MustRun(m, "restore-files", "--yes", "--from", since, m.path("alice", dir))
+	}
+	m.runCleanUp(said, "", "remove damage creator", "spare other_run creator")
+	m.expectWords(dir, "a=1 a~=work")
 }
 
 // tryLinkInPath names a path that leads through a link of the culprit, and one that ends in a link.
@@ -290,4 +338,22 @@ func (m *team) tryReplacedSnapshot() {
 		m.Error("undo has ended with 0")
 	}
 	m.expectWords(dir, "a=x d/")
+}
+
+// tryCorruptSnapshot breaks the stored bytes of the version that undo brings back.
+func (m *team) tryCorruptSnapshot() {
+	const dir = "corrupt"
+	m.damageDir(dir, "", "")
+	m.runScript("bob", dir, "head -c 300000 /dev/urandom >a")
+	m.MustRun(m, "verify", m.path("bob", dir+"/a")) // closes the chunk
+	var info fs.Info
+	m.must(json.Unmarshal([]byte(m.MustRun(m, "info", "--json", m.path("bob", dir+"/a"))), &info))
+	since := m.takeSnapshot()
+	m.runScript("laptop", dir, "cat a >a.enc; rm a")
+	found, _ := filepath.Glob(fmt.Sprintf("%s/data/chunkserver-1/chunks/*/%s.chunk", m.Dir, info.Extents[0].Chunk))
+	f, err := os.OpenFile(strings.Join(found, ""), os.O_WRONLY, 0)
+	m.must(err)
+	_, err = f.WriteAt([]byte("broken"), int64(info.Extents[0].At+info.Extents[0].Length/2))
+	m.must(errors.Join(err, f.Close()))
+	m.runCleanUp(m.undoAnyway(dir, since), "", "spare remains laptop")
 }

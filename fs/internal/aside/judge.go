@@ -39,6 +39,8 @@ type judge struct {
 	attrs    map[lcfs.Ino]ops.Attr
 	links    map[linkKey]*edits.Edit
 	changes  map[lcfs.Ino][]*edits.Edit // of the content, the oldest first
+	removed  map[lcfs.Ino][]inodeAt     // by directory: the files whose names the culprit has removed
+	replaced map[inodeAt]bool           // the versions whose place the damage has taken
 	old      map[inodeAt]ops.Attr
 	faulty   map[inodeAt]bool // the snapshot none is the present
 	creators map[lcfs.Ino]edits.MachineID
@@ -46,6 +48,7 @@ type judge struct {
 
 func (w *walker) judgeNames() (err error) {
 	j := &judge{walker: w, base: none, links: map[linkKey]*edits.Edit{}, changes: map[lcfs.Ino][]*edits.Edit{},
+		removed: map[lcfs.Ino][]inodeAt{}, replaced: map[inodeAt]bool{},
 		old: map[inodeAt]ops.Attr{}, faulty: map[inodeAt]bool{}, creators: map[lcfs.Ino]edits.MachineID{}}
 	if w.Machine != "" {
 		if j.culprit, err = w.Machines.Find(w.Machine); err != nil {
@@ -80,7 +83,8 @@ func (w *walker) judgeNames() (err error) {
 		}
 		w.page.Files = append(w.page.Files, f)
 	}
-	return nil
+	w.page.Loss, err = j.findLoss()
+	return err
 }
 
 // readPresent asks for the open files first: a file that is closed by then has its edits.
@@ -113,6 +117,8 @@ func (j *judge) readPresent() (err error) {
 			j.links[key] = &e
 		} else if e.Kind == edits.Content {
 			j.changes[e.Ino] = append(j.changes[e.Ino], &e)
+		} else if e.Kind == edits.Unlink && !e.IsDir && slices.Contains(j.culprit, e.Machine) {
+			j.removed[e.Dir] = append(j.removed[e.Dir], inodeAt{j.findSnapshot(e.Snapshot), e.Ino})
 		}
 	}
 	if list.Forgotten[0] > 0 { // the write of another machine may be missing
@@ -283,25 +289,28 @@ func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
 		f.Verdict, f.Machine, f.Time = undoplan.HasChanged, j.Machines.Name(late.Machine), late.Time
 	case j.Enters != nil:
 		f.Verdict = undoplan.IsOnlyCopy
-	case j.Until != "" && n.since.stamp > j.Until || !j.isDamage(n.Ino, h, isOwn) || j.isBeforeDamage(n.Ino, h):
+	case !j.isDamage(n.Ino, h, isOwn) || j.isBeforeDamage(n.Ino, h):
+		f.Verdict = undoplan.IsOnlyCopy
+		return j.findCopy(n.Ino, h, f)
+	case j.Until != "" && n.since.stamp != j.Until:
+		f.Verdict = undoplan.IsOfOtherRun
 		return j.findCopy(n.Ino, h, f)
 	default:
-		return j.judgeDamage(f)
+		f.Verdict = undoplan.IsDamage
+		j.noteReplaced(n, h, isOwn)
 	}
 	return nil
 }
 
-func (j *judge) judgeDamage(f *undoplan.AsideFile) error {
-	if j.page.HasLosses == nil {
-		found, err := j.findLosses()
-		if j.page.HasLosses = &found; err != nil {
-			return err
+// noteReplaced notes the version below a damaged file. A new file may stand for any that the
+// culprit has removed beside it.
+func (j *judge) noteReplaced(n *name, h history, isOwn bool) {
+	if j.replaced[inodeAt{h.below, n.Ino}] = true; isOwn {
+		for _, at := range j.removed[n.dir] {
+			j.replaced[at] = true
 		}
+		delete(j.removed, n.dir)
 	}
-	if f.Verdict = undoplan.IsDamage; *j.page.HasLosses {
-		f.Verdict = undoplan.MayHoldRemains
-	}
-	return nil
 }
 
 // isBeforeDamage reports whether a file was created or last written between the base and Begin.
@@ -323,7 +332,6 @@ func (j *judge) isDamage(ino lcfs.Ino, h history, isOwn bool) bool {
 
 // findCopy compares the bytes, because edits say only who has written.
 func (j *judge) findCopy(ino lcfs.Ino, h history, f *undoplan.AsideFile) error {
-	f.Verdict = undoplan.IsOnlyCopy
 	if h.below != none && !j.isDamage(ino, h, false) { // name the machine whose work lies below
 		f.Machine = j.Machines.Name(cmp.Or(h.foreign, &edits.Edit{Machine: j.creators[ino]}).Machine)
 	}

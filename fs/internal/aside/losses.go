@@ -1,84 +1,159 @@
 package aside
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"lcfs/fs/internal/edits"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
-// harm is the culprit's last write to a file, or its last removal of a name, after one snapshot.
-type harm struct {
-	order   uint64
-	isWrite bool
-}
-
-// findLosses reports whether the culprit has destroyed a version that no snapshot has, anywhere in
-// the volume: a program can carry bytes to any directory. It asks the edits, and not the plan of
-// undo, which changes with all later work on the names.
-func (j *judge) findLosses() (bool, error) {
-	harms, written := map[inodeAt]harm{}, map[inodeAt]uint64{} // of the others: the first write
-	err := j.Edits.Scan(j.ctx, j.Snapshots[j.base].Number, 0, func(list []edits.Edit) {
-		for _, e := range list {
-			at, isWrite := inodeAt{j.findSnapshot(e.Snapshot), e.Ino}, e.Kind == edits.Content && !e.OnlyTimes
-			switch old := harms[at]; {
-			case e.IsDir || at.snapshot == none:
-			case !slices.Contains(j.culprit, e.Machine):
-				if isWrite && (written[at] == 0 || e.Order < written[at]) {
-					written[at] = e.Order
-				}
-			case isWrite || e.Kind == edits.Unlink:
-				harms[at] = harm{max(old.order, e.Order), old.isWrite || isWrite}
+// findLoss returns the Loss of the page.
+func (j *judge) findLoss() (loss string, err error) {
+	if len(j.replaced) > 0 && !j.SkipsSearch {
+		loss, err = j.searchEdits()
+	}
+	if loss != "" || err != nil || j.SkipsReading {
+		return loss, err
+	}
+	isDamaged, err := checkInParts(j, j.replaced, func(snapshot int, inos []lcfs.Ino) (bool, error) {
+		saved, err := j.readAttrs(snapshot, inos)
+		var files []ops.Attr
+		for _, ino := range inos {
+			if a, ok := saved[ino]; ok && a.IsFile() {
+				files = append(files, a)
+			} else if j.faulty[inodeAt{snapshot, ino}] {
+				return true, nil
 			}
 		}
+		if err != nil {
+			return false, err
+		}
+		isIntact, err := j.CanRead(j.ctx, snapshot, files)
+		return !isIntact, err
 	})
-	harmed := make([][]lcfs.Ino, len(j.Snapshots))
-	for at := range harms {
-		harmed[at.snapshot] = append(harmed[at.snapshot], at.ino)
+	if isDamaged && err == nil {
+		loss = "a version that the damage has replaced cannot be read from its snapshot"
 	}
-	for snapshot, inos := range harmed {
-		slices.Sort(inos)
-		for part := range slices.Chunk(inos, pageSize) {
+	return loss, err
+}
+
+// fate has the orders of some edits of one file after one snapshot, or 0.
+type fate struct {
+	work, write     uint64 // the first write of the others, and the culprit's last one
+	discard, unlink uint64 // the last removal of a name by the others, and by the culprit
+}
+
+// searchEdits looks for good work that no snapshot has, and that the culprit may have destroyed.
+// It searches the whole volume, because a program can carry bytes to any directory. It asks the
+// edits, and not the plan of undo, which changes with all later work on the names.
+func (j *judge) searchEdits() (string, error) {
+	fates := map[inodeAt]fate{}
+	list, err := j.Edits.Scan(j.ctx, j.Snapshots[j.base].Number, 0, func(list []edits.Edit) {
+		for _, e := range list {
+			at, isWrite := inodeAt{j.findSnapshot(e.Snapshot), e.Ino}, e.Kind == edits.Content && !e.OnlyTimes
+			f := fates[at]
+			switch isCulprit := slices.Contains(j.culprit, e.Machine); {
+			case e.IsDir || !isWrite && e.Kind != edits.Unlink:
+				continue
+			case isWrite && isCulprit:
+				f.write = max(f.write, e.Order)
+			case isWrite:
+				f.work = min(cmp.Or(f.work, e.Order), e.Order)
+			case isCulprit:
+				f.unlink = max(f.unlink, e.Order)
+			default:
+				f.discard = max(f.discard, e.Order)
+			}
+			fates[at] = f
+		}
+	})
+	if loss := j.explainWriters(list.Writers); loss != "" || err != nil {
+		return loss, err
+	}
+	for at, f := range fates {
+		if f.write == 0 && f.unlink <= f.discard {
+			delete(fates, at)
+		}
+	}
+	found, err := checkInParts(j, fates, func(snapshot int, inos []lcfs.Ino) (bool, error) {
+		return j.hasDestroyed(snapshot, inos, fates)
+	})
+	if !found {
+		return "", err
+	}
+	return j.Machine + " has destroyed a version that no snapshot has; 'lcfs undo --dry-run' of the whole mount " +
+		"lists it", err
+}
+
+// explainWriters returns the reason for which work without edits may be lost, or "".
+func (j *judge) explainWriters(first map[edits.MachineID]time.Time) string {
+	for _, machine := range append(slices.Clone(j.culprit), 0) {
+		switch at, ok := first[machine]; {
+		case !ok:
+		case at.UnixNano() == 0 && machine == 0:
+			return "the masters have not recorded all work since the snapshot"
+		case at.UnixNano() == 0:
+			return j.Machine + " has changed or deleted files in a project without snapshots"
+		case at.Before(j.Begin):
+			return j.Machine + " has worked between the snapshot and --since, and may have destroyed that work"
+		}
+	}
+	return ""
+}
+
+// checkInParts reports whether check holds for some of the inodes of one snapshot.
+func checkInParts[T any](j *judge, all map[inodeAt]T, check func(int, []lcfs.Ino) (bool, error)) (bool, error) {
+	inos := make([][]lcfs.Ino, len(j.Snapshots))
+	for at := range all {
+		if at.snapshot != none {
+			inos[at.snapshot] = append(inos[at.snapshot], at.ino)
+		}
+	}
+	for snapshot := range inos {
+		slices.Sort(inos[snapshot])
+		for part := range slices.Chunk(inos[snapshot], pageSize) {
+			if found, err := check(snapshot, part); found || err != nil {
+				return found, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// hasDestroyed reports whether the culprit has overwritten or deleted one of the inodes after
+// another machine has worked in it, both between a snapshot and the next one.
+func (j *judge) hasDestroyed(snapshot int, inos []lcfs.Ino, fates map[inodeAt]fate) (bool, error) {
+	saved, err := j.readAttrs(snapshot, inos)
+	if err != nil {
+		return false, err
+	}
+	var unlinked []lcfs.Ino
+	for _, ino := range inos {
+		isForeign, f := false, fates[inodeAt{snapshot, ino}]
+		if _, isSaved := saved[ino]; !isSaved {
+			creator, err := j.Edits.FindCreator(j.ctx, ino)
 			if err != nil {
 				return false, err
 			}
-			var unsaved []lcfs.Ino
-			if unsaved, err = j.listUnsaved(snapshot, part, func(at inodeAt) bool {
-				return written[at] != 0 && written[at] < harms[at].order
-			}); err != nil || len(unsaved) == 0 {
-				continue
-			}
-			if slices.ContainsFunc(unsaved, func(ino lcfs.Ino) bool { return harms[inodeAt{snapshot, ino}].isWrite }) {
-				return true, nil
-			}
-			if alive, err := j.readAttrs(j.findNext(snapshot), unsaved); err != nil || len(alive) < len(unsaved) {
-				return true, err
-			}
+			isForeign = !slices.Contains(j.culprit, creator)
+		}
+		follows := func(order uint64) bool { return order != 0 && (isForeign || f.work != 0 && f.work < order) }
+		if follows(f.write) {
+			return true, nil
+		} else if f.unlink > f.discard && follows(f.unlink) {
+			unlinked = append(unlinked, ino)
 		}
 	}
-	return false, err
-}
-
-// listUnsaved returns the inodes in which another machine has done work after a snapshot.
-func (j *judge) listUnsaved(snapshot int, inos []lcfs.Ino, isWritten func(inodeAt) bool) (list []lcfs.Ino, _ error) {
-	saved, err := j.readAttrs(snapshot, inos)
-	for i := 0; i < len(inos) && err == nil; i++ {
-		var creator edits.MachineID
-		_, isSaved := saved[inos[i]]
-		if !isSaved {
-			creator, err = j.Edits.FindCreator(j.ctx, inos[i])
-		}
-		if isWritten(inodeAt{snapshot, inos[i]}) || !isSaved && !slices.Contains(j.culprit, creator) {
-			list = append(list, inos[i])
-		}
+	if len(unlinked) == 0 {
+		return false, nil
 	}
-	return list, err
-}
-
-// findNext returns the snapshot after another one, or none for the present.
-func (j *judge) findNext(snapshot int) int {
-	if snapshot+1 == len(j.Snapshots) {
-		return none
+	next := snapshot + 1
+	if next == len(j.Snapshots) {
+		next = none
 	}
-	return snapshot + 1
+	alive, err := j.readAttrs(next, unlinked)
+	return len(alive) < len(unlinked), err
 }

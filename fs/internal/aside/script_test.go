@@ -17,9 +17,10 @@ import (
 
 // TestScripts runs testdata/*.txt; see package editstest. The query:
 //
-//	judge [PATH] [since=SNAPSHOT] [until=~N] [begin=TIME] [open=PATH] [page=N]
+//	judge [PATH] [since=SNAPSHOT] [until=~N] [begin=TIME] [open=PATH] [corrupt=PATH] [page=N]
 //
-// With since, the culprit is laptop. desk has the open file.
+// With since, the culprit is laptop. desk has the open file, and no snapshot can read the corrupt
+// one.
 func TestScripts(t *testing.T) { editstest.RunScripts(t, answerQuery) }
 
 func answerQuery(v *editstest.Volume, words []string, options map[string]string) (lines []string, err error) {
@@ -30,6 +31,10 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 		OpenSnapshot: func(_ context.Context, i int) (diff.Moment, error) { return snapshots[i], nil },
 		SameContent: func(_ context.Context, i int, was, is ops.Attr) (bool, error) {
 			return snapshots[i].HasSameContent(was.Ino, now, is.Ino)
+		},
+		CanRead: func(_ context.Context, i int, files []ops.Attr) (bool, error) {
+			bad := v.Stat(snapshots[i].Name + ":" + options["corrupt"]).Ino
+			return !slices.ContainsFunc(files, func(a ops.Attr) bool { return a.Ino == bad }), nil
 		},
 		FindOpen: func(_ context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
 			if ino := v.Stat(options["open"]).Ino; slices.Contains(inos, ino) {
@@ -55,7 +60,10 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 		for _, f := range page.Files {
 			lines = append(lines, editstest.FormatLine(string(f.Verdict)+" "+string(f.Path), "by", f.Machine, "in", f.CopyIn))
 		}
-		if cfg.After, cfg.HasLosses = page.Next, page.HasLosses; cfg.After == nil {
+		if page.Loss != "" {
+			lines = append(lines, "loss: "+page.Loss)
+		}
+		if cfg.After = page.Next; cfg.After == nil {
 			return append(lines, "end"), nil
 		}
 		lines = append(lines, "next page")

@@ -35,6 +35,9 @@ type Config struct {
 	OpenSnapshot func(ctx context.Context, snapshot int) (diff.Moment, error)
 	// SameContent compares a file in a snapshot with a live one of the same type and size.
 	SameContent func(ctx context.Context, snapshot int, was, is ops.Attr) (bool, error)
+	// CanRead reports whether the bytes of files in a snapshot are intact, as far as the present
+	// files do not share them.
+	CanRead func(ctx context.Context, snapshot int, files []ops.Attr) (bool, error)
 	// FindOpen returns a machine for each of the inodes that is open.
 	FindOpen func(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error)
 	// Enters, if set, limits the search for names that are set aside to some directories, and the
@@ -81,7 +84,7 @@ type walker struct {
 // Judge returns one page of verdicts. Kind NotFound: Path, the machine or the snapshot is unknown.
 // With Until, Path may be gone: a user or an interrupted clean-up has removed that run's files.
 func Judge(ctx context.Context, cfg Config) (*undoplan.AsidePage, error) {
-	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path), page: undoplan.AsidePage{HasLosses: cfg.HasLosses}}
+	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path)}
 	var after []string
 	if cfg.After != nil {
 		after = splitPath(*cfg.After)

@@ -44,6 +44,10 @@ type List struct {
 	// Forgotten counts, for each machine, the names that it has removed, that no snapshot has, and
 	// for whose edits the masters had no room. Under machine 0, it counts all other dropped edits.
 	Forgotten map[MachineID]int64
+	// Writers has the time at which each machine has first written any file, also a private one.
+	// The Unix time 0 says that it may have destroyed the work of others without an edit. Machine 0
+	// stands for all. Only a list for the whole volume has this.
+	Writers map[MachineID]time.Time
 	// First is the number of the first snapshot since which the masters record edits.
 	First uint64
 }

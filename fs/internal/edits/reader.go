@@ -90,14 +90,16 @@ func compareEdits(a, b Edit) int {
 }
 
 // Scan passes the edits between two snapshots to visit, page by page, in no order and perhaps
-// twice. until = 0 is the present. The slice is valid only during the call.
-func (r *Reader) Scan(ctx context.Context, since, until uint64, visit func([]Edit)) error {
-	list := &List{Forgotten: map[MachineID]int64{}}
-	return r.readPages(ctx, &wire.ListEdits{Since: since, Until: until}, list, func(*List) error {
+// twice. until = 0 is the present. The slice is valid only during the call, and the result has no
+// edits.
+func (r *Reader) Scan(ctx context.Context, since, until uint64, visit func([]Edit)) (List, error) {
+	list := List{Forgotten: map[MachineID]int64{}}
+	err := r.readPages(ctx, &wire.ListEdits{Since: since, Until: until}, &list, func(*List) error {
 		visit(list.Edits)
 		list.Edits = list.Edits[:0]
 		return nil
 	})
+	return list, err
 }
 
 func refuseTooMany(list *List) error {
@@ -127,6 +129,10 @@ func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List, a
 			list.First = page.GetFirst()
 			for machine, n := range page.GetForgotten() {
 				list.Forgotten[MachineID(machine)] = n
+			}
+			list.Writers = map[MachineID]time.Time{}
+			for machine, at := range page.GetWriters() {
+				list.Writers[MachineID(machine)] = time.Unix(0, at)
 			}
 			return nil
 		}

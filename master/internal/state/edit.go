@@ -87,36 +87,44 @@ const (
 )
 
 // extend appends the edits of a later time.
-func (r *EditRow) extend(later *EditRow) {
+func (r *EditRow) extend(later *EditRow, keepsFirst bool) {
 	r.FID, r.Domain, r.removed = later.FID, later.Domain, later.removed
 	for _, e := range later.Edits {
 		if e.Kind.isOfName() {
 			r.addNameEdit(e)
 		} else {
-			r.addInodeEdit(e)
+			r.addInodeEdit(e, keepsFirst)
 		}
 	}
 }
 
 // addInodeEdit keeps only the last edit of each machine and kind, and no touch before the machine's
-// own write. In a full row, the oldest edits become those of machine 0.
-func (r *EditRow) addInodeEdit(e Edit) {
+// own write. With keepsFirst, a machine's first write stays, too, once another machine has written
+// over it. In a full row, the oldest edits become those of machine 0.
+func (r *EditRow) addInodeEdit(e Edit, keepsFirst bool) {
 	if e.Kind == EditContent {
 		r.Edits = slices.DeleteFunc(r.Edits, func(o Edit) bool { return o.Machine == e.Machine && o.Kind == EditTouch })
 	}
 	r.Edits = append(r.Edits, e)
-	r.dropSupersededEdit(len(r.Edits) - 1)
+	r.dropSupersededEdit(len(r.Edits)-1, keepsFirst)
 	for i := 0; len(r.Edits) > maxInodeEdits && i < len(r.Edits); i++ {
 		r.Edits[i].Machine = 0
-		r.dropSupersededEdit(i)
+		r.dropSupersededEdit(i, keepsFirst)
 	}
 }
 
-// dropSupersededEdit drops the earlier edit with the same machine and kind as edit i.
-func (r *EditRow) dropSupersededEdit(i int) {
-	isAlike := func(e Edit) bool { return e.Machine == r.Edits[i].Machine && e.Kind == r.Edits[i].Kind }
-	if at := slices.IndexFunc(r.Edits[:i], isAlike); at >= 0 {
-		r.Edits = slices.Delete(r.Edits, at, at+1)
+// dropSupersededEdit drops an earlier edit with the same machine and kind as edit i.
+func (r *EditRow) dropSupersededEdit(i int, keepsFirst bool) {
+	e := r.Edits[i]
+	isAlike := func(o Edit) bool { return o.Machine == e.Machine && o.Kind == e.Kind }
+	isForeign := func(o Edit) bool { return o.Machine != e.Machine && o.Kind == EditContent }
+	from := 0
+	if first := slices.IndexFunc(r.Edits, isAlike); keepsFirst && e.Kind == EditContent &&
+		slices.ContainsFunc(r.Edits[first:i], isForeign) {
+		from = first + 1
+	}
+	if at := slices.IndexFunc(r.Edits[from:i], isAlike); at >= 0 {
+		r.Edits = slices.Delete(r.Edits, from+at, from+at+1)
 	}
 }
 
@@ -140,6 +148,14 @@ type editTotals struct {
 	Bytes     int64 // of keys and values
 	Transient int64 // rows
 	Forgotten []forgottenNames
+	Writers   []firstWrite // from WithTouches on
+}
+
+// firstWrite says when a machine has first created or written any file, also a private one. The
+// time 0 says that it may have destroyed the work of others without an edit.
+type firstWrite struct {
+	Machine MachineID
+	Time    int64
 }
 
 // forgottenNames counts the names that a machine has removed, and whose rows found no room.
@@ -148,7 +164,7 @@ type forgottenNames struct {
 	Count   int64
 }
 
-const maxForgottenMachines = 256 // further ones count as machine 0
+const maxListedMachines = 256 // in each list of editTotals; further ones count as machine 0
 
 func editTotalsKey(snapshot uint64, n lcfs.VolumeNumber) []byte {
 	return be.AppendUint32(idKey(tEditTotals, snapshot), uint32(n))
@@ -161,6 +177,12 @@ func (s *editTotals) fields(c *codec) {
 		u64Field(c, &f.Machine)
 		u64Field(c, &f.Count)
 	})
+	if c.hasOptionalField(len(s.Writers) > 0) {
+		listField(c, &s.Writers, func(w *firstWrite) {
+			u64Field(c, &w.Machine)
+			u64Field(c, &w.Time)
+		})
+	}
 }
 
 // countRow adds a row of some bytes; by = -1 subtracts the row.
@@ -174,9 +196,30 @@ func (s *editTotals) countForgotten(m MachineID, count int64) {
 	switch at := slices.IndexFunc(s.Forgotten, func(f forgottenNames) bool { return f.Machine == m }); {
 	case at >= 0:
 		s.Forgotten[at].Count += count
-	case m == 0 || len(s.Forgotten) < maxForgottenMachines:
+	case m == 0 || len(s.Forgotten) < maxListedMachines:
 		s.Forgotten = append(s.Forgotten, forgottenNames{m, count})
 	default:
 		s.countForgotten(0, count)
+	}
+}
+
+func (s *editTotals) noteWrite(m MachineID, time int64) {
+	switch at := slices.IndexFunc(s.Writers, func(w firstWrite) bool { return w.Machine == m }); {
+	case at >= 0:
+		s.Writers[at].Time = min(s.Writers[at].Time, time)
+	case m == 0 || len(s.Writers) < maxListedMachines:
+		s.Writers = append(s.Writers, firstWrite{m, time})
+	default:
+		s.noteWrite(0, time)
+	}
+}
+
+// inherit adds the lists of a later interval. The rows are counted as they move.
+func (s *editTotals) inherit(later *editTotals) {
+	for _, f := range later.Forgotten {
+		s.countForgotten(f.Machine, f.Count)
+	}
+	for _, w := range later.Writers {
+		s.noteWrite(w.Machine, w.Time)
 	}
 }

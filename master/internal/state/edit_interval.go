@@ -98,12 +98,12 @@ func (v *interval) extendRow(s EditSubject, added *EditRow) {
 	for _, snapshot := range v.dropped {
 		from := s.key(v.volume, snapshot)
 		if later, ok := readRow(&v.h.reader, from, parseRecord[EditRow]); ok {
-			row.extend(&later)
+			row.extend(&later, v.h.m.totals.touches)
 			v.h.del(from)
 		}
 	}
 	if added != nil {
-		row.extend(added)
+		row.extend(added, v.h.m.totals.touches)
 	}
 	if val := v.admitRow(s, &row, len(key)); !bytes.Equal(val, old) {
 		v.h.put(key, val)
@@ -166,6 +166,18 @@ func (h *history) countHiddenGaps(s uint64) {
 	}
 }
 
+// markOlderEdits runs when the cluster gets WithTouches: any machine may have destroyed work since
+// the newest snapshots, without the edits that show it.
+func (h *history) markOlderEdits() {
+	for _, row := range append(h.volumes(), Volume{}) {
+		if v, ok := h.findInterval(row.Number, math.MaxUint64); ok {
+			v.loadTotals()
+			v.totals.noteWrite(0, 0)
+			v.saveTotals()
+		}
+	}
+}
+
 // freeEdits moves about limit edit rows of the dropped snapshot s to the bases of their intervals,
 // or deletes them if there is none. It reports whether s may have more.
 func (h *history) freeEdits(s uint64, limit int) (more bool) {
@@ -190,9 +202,7 @@ func (h *history) freeEdits(s uint64, limit int) (more bool) {
 		}
 		if len(rows) < most {
 			if h.del(key); inherits {
-				for _, f := range mustParse(key, val, parseRecord[editTotals]).Forgotten {
-					v.totals.countForgotten(f.Machine, f.Count)
-				}
+				v.totals.inherit(new(mustParse(key, val, parseRecord[editTotals])))
 			}
 		}
 		v.saveTotals()

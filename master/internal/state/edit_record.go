@@ -61,6 +61,7 @@ func (t *tx) recordEdits(sid lcfs.SessionID, c *meta.Commit, changes []meta.Chan
 	if t.m.totals.touches {
 		r.recordUnknownWriters(names)
 		r.noteNewBytes(c)
+		r.noteWriter()
 	} else {
 		r.guessNewContent(c)
 	}
@@ -188,6 +189,23 @@ func (r *editRecorder) noteNewBytes(c *meta.Commit) {
 	for i := range c.Extents {
 		n, e := r.at[c.Extents[i].Ino], &c.Extents[i].Extent
 		n.content = n.content || !r.isMoved(e) && !isRestOf(n.Cut, e)
+	}
+}
+
+// noteWriter keeps the time of the machine's first write; see firstWrite. A mount sends bytes some
+// seconds late, so the ctime counts if it is earlier, and so does the creation of an empty file.
+func (r *editRecorder) noteWriter() {
+	for i := range r.inodes {
+		switch n := &r.inodes[i]; {
+		case n.IsDir() || !n.content && n.Nlink > 0 && n.Old.V != 0:
+		case n.Old.Size > 0 && r.isOmitted(n, n.Old.Project(), inodePart{ino: n.Ino}):
+			r.loadTotals()
+			r.totals.noteWrite(r.stamp.Machine, 0)
+			return
+		case n.Nlink > 0:
+			r.loadTotals()
+			r.totals.noteWrite(r.stamp.Machine, max(1, min(n.Ctime, r.stamp.Time)))
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -64,7 +65,7 @@ func TestPrivateInodesHaveNoRows(t *testing.T) {
 	w.mustChange(a, func(c *meta.Commit) { w.putExtent(c, own, 0, 10) })
 	w.create(b, inner, "foreign", meta.TypeFile)
 	allRows(w.m, func(key, _ []byte) {
-		if table(key[0]) == tEdits || table(key[0]) == tEditTotals {
+		if table(key[0]) == tEdits {
 			t.Errorf("there is the row %q", key)
 		}
 	})
@@ -183,6 +184,81 @@ func TestTouchKeepsWrite(t *testing.T) {
 	w.expectEdits(s, "content")
 }
 
+func TestOverwrittenWriteStays(t *testing.T) {
+	for touches, want := range map[bool]string{false: "ab", true: "abab"} {
+		w := newEditors(t, 0)
+		w.m.totals.touches = touches
+		file := w.create(w.machines[0], w.root, "file", meta.TypeFile)
+		s := w.takeSnapshot(AllVolumes)
+		for _, name := range "aababbaab" {
+			w.mustChange(w.machines[name-'a'], func(c *meta.Commit) { w.putExtent(c, file, 0, 10) })
+		}
+		got, names := "", map[MachineID]string{w.machines[0].machine(): "a", w.machines[1].machine(): "b"}
+		list, _ := w.listEdits(s)
+		for _, e := range list {
+			got += names[e.Machine]
+		}
+		if got != want {
+			t.Errorf("WithTouches %v: the writers are %q, want %q", touches, got, want)
+		}
+	}
+}
+
+func (g *neighbour) machine() MachineID { return MachineOf(g.clientName()) }
+
+func (w *editors) expectWriters(since uint64, want map[MachineID]int64) {
+	w.t.Helper()
+	w.m.View(func(v *View) {
+		if got := v.In(w.machines[0].Number).ListEdits(since, 0, nil, nil).Writers; !maps.Equal(got, want) {
+			w.t.Errorf("the first writes are %v, want %v", got, want)
+		}
+	})
+}
+
+// TestFirstWrites has machines write private files, and then files without snapshots.
+func TestFirstWrites(t *testing.T) {
+	w := newEditors(t, 0)
+	a, b := w.machines[0], w.machines[1]
+	write := func(g *neighbour, file lcfs.Ino, ctime int64) {
+		w.mustChange(g, func(c *meta.Commit) {
+			w.putExtent(c, file, 0, 10)
+			w.recordInCommit(c, file).Ctime = ctime - 1
+		})
+	}
+	id, top := w.createProjectIn(w.root, "off")
+	w.setSnapshots(id, true)
+	scratch := w.create(b, top, "scratch", meta.TypeFile)
+	w.mustChange(b, func(c *meta.Commit) { w.recordInCommit(c, scratch).Size = 10 })
+	old := w.create(b, w.root, "old", meta.TypeFile)
+	first := w.takeSnapshot(AllVolumes)
+	w.create(a, w.root, "dir", meta.TypeDir)
+	w.expectWriters(first, map[MachineID]int64{})
+	write(b, old, 5)
+
+	second := w.takeSnapshot(AllVolumes)
+	write(b, old, 1<<60)
+	sent := w.diary[len(w.diary)-1].Time
+	w.create(a, w.root, "own", meta.TypeFile)
+	w.expectWriters(second, map[MachineID]int64{a.machine(): 1, b.machine(): sent})
+	want := map[MachineID]int64{a.machine(): 1, b.machine(): 5}
+	for w.mustApply(&DropSnapshot{second}); w.mustApply(&FreeSnapshot{second}).More; {
+		w.expectWriters(first, want)
+	}
+	w.expectWriters(first, want)
+
+	w.create(a, top, "scratch", meta.TypeFile) // replaces the other one
+	want[a.machine()] = 0
+	w.expectWriters(first, want)
+
+	third := w.takeSnapshot(AllVolumes)
+	w.m.totals.touches = false
+	w.expectWriters(third, map[MachineID]int64{0: 0})
+	w.mustApply(RaiseTo(WithTouches))
+	w.expectWriters(third, map[MachineID]int64{0: 0})
+	w.expectWriters(w.takeSnapshot(AllVolumes), map[MachineID]int64{})
+	checkState(t, w.m)
+}
+
 func TestEditsWhereSnapshotsAreOff(t *testing.T) {
 	w := newEditors(t, 1)
 	a, b := w.machines[0], w.machines[1]
@@ -267,7 +343,7 @@ func TestFalseResealsAreBounded(t *testing.T) {
 func TestFullEditRows(t *testing.T) {
 	var inode, name EditRow
 	for i := range uint64(1000) {
-		inode.addInodeEdit(Edit{Kind: EditContent + EditKind(i%2), Machine: MachineID(i + 1), Order: i})
+		inode.addInodeEdit(Edit{Kind: EditContent + EditKind(i%2), Machine: MachineID(i + 1), Order: i}, true)
 		name.addNameEdit(Edit{Kind: EditUnlink, Order: i})
 	}
 	if e := inode.Edits; len(e) != maxInodeEdits || e[0].Order != 1000-maxInodeEdits || e[1].Machine != 0 ||
@@ -325,6 +401,7 @@ func editRecords() []record {
 	return []record{
 		&EditRow{Edits: []Edit{{EditLink, 1, 2, 3, 4, true}}, FID: lcfs.FID{5}, Domain: 6, removed: true},
 		&editTotals{Bytes: 1, Transient: 2, Forgotten: []forgottenNames{{3, 4}}},
+		&editTotals{Writers: []firstWrite{{1, 2}}},
 		&rangeOwner{Session: lcfs.SessionID{1}, Creator: MachineOf("a")},
 		&entry{Time: 1, Cmd: &NameMachine{Client: "a", Label: "b", Host: "c"}},
 		&entry{Time: 1, Cmd: RaiseTo(WithTouches)},

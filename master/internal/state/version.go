@@ -71,7 +71,10 @@ func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
 	if totals := &t.m.totals; k.To >= WithEdits && totals.EditsFrom == 0 {
 		totals.EditsFrom = totals.Snapshots + 1
 	}
-	t.m.totals.touches = t.m.totals.touches || k.To >= WithTouches
+	if k.To >= WithTouches && !t.m.totals.touches {
+		t.m.totals.touches = true
+		t.markOlderEdits()
+	}
 	if k.To > t.clusterVersion() {
 		t.putRecord(tableKey(tClusterVersion), k)
 		t.m.totals.format = max(t.m.totals.format, versionedFormat)

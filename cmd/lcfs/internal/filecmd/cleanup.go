@@ -36,6 +36,7 @@ type cleanUp struct {
 	process *daemon.Client
 	place   daemon.Request
 	files   []undoplan.AsideFile
+	loss    string // see undoplan.AsidePage
 	failed  []failedStep
 	done    bool
 }
@@ -52,9 +53,10 @@ A file goes if it keeps another name, if a snapshot from before it was set aside
 the machine that --by names, since the time of --since. The command spares and lists each file that is open on any
 machine, that has arrived or changed since it was set aside, or that may be the only copy of other work.
 
-If that machine has destroyed a version that no snapshot has, anywhere in the volume, any of its files may hold the
-remains. They then all stay, until you add --accept-losses. To keep a spared file, give it a name without ".until-".
---discard removes the rest for good, except for open files.
+If that machine may have destroyed good work that no snapshot has, anywhere in the volume, any of its files may hold the
+remains. They then all stay, until you add --accept-losses. The command also reads the versions that the damage has
+replaced, to be sure that they are intact. To keep a spared file, give it a name without ".until-". --discard removes
+the rest for good, except for open files.
 
 The command first shows its plan, and asks. If it is interrupted, run it again. The exit status is 1 if it spares a
 file.`,
@@ -76,7 +78,7 @@ file.`,
 	f := c.cmd.Flags()
 	f.StringVar(&c.request.Machine, "by", "", "the machine whose work is damage")
 	f.StringVar(&c.since, "since", "", "with --by: snapshot, time, or how long ago")
-	f.StringVar(&c.request.Until, "until", "", "with --by: only in files that were set aside up to this time, as in their names")
+	f.StringVar(&c.request.Until, "until", "", "with --by: only in the files of one run, whose names end in this time")
 	f.BoolVar(&c.acceptsLosses, "accept-losses", false, "with --by: remove its work although that may hold remains of lost versions")
 	f.BoolVar(&c.discard, "discard", false, "also remove files that may be the only copy of good work")
 	f.BoolVarP(&c.dry, "dry-run", "n", false, "only show the plan")
@@ -117,9 +119,6 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 	r := &c.request
 	r.Now = time.Now()
 	since := when.Since(c.since, r.Now)
-	if c.acceptsLosses {
-		r.HasLosses = new(false)
-	}
 	var found atomic.Int64
 	defer cli.ShowProgress(ctx, c.cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("making the plan, %s, %s", units.Count(found.Load(), "file"), units.RoughDuration(time.Since(r.Now)))
@@ -138,11 +137,8 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 		r.Path = undoplan.Path(q.Path)
 		planned, err := c.fetchUndoItems(ctx, since)
 		for more := true; more && err == nil; more = r.After != nil {
-			var page *undoplan.AsidePage
-			if page, err = c.process.JudgeAside(ctx, c.place, *r); err == nil {
-				c.files, r.After, r.HasLosses = append(c.files, page.Files...), page.Next, page.HasLosses
-				found.Store(int64(len(c.files)))
-			}
+			err = c.fetchPage(ctx)
+			found.Store(int64(len(c.files)))
 		}
 		if items = append(items, planned...); err != nil {
 			return cli.Fail("clean up "+top, err, "")
@@ -151,6 +147,22 @@ func (c *cleanUp) fetchVerdicts(ctx context.Context, args []string) error {
 	slices.SortFunc(c.files, func(a, b undoplan.AsideFile) int { return cmp.Compare(a.Path, b.Path) })
 	c.files = slices.CompactFunc(c.files, func(a, b undoplan.AsideFile) bool { return a.Path == b.Path })
 	c.completeVerdicts(items)
+	return nil
+}
+
+// fetchPage adds one page of verdicts, and prepares the request for the next one.
+func (c *cleanUp) fetchPage(ctx context.Context) error {
+	r := &c.request
+	if c.acceptsLosses || c.discard || c.loss != "" {
+		r.SkipsSearch, r.SkipsReading = true, true
+	}
+	page, err := c.process.JudgeAside(ctx, c.place, *r)
+	if err != nil {
+		return err
+	}
+	isDamage := func(f undoplan.AsideFile) bool { return f.Verdict == undoplan.IsDamage }
+	r.After, r.SkipsSearch = page.Next, r.SkipsSearch || slices.ContainsFunc(page.Files, isDamage)
+	c.files, c.loss = append(c.files, page.Files...), cmp.Or(c.loss, page.Loss)
 	return nil
 }
 
@@ -176,7 +188,7 @@ func (c *cleanUp) fetchUndoItems(ctx context.Context, since when.When) ([]undopl
 	}
 	isUnknown := func(i undoplan.Item) bool { return i.Outcome == undoplan.Unknown }
 	if !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isUnknown)) {
-		r.HasLosses = new(true)
+		c.loss = "'lcfs undo --dry-run' lists changes that are unknown"
 	}
 	return plan.Items, nil
 }
@@ -215,7 +227,11 @@ func (c *cleanUp) completeVerdicts(planned []undoplan.Item) {
 		}
 	}
 	for i := range c.files {
-		switch f := &c.files[i]; {
+		f := &c.files[i]
+		if f.Verdict == undoplan.IsDamage && c.loss != "" {
+			f.Verdict = undoplan.MayHoldRemains
+		}
+		switch {
 		case f.Verdict == undoplan.IsOpen || f.Ino == 0:
 		case c.discard && isDirectory(f):
 			f.Verdict = undoplan.IsDirectory
@@ -227,8 +243,8 @@ func (c *cleanUp) completeVerdicts(planned []undoplan.Item) {
 			f.Verdict, f.Machine = undoplan.IsUnfinished, ""
 		case f.Verdict == undoplan.IsDamage && liesInAny(f.Path, unknown):
 			f.Verdict, f.Machine = undoplan.IsUnknown, ""
-		case (f.Verdict == undoplan.IsOnlyCopy || f.Verdict == undoplan.MayHoldRemains) &&
-			f.Links > max(1, names[f.Ino]):
+		case f.Links > max(1, names[f.Ino]) && (f.Verdict == undoplan.IsOnlyCopy ||
+			f.Verdict == undoplan.MayHoldRemains || f.Verdict == undoplan.IsOfOtherRun):
 			f.Verdict = undoplan.HasLink
 		}
 	}

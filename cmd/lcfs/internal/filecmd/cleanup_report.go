@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -19,6 +20,7 @@ type cleanUpReport struct {
 	Done    bool           `json:"done"` // each file is removed or spared
 	Changes []cleanedFile  `json:"changes"`
 	Counts  map[string]int `json:"counts"`
+	Loss    string         `json:"loss,omitempty"` // why files may hold remains
 	Failed  []failedStep   `json:"failed,omitempty"`
 }
 
@@ -41,14 +43,15 @@ var verdictTexts = map[undoplan.Verdict]string{
 	undoplan.HasArrived:     ": WHO has put it there after the rest was set aside",
 	undoplan.HasChanged:     ": WHO has changed it since it was set aside",
 	undoplan.IsOnlyCopy:     ": it may be the only copy of the work of WHO",
-	undoplan.MayHoldRemains: ": it may hold the remains of a version that 'lcfs undo --dry-run' of the whole mount lists",
+	undoplan.MayHoldRemains: ": it may hold the remains of lost work",
+	undoplan.IsOfOtherRun:   ": another run has set it aside; without --until, it counts as the work of WHO",
 	undoplan.IsUnfinished:   ": 'lcfs undo' has yet to move it back",
 	undoplan.IsUnknown:      ": it is damaged, or lies in a project without snapshots",
 }
 
 func (c *cleanUp) newReport() cleanUpReport {
 	r := cleanUpReport{DryRun: c.dry, Done: c.done, Changes: []cleanedFile{}, Counts: map[string]int{},
-		Failed: c.failed}
+		Loss: c.loss, Failed: c.failed}
 	for _, f := range c.files {
 		e := cleanedFile{Action: "remove", Path: filepath.Join(c.place.Mount, string(f.Path)), IsDir: isDirectory(&f),
 			Reason: f.Verdict, Machine: f.Machine, Snapshot: f.CopyIn}
@@ -96,6 +99,9 @@ func (c *cleanUp) printPlan(w io.Writer) error {
 				c.printFile(out, &f)
 			}
 		}
+	}
+	if slices.ContainsFunc(c.files, func(f undoplan.AsideFile) bool { return f.Verdict == undoplan.MayHoldRemains }) {
+		fmt.Fprintf(out, "Work may be lost: %s.\nIf you miss nothing, add --accept-losses.\n", cli.Escape(c.loss))
 	}
 	switch {
 	case len(c.files) == 0:

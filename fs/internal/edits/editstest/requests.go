@@ -161,7 +161,12 @@ type master struct{ *Volume }
 func (m master) ListEdits(_ context.Context, q *wire.ListEdits) (*wire.Edits, error) {
 	verb, page := "edits", &wire.Edits{First: m.first, Forgotten: m.forgotten}
 	if len(q.Only) == 0 {
-		verb = "all-edits"
+		verb, page.Writers = "all-edits", map[uint64]int64{}
+		for _, e := range slices.Backward(m.writes) {
+			if e.Snapshot >= q.Since {
+				page.Writers[uint64(e.Machine)] = e.Time.UnixNano()
+			}
+		}
 	}
 	return answerRequest(m.findNumbered(q.Since), verb, nil, func() (*wire.Edits, error) {
 		for _, e := range m.edits {

@@ -31,6 +31,7 @@ type Volume struct {
 	public    map[lcfs.Ino]bool // the inodes that are not private
 	first     uint64            // see edits.List
 	forgotten map[uint64]int64
+	writes    []edits.Edit // also those of private inodes
 
 	hooks            []hook
 	counts           map[string]int
@@ -168,6 +169,7 @@ func (n *inode) copyPermissions(like *inode) {
 
 func (v *Volume) setContent(n *inode, text string) {
 	n.content, n.Size, n.Mtime = text, int64(len(text)), v.commit.Time.UnixNano()
+	v.writes = append(v.writes, v.commit)
 	v.recordEdit(edits.Content, n, 0, "")
 }
 
@@ -268,7 +270,7 @@ func (v *Volume) recordEdit(kind edits.Kind, n *inode, dir lcfs.Ino, name string
 			continue
 		}
 		isOwn := old.Ino == e.Ino && old.Machine == e.Machine
-		if dir == 0 && isOwn && old.Kind == kind && (old.OnlyTimes || !e.OnlyTimes) { // only the last one stays
+		if dir == 0 && isOwn && old.Kind == kind && (old.OnlyTimes || !e.OnlyTimes) && !v.isFirstOverwritten(i) {
 			v.edits = slices.Delete(v.edits, i, i+1)
 			continue
 		}
@@ -281,6 +283,19 @@ func (v *Volume) recordEdit(kind edits.Kind, n *inode, dir lcfs.Ino, name string
 		}
 	}
 	v.edits = append(v.edits, e)
+}
+
+// isFirstOverwritten reports whether edit i is its machine's first write to the inode after the
+// snapshot, and another machine has written since.
+func (v *Volume) isFirstOverwritten(i int) bool {
+	e := v.edits[i]
+	isWrite := func(own bool) func(edits.Edit) bool {
+		return func(o edits.Edit) bool {
+			return o.Kind == edits.Content && !o.OnlyTimes && o.Ino == e.Ino && o.Snapshot == e.Snapshot &&
+				(o.Machine == e.Machine) == own
+		}
+	}
+	return slices.IndexFunc(v.edits, isWrite(true)) == i && slices.ContainsFunc(v.edits[i:], isWrite(false))
 }
 
 // findCreator gives the first range, with the root, to laptop.
