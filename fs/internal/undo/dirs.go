@@ -20,12 +20,7 @@ func (p *planner) enterDir(f *folder, route []string) {
 		return
 	}
 	if f.onRoute = len(route) > 0; f.onRoute {
-		at := place{f, route[0]}
-		now := at.entry()
-		if p.planName(at, route[1:]); len(route) == 1 && (!p.settled[at] || p.isVacated(now.ino)) {
-			p.planOldName(at, now.ino)
-		}
-		p.listMovedPath(at)
+		p.planRoute(place{f, route[0]}, route[1:])
 		return
 	}
 	if f.at.in == nil || f.at.in.onRoute {
@@ -44,38 +39,53 @@ func (p *planner) enterDir(f *folder, route []string) {
 	slices.Sort(names)
 	p.fetchChangedEntries(f)
 	for _, name := range slices.Compact(names) {
-		p.planName(place{f, name}, nil)
-	}
-}
-
-// planOldName lets Path name a file by the name that the culprit has given it in its directory.
-func (p *planner) planOldName(at place, ino lcfs.Ino) {
-	old := p.findLast(ino, isKind(edits.Unlink), p.isByCulprit)
-	if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name {
-		p.planName(place{at.in, old.Name}, nil)
-	}
-}
-
-// listMovedPath lists a name on the way to Path whose file or directory another machine has taken
-// elsewhere, perhaps with damage. The walk does not follow it.
-func (p *planner) listMovedPath(at place) {
-	for _, o := range p.listOccupants(at.in.inos, at.name) {
-		if !p.isByCulprit(o.link) && p.isByOther(o.unlink) && o.entry != at.entry() && p.isAlive(o.ino) &&
-			(o.isDir || p.isSpoiled(o.ino)) && !p.isTouched(o) {
-			p.found = true
-			p.addConflict(at, o.isDir, o.unlink).Reason = p.Machines.Name(o.unlink.Machine) +
-				" has moved it away; run undo for its new path"
+		if p.planName(place{f, name}, nil); len(p.inDir[f.inos[0]][name]) > 0 {
+			p.listReplacedFile(place{f, name})
 		}
 	}
 }
 
-// listReplacedDirs lists the new directories that other machines have put in the place of damaged
-// ones. They may be copies, as after 'lcfs project create'.
-func (p *planner) listReplacedDirs() {
-	for at, old := range p.replacedDirs {
-		if f := p.folders[old.ino]; f != nil && f.hasItems {
-			p.addConflict(at, true, old.unlink)
+// planRoute plans the next name on the way to Path.
+func (p *planner) planRoute(at place, rest []string) {
+	now := at.entry()
+	if p.planName(at, rest); len(rest) == 0 {
+		inos := p.findParked(at)
+		if !p.settled[at] || p.isVacated(now.ino) {
+			inos = append(inos, now.ino)
 		}
+		p.planOldNames(at, inos)
+	}
+	if !p.listMovedPath(at) && len(rest) == 0 {
+		p.listReplacedFile(at)
+	}
+}
+
+// findParked returns the inodes that an earlier run has set aside from Path, and that must move on.
+// If that run was the culprit's, the new name may be the only trace of Path.
+func (p *planner) findParked(at place) (inos []lcfs.Ino) {
+	dir := at.in.inos[0]
+	for name, e := range p.listDir(p.present, dir).entries {
+		if !undoplan.IsAsideNameOf(name, at.name) || p.listDir(base, dir).entries[name] == e {
+			continue
+		}
+		if p.found = true; !p.isCulpritsOwn(e.ino) && (e.isDir || !p.isSpoiled(e.ino) && !p.isJunk(e.ino)) {
+			inos = append(inos, e.ino)
+		}
+	}
+	return inos
+}
+
+// planOldNames lets Path name files by the name that the culprit has given them in their directory.
+func (p *planner) planOldNames(at place, inos []lcfs.Ino) {
+	names := map[string]bool{}
+	for _, ino := range inos {
+		old := p.findLast(ino, isKind(edits.Unlink), p.isByCulprit)
+		if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name {
+			names[old.Name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		p.planName(place{at.in, name}, nil)
 	}
 }
 

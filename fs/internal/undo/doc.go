@@ -19,6 +19,8 @@
 //     edits of both count as those of one directory (dirs.go).
 //   - A name that the culprit gave is a stray. A stray that no old name has claimed is set aside if
 //     it holds only the culprit's work. Otherwise it stays, even if it is in the way (strays.go).
+//   - If another machine has moved damage away, and has put a new file or directory in its place,
+//     that may be a copy, and is listed (moved.go).
 //   - Edits say who has changed a file, not whether it has changed. Each changed inode is compared
 //     with the first snapshot after its last edit, and a difference is listed (compare.go).
 //

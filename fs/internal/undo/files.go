@@ -76,8 +76,7 @@ func (p *planner) repairFile(at place, occupants []occupant) {
 	if p.findLast(now.ino, isKind(edits.Content), p.isByCulprit) == nil {
 		if p.isAdopted(occupants) {
 			p.addConflict(at, false, written)
-		} else if p.isByOther(now.link) && p.isCulpritsOwn(now.ino) &&
-			p.findLast(now.ino, isKind(edits.Content), isWrite) == nil || p.inheritsPermissions(at, occupants) {
+		} else if p.isByOther(now.link) && p.isCulpritsOwn(now.ino) || p.inheritsPermissions(at, occupants) {
 			p.addConflict(at, false, now.link)
 		}
 		p.planPermissions(at, now.entry)
@@ -139,8 +138,10 @@ func (p *planner) restoreFile(at place, v verdict) {
 	switch {
 	case blocked || later != nil:
 		p.addFileConflict(at, later, s)
-		isLater := func(e *edits.Edit) bool { return later != nil && e.Order == later.Order }
-		p.addLosses(at, false, slices.DeleteFunc(s.lost, isLater)...)
+		discarded := p.findLaterUse(want) != nil && p.isByOther(p.findLast(want.ino, isKind(edits.Unlink)))
+		p.addLosses(at, false, slices.DeleteFunc(s.lost, func(e *edits.Edit) bool {
+			return later != nil && e.Order == later.Order || discarded && e.Ino == want.ino
+		})...)
 		p.leaveName(at, v, nil)
 	case movable:
 		p.moveBack(from, at)
@@ -191,7 +192,8 @@ func (p *planner) acceptCopy(at place, s source, v verdict) {
 	chosen := slices.ContainsFunc(v.occupants, func(o occupant) bool {
 		return p.findLast(o.ino, isKind(edits.Permissions), p.isByOther) != nil
 	})
-	if ino := at.entry().ino; !chosen && p.isCulpritsOwn(ino) && p.pinned[ino] == nil {
+	ino := at.entry().ino
+	if p.pinned[ino] == nil && !p.listAcceptedLosses(at, s, wanted) && !chosen && p.isCulpritsOwn(ino) {
 		if old := p.findOldPermissions(at, s.before); old.file != nil && !p.hasPermissionsOf(ino, old) {
 			p.addItem(undoplan.GetsPermissions, at, false).Snapshot = old.file.Snapshot
 			p.addPermitStep(at, old)
@@ -228,43 +230,13 @@ func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 		return
 	}
 	p.copies[copyKey{s.inodeAt, wanted}] = undoplan.File{Path: step.To.Path, Dir: step.To.Dir}
-	p.copying = append(p.copying, p.choosePermissions(step, at, s, wanted))
-}
-
-// choosePermissions gives a copy the last permissions that the culprit has not set.
-func (p *planner) choosePermissions(step undoplan.Step, at place, s source, wanted lcfs.Ino) copyStep {
-	old := p.findOldPermissions(at, s.before)
-	isCulprits := false
-	if old.file == nil {
-		old.inodeAt = s.inodeAt
-		isCulprits = p.findLast(s.ino, isKind(edits.Permissions), p.isByCulprit,
-			func(e *edits.Edit) bool { return p.momentBefore(e) < s.moment }) != nil
-	} else if old.inodeAt != s.inodeAt {
-		step.Like = old.file
+	c := p.choosePermissions(at, s, wanted, at.entry().ino)
+	if c.inodeAt != s.inodeAt {
+		step.Like = c.file
 	}
-	var wider []*edits.Edit
-	for _, ino := range slices.Compact([]lcfs.Ino{at.entry().ino, wanted}) {
-		last := p.findLast(ino, isKind(edits.Permissions))
-		switch {
-		case ino == wanted && ino != old.ino && !p.isAlive(ino):
-			old.lost = append(old.lost, p.listLaterWork(edits.Permissions, inodeAt{old.moment, ino})...)
-		case !p.isByOther(last) || !p.isAlive(ino):
-		case !p.loadNames(ino):
-			old.lost = append(old.lost, last)
-		case ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil,
-			p.isAsClosedAs(ino, old):
-			return copyStep{step, ino}
-		default:
-			wider = append(wider, last)
-		}
-	}
-	if isCulprits {
-		p.addConflict(at, false, nil).Reason = noOldPermissions + ", so only its owner gets access"
-	}
-	p.addLosses(at, false, wider...)
-	p.addLostPermissions(at, false, old)
-	step.Closed = isCulprits || old.isClosed()
-	return copyStep{Step: step}
+	step.Closed = c.isClosed()
+	p.addCopysLosses(at, c)
+	p.copying = append(p.copying, copyStep{step, c.like})
 }
 
 // finishCopySteps returns the stage of the copies, once all moves are planned.

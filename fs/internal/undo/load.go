@@ -172,8 +172,8 @@ func (h *history) planSearch(dir lcfs.Ino) *diff.Search {
 }
 
 // pinLateEdits reads the edits again, and pins the inodes with further edits of other machines. It
-// reports whether the culprit has further edits, too.
-func (h *history) pinLateEdits(pinned map[lcfs.Ino]*edits.Edit) (active bool) {
+// reports whether the culprit has further edits, too, apart from those of names beside the route.
+func (h *history) pinLateEdits(pinned map[lcfs.Ino]*edits.Edit, route []string) (active bool) {
 	type change struct {
 		ino   lcfs.Ino
 		order uint64
@@ -187,7 +187,7 @@ func (h *history) pinLateEdits(pinned map[lcfs.Ino]*edits.Edit) (active bool) {
 	for _, e := range h.readEdits(slices.Sorted(maps.Keys(h.loaded))).Edits {
 		if _, known := seen[change{e.Ino, e.Order}]; !known && h.isByOther(&e) {
 			pinned[e.Ino] = new(e)
-		} else if !known {
+		} else if !known && (h.hasAll || e.Dir == 0 || h.loaded[e.Dir] || slices.Contains(route, e.Name)) {
 			active = true
 		}
 	}

@@ -165,6 +165,65 @@ func (p *planner) inheritsPermissions(at place, occupants []occupant) bool {
 
 const noOldPermissions = "no snapshot has its old mode and owner"
 
+// copyPermissions says which permissions a copy gets.
+type copyPermissions struct {
+	permissions
+	like       lcfs.Ino      // if set, this live inode has them
+	isCulprits bool          // the snapshots have only those of the culprit
+	wider      []*edits.Edit // the changes of other machines that the copy does not get
+}
+
+func (c copyPermissions) isClosed() bool { return c.isCulprits || c.permissions.isClosed() }
+
+// choosePermissions gives a copy the last permissions that the culprit has not set. The copy takes
+// the place of the wanted inode, and the name of the replaced one, which may be 0.
+func (p *planner) choosePermissions(at place, s source, wanted, replaced lcfs.Ino) (c copyPermissions) {
+	if c.permissions = p.findOldPermissions(at, s.before); c.file == nil {
+		c.inodeAt = s.inodeAt
+		c.isCulprits = p.findLast(s.ino, isKind(edits.Permissions), p.isByCulprit,
+			func(e *edits.Edit) bool { return p.momentBefore(e) < s.moment }) != nil
+	}
+	for _, ino := range slices.Compact([]lcfs.Ino{replaced, wanted}) {
+		last := p.findLast(ino, isKind(edits.Permissions))
+		switch {
+		case ino == wanted && ino != c.ino && !p.isAlive(ino):
+			c.lost = append(c.lost, p.listLaterWork(edits.Permissions, inodeAt{c.moment, ino})...)
+		case !p.isByOther(last) || !p.isAlive(ino):
+		case !p.loadNames(ino):
+			c.lost = append(c.lost, last)
+		case ino == s.ino && p.findLast(ino, isKind(edits.Permissions), p.isByCulprit) == nil,
+			p.isAsClosedAs(ino, c.permissions):
+			return copyPermissions{like: ino}
+		default:
+			c.wider = append(c.wider, last)
+		}
+	}
+	return c
+}
+
+// addCopysLosses lists the permissions that a copy cannot get.
+func (p *planner) addCopysLosses(at place, c copyPermissions) {
+	if c.isCulprits {
+		p.addConflict(at, false, nil).Reason = noOldPermissions + ", so only its owner gets access"
+	}
+	p.addLosses(at, false, c.wider...)
+	p.addLostPermissions(at, false, c.permissions)
+}
+
+// listAcceptedLosses is addCopysLosses for a copy that is there already, unless another machine has
+// chosen its permissions since. It reports whether the copy should be closed.
+func (p *planner) listAcceptedLosses(at place, s source, wanted lcfs.Ino) bool {
+	ino, c := at.entry().ino, p.choosePermissions(at, s, wanted, 0)
+	switch mode := p.describeVersion(ino).Mode; {
+	case !c.isClosed() || p.findLast(ino, isKind(edits.Permissions), p.isByOther) != nil:
+	case mode == undoplan.CloseMode(mode):
+		p.addCopysLosses(at, c)
+	case p.isCulpritsOwn(ino):
+		p.addConflict(at, false, nil).Reason = noOldPermissions
+	}
+	return c.isClosed()
+}
+
 // planStandInPermissions gives a new directory the permissions of a deleted one, unless another
 // machine has chosen them.
 func (p *planner) planStandInPermissions(f *folder, v verdict) {

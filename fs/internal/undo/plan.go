@@ -61,7 +61,7 @@ func MakePlan(ctx context.Context, cfg Config) (*undoplan.Plan, error) {
 		h.err = cfg.Edits.Flush(ctx)
 	}
 	known := len(pinned)
-	active := h.pinLateEdits(pinned)
+	active := h.pinLateEdits(pinned, route)
 	if len(pinned) > known || p.hasDoubts {
 		p = walkUntilValid(h, route, pinned)
 	}
