@@ -115,7 +115,9 @@ func TestUndoBase(t *testing.T) {
 		l.save(map[string]string{"a": "bad"})
 		takeSnapshot(l.T, office, "late")
 		for _, cut := range []bool{false, true} {
-			l.setCut(cut)
+			if cut { // each call closes the connections
+				l.setCut(true)
+			}
 			plan, err := office.PlanUndo(bg, undoplan.Request{Machine: "creator", Since: minute.Format("15:04"),
 				SinceTime: minute, Now: time.Now()})
 			if must(l, err); plan.Snapshot != "early" || len(plan.Items) != 1 || plan.Active != cut {

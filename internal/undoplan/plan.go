@@ -33,7 +33,7 @@ type Plan struct {
 	// Forgotten counts the changes in the whole volume that the masters have not recorded, and
 	// that may concern the machine. Most are removals of files that no snapshot has.
 	Forgotten int64
-	Active    bool // the machine has changed files while the plan was made
+	Active    bool // the machine has changed files during the planning, or its mount is silent
 }
 
 // Path leads from the top of a mount to a file. Its JSON form keeps bytes that are not UTF-8.

@@ -6272,7 +6272,8 @@ func (*FlushMounts) Descriptor() ([]byte, []int) {
 
 type MountsFlushed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Without       []string               `protobuf:"bytes,1,rep,name=without,proto3" json:"without,omitempty"`
+	Without       []string               `protobuf:"bytes,1,rep,name=without,proto3" json:"without,omitempty"`            // HOST:PATH of the mounts that did not confirm
+	Machines      []uint64               `protobuf:"fixed64,2,rep,packed,name=machines,proto3" json:"machines,omitempty"` // of these mounts; a leader of 0.4 sends none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6310,6 +6311,13 @@ func (*MountsFlushed) Descriptor() ([]byte, []int) {
 func (x *MountsFlushed) GetWithout() []string {
 	if x != nil {
 		return x.Without
+	}
+	return nil
+}
+
+func (x *MountsFlushed) GetMachines() []uint64 {
+	if x != nil {
+		return x.Machines
 	}
 	return nil
 }
@@ -14062,9 +14070,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x16\n" +
 	"\x06member\x18\x04 \x01(\fR\x06member\x12\x18\n" +
 	"\aremoved\x18\x05 \x01(\bR\aremoved\"\r\n" +
-	"\vFlushMounts\")\n" +
+	"\vFlushMounts\"E\n" +
 	"\rMountsFlushed\x12\x18\n" +
-	"\awithout\x18\x01 \x03(\tR\awithout\"\"\n" +
+	"\awithout\x18\x01 \x03(\tR\awithout\x12\x1a\n" +
+	"\bmachines\x18\x02 \x03(\x06R\bmachines\"\"\n" +
 	"\bFindOpen\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"Q\n" +
 	"\tOpenFiles\x12\x1a\n" +

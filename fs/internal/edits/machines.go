@@ -91,10 +91,13 @@ func (ms Machines) Find(text string) ([]MachineID, error) {
 	return found, nil
 }
 
-// HasMountAmong reports whether one of some mounts, each as HOST:PATH, is on the host of a machine.
-func (ms Machines) HasMountAmong(ids []MachineID, mounts []string) bool {
+// HasMountAmong reports whether one of the silent mounts belongs to one of some machines, and can
+// still send changes. With a leader of 0.4, all mounts on a machine's host count.
+func (ms Machines) HasMountAmong(ids []MachineID, silent *wire.MountsFlushed) bool {
 	return slices.ContainsFunc(ids, func(id MachineID) bool {
-		return slices.ContainsFunc(mounts, func(at string) bool { return strings.HasPrefix(at, ms.all[id].host+":") })
+		isOnHost := func(at string) bool { return strings.HasPrefix(at, ms.all[id].host+":") }
+		return !ms.all[id].removed && (slices.Contains(silent.GetMachines(), uint64(id)) ||
+			len(silent.GetMachines()) == 0 && slices.ContainsFunc(silent.GetWithout(), isOnHost))
 	})
 }
 

@@ -53,3 +53,17 @@ func TestReusedLabel(t *testing.T) {
 		}
 	}
 }
+
+// TestSilentMounts has three keys on one host.
+func TestSilentMounts(t *testing.T) {
+	ms := newMachines([]*wire.Machine{{Id: 1, Host: "a"}, {Id: 2, Host: "a"}, {Id: 3, Host: "a", Removed: true},
+		{Id: 4, Host: "b"}})
+	for _, c := range []struct{ silent, want []uint64 }{{[]uint64{1, 3}, []uint64{1}}, {nil, []uint64{1, 2}}} {
+		silent := &wire.MountsFlushed{Without: []string{"a:/mnt"}, Machines: c.silent}
+		for id := range uint64(5) {
+			if got := ms.HasMountAmong([]MachineID{MachineID(id)}, silent); got != slices.Contains(c.want, id) {
+				t.Errorf("with %v, machine %d is silent: %t", silent, id, got)
+			}
+		}
+	}
+}

@@ -21,7 +21,7 @@ type Master interface {
 	ListEdits(context.Context, *wire.ListEdits) (*wire.Edits, error)
 	FindCreators(context.Context, ...lcfs.Ino) ([]uint64, error)
 	ListMachines(context.Context) ([]*wire.Machine, error)
-	FlushMounts(context.Context) (without []string, err error)
+	FlushMounts(context.Context) (*wire.MountsFlushed, error)
 }
 
 // Reader reads the edits of a volume, for one goroutine. Its methods fail with Kind Unsupported if
@@ -51,8 +51,8 @@ func (r *Reader) Flush(ctx context.Context) error {
 	return err
 }
 
-// FlushAll is Flush, and returns HOST:PATH for each mount that has not answered.
-func (r *Reader) FlushAll(ctx context.Context) (silent []string, _ error) {
+// FlushAll is Flush, and returns the mounts that have not answered.
+func (r *Reader) FlushAll(ctx context.Context) (*wire.MountsFlushed, error) {
 	silent, err := r.master.FlushMounts(ctx)
 	return silent, explainOldMasters(err)
 }

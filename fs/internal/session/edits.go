@@ -46,11 +46,11 @@ func (cs *calls) ListMachines(ctx context.Context) (all []*wire.Machine, err err
 	return nil, lcfs.Errorf("list machines", lcfs.Corrupt, "the masters' list has no end")
 }
 
-// FlushMounts has all mounts of the volume send their pending changes. It returns HOST:PATH of each
-// mount that did not confirm in time.
-func (cs *calls) FlushMounts(ctx context.Context) (without []string, err error) {
+// FlushMounts has all mounts of the volume send their pending changes. It returns the mounts that
+// did not confirm in time.
+func (cs *calls) FlushMounts(ctx context.Context) (*wire.MountsFlushed, error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FlushMounts{FlushMounts: &wire.FlushMounts{}}})
-	return d.GetMountsFlushed().GetWithout(), err
+	return d.GetMountsFlushed(), err
 }
 
 // FindOpen finds the other mounts that have some inodes open. It first has their leases on the

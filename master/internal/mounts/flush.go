@@ -2,6 +2,7 @@ package mounts
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"lcfs/master/internal/state"
@@ -67,6 +68,13 @@ func (t *mountStream) queueFlush(id uint64) {
 // answerFlushes answers several FlushMounts after one flush.
 func (t *mountStream) answerFlushes(ids []uint64) {
 	reply := &wire.MountsFlushed{Without: t.all.volumes.snapshots.Flush(t.ctx, state.OnlyVolume(t.all.number))}
+	t.all.view(func(v *state.View) {
+		for _, s := range v.Sessions() {
+			if slices.Contains(reply.Without, s.Place()) {
+				reply.Machines = append(reply.Machines, uint64(state.MachineOf(s.Client)))
+			}
+		}
+	})
 	for _, id := range ids {
 		t.flushesDue.Add(-1)
 		t.out.put(&wire.Down{Id: id, Body: &wire.Down_MountsFlushed{MountsFlushed: reply}})

@@ -58,8 +58,8 @@ to WHEN, also good ones.
 
 It first shows its plan, and asks. It deletes nothing: a file that is replaced or set aside gets ".until-" and the time
 added to its name. If it is interrupted, run it again. The exit status is 1 if a change stays, or if no snapshot has a
-version that the machine has destroyed; the plan names each of these. After the run, the command compares the result with
-the snapshots.`,
+version that the machine has destroyed; the plan names each of these. It is also 1 if the machine is still changing the
+files, or its mount does not answer. After the run, the command compares the result with the snapshots.`,
 		Example: `  lcfs undo --by laptop --since 14:00 --dry-run /mnt/team
   lcfs undo --by build-3 --since before-the-upgrade --yes`,
 		Args: cli.ArgsBetween(0, 1, "at most one PATH"),
@@ -136,6 +136,11 @@ func (u *undoRun) fetchPlan(ctx context.Context, args []string) error {
 	return nil
 }
 
+const (
+	isActive    = "the machine is still changing files, or its mount does not answer"
+	stopMachine = "stop it, or shut it out with 'lcfs key remove'"
+)
+
 // confirmAndUndo shows the plan, asks, and carries the plan out.
 func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	out := u.cmd.OutOrStdout()
@@ -146,7 +151,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		return err
 	}
 	if u.plan.Active {
-		u.cmd.PrintErrln("lcfs: warning: the machine is still changing files, or its mount does not answer; stop it, or shut it out with 'lcfs key remove'")
+		u.cmd.PrintErrln("lcfs: warning: " + isActive + "; " + stopMachine)
 	}
 	if u.dry {
 		fmt.Fprintln(out, "nothing was changed (--dry-run)")
@@ -313,6 +318,7 @@ func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
 		return u.fail(cli.ExitFailure, "the steps are done, but the result is not checked: "+cli.Reason(err),
 			u.describeResume())
 	}
+	u.report.Active = u.report.Active || next.Active
 	surprises := undoplan.ListSurprises(u.plan, next)
 	for _, c := range u.report.addItems(u.mount, surprises) {
 		fmt.Fprintf(out, "  %-11s %s\n", labelOf(c.Action), cli.Escape(c.describe(u.report.Snapshot)))
@@ -345,6 +351,9 @@ func (u *undoRun) findRemedy(err error) string {
 
 // explainRemains returns an error if the plan does not undo everything.
 func (u *undoRun) explainRemains() error {
+	if u.report.Active {
+		return u.fail(cli.ExitFailure, isActive, stopMachine+", and "+u.describeResume())
+	}
 	n := u.report.Counts
 	if n[undoplan.Stays]+n[undoplan.Lost]+n[undoplan.Unknown] == 0 && u.plan.Forgotten == 0 {
 		return nil

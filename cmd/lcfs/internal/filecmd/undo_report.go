@@ -25,6 +25,7 @@ type undoReport struct {
 	Counts    map[undoplan.Outcome]int `json:"counts"`
 	Failed    []failedStep             `json:"failed,omitempty"`
 	Forgotten int64                    `json:"forgotten,omitempty"`
+	Active    bool                     `json:"active,omitempty"`
 }
 
 // undoneChange is an undoplan.Item with absolute paths.
@@ -64,7 +65,8 @@ var undoOutcomes = []struct {
 
 func newUndoReport(plan *undoplan.Plan, mount, machine string, dry bool) undoReport {
 	r := undoReport{Machine: machine, Snapshot: plan.Snapshot, Since: plan.Taken, DryRun: dry,
-		Changes: []undoneChange{}, Counts: map[undoplan.Outcome]int{}, Forgotten: plan.Forgotten}
+		Changes: []undoneChange{}, Counts: map[undoplan.Outcome]int{}, Forgotten: plan.Forgotten,
+		Active: plan.Active}
 	r.addItems(mount, plan.Items)
 	return r
 }

@@ -204,6 +204,6 @@ func (m master) ListMachines(context.Context) ([]*wire.Machine, error) {
 	})
 }
 
-func (m master) FlushMounts(context.Context) ([]string, error) {
-	return answerRequest(m.now, "flush", nil, func() ([]string, error) { return nil, nil })
+func (m master) FlushMounts(context.Context) (*wire.MountsFlushed, error) {
+	return answerRequest(m.now, "flush", nil, func() (*wire.MountsFlushed, error) { return nil, nil })
 }
