@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +16,7 @@ import (
 // end. Such a holder waits in the kernel for a page, which stays locked while the connection lasts.
 func freeKilledHolders() {
 	for _, process := range listProcFiles("/proc/[0-9]*") {
-		if readProcFile(process+"/comm") != holder.Name+"\n" || !isZombie(process) || hasLivingChild(process) {
+		if readProcFile(process+"/comm") != holder.Name+"\n" || !isKilled(process) || hasLivingChild(process) {
 			continue
 		}
 		for _, file := range listProcFiles(process + "/task/*/fdinfo/*") {
@@ -43,6 +44,19 @@ func abortConnection(number string) {
 		_ = write(fmt.Sprint("/proc/self/fd/", dir))
 		unix.Close(dir)
 	}
+}
+
+// isKilled reports whether a process has begun to end. Its state is that of its first thread. If
+// that thread is the one that waits in the kernel, only its pending SIGKILL tells.
+func isKilled(process string) bool {
+	for line := range strings.Lines(readProcFile(process + "/status")) {
+		if name, value, _ := strings.Cut(line, ":"); name == "SigPnd" || name == "ShdPnd" {
+			if mask, _ := strconv.ParseUint(strings.TrimSpace(value), 16, 64); mask&(1<<(unix.SIGKILL-1)) != 0 {
+				return true
+			}
+		}
+	}
+	return isZombie(process)
 }
 
 func isZombie(process string) bool {
