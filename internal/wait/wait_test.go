@@ -22,6 +22,18 @@ func TestSleepEndsWithTimeOrContext(t *testing.T) {
 	})
 }
 
+func TestSleepOfNoTimeMakesNoTimer(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var err error
+	if n := testing.AllocsPerRun(100, func() { err = Sleep(ctx, 0) }); n != 0 || err != nil {
+		t.Errorf("%v allocations, %v", n, err)
+	}
+	cancel()
+	if err := Sleep(ctx, -1); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the end of the context: %v", err)
+	}
+}
+
 func TestWakeNeverBlocks(t *testing.T) {
 	c := make(chan struct{}, 1)
 	Wake(c)
