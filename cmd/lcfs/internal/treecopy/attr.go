@@ -77,20 +77,31 @@ func narrowMode(mode uint32, src *os.File) uint32 {
 	return mode&^(unix.S_ISGID|0o077) | (mode>>3&mode&7)*0o011
 }
 
-// narrowACL does the same to an access control list, in place, and returns the others' rights.
-// Named users and groups keep theirs. The layout is that of linux/posix_acl_xattr.h.
+// The tags of an access control list. The layout is that of linux/posix_acl_xattr.h.
+const tagGroup, tagNamedGroup, tagMask, tagOther = 0x04, 0x08, 0x10, 0x20
+
+// closeACL gives rights to the owner alone, in place, as chmod does.
+func closeACL(list []byte) {
+	for i := 4; i+8 <= len(list); i += 8 {
+		if list[i] == tagMask || list[i] == tagOther {
+			list[i+2] = 0
+		}
+	}
+}
+
+// narrowACL does to an access control list what narrowMode does, in place, and returns the others'
+// rights. Named users and groups keep theirs.
 func narrowACL(list []byte) uint32 {
-	const group, namedGroup, mask, other = 0x04, 0x08, 0x10, 0x20
 	var denied [256]byte // by tag
 	for i := 4; i+8 <= len(list); i += 8 {
 		denied[list[i]] |= ^list[i+2]
 	}
-	common := ^(denied[group] | denied[mask] | denied[other])
+	common := ^(denied[tagGroup] | denied[tagMask] | denied[tagOther])
 	for i := 4; i+8 <= len(list); i += 8 {
 		switch list[i] {
-		case group:
-			list[i+2] = common &^ denied[namedGroup] // a user may be in both groups
-		case other:
+		case tagGroup:
+			list[i+2] = common &^ denied[tagNamedGroup] // a user may be in both groups
+		case tagOther:
 			list[i+2] = common
 		}
 	}
@@ -166,6 +177,9 @@ func copyXattrs(from sourceFile, src, path string) error {
 		value, err := Xattr(src, name)
 		if from.regrouped && slices.Contains(acls, name) {
 			narrowACL(value)
+		}
+		if name == acls[0] && from.Mode&0o077 == 0 { // the list must not open it until the chmod
+			closeACL(value)
 		}
 		if err == nil {
 			err = unix.Setxattr(path, name, value, 0)

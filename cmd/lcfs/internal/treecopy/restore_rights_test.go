@@ -136,6 +136,17 @@ func TestCopyOfListedUser(t *testing.T) {
 	}
 }
 
+// TestClosedCopyStaysClosed looks at a copy between its access control list and its chmod.
+func TestClosedCopyStaysClosed(t *testing.T) {
+	top := t.TempDir()
+	runShell(t, top, "touch old copy; chmod 600 copy")
+	if err := unix.Setxattr(top+"/old", acls[0], encodeACL("666666"), 0); err != nil {
+		t.Skip(err)
+	}
+	must(t, copyXattrs(sourceFile{Stat_t: &unix.Stat_t{Mode: unix.S_IFREG | 0o600}}, top+"/old", top+"/copy"))
+	runShell(t, top, `test $(stat -c %a copy) = 600`)
+}
+
 // TestRestoreInheritedGroup has an owner restore directories of a group without being a member.
 func TestRestoreInheritedGroup(t *testing.T) {
 	if os.Geteuid() != 0 {
