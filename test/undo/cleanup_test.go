@@ -153,17 +153,20 @@ func (m *team) tryArrivals() {
 	const dir = "arrivals"
 	since := m.damageDir(dir, "", "mkdir -p archive/deep/er; put archive/deep/er/note x; put archive/deep/open x")
 	m.runScript("bob", dir, "mkdir thesis; put thesis/chapter work")
+	m.runScript("alice", dir, "put own 1")
 	cwd, err := os.Open(m.path("bob", dir+"/archive"))
 	m.must(err)
 	said := m.undoAnyway(dir, since)
 	m.runScript("bob", dir, fmt.Sprintf("mv thesis /proc/%d/fd/%d/", os.Getpid(), cwd.Fd()))
 	m.must(cwd.Close())
+	m.runScript("alice", dir, "ln own archive*/")
 	open, err := os.Open(m.findAside("bob", dir+"/archive*/deep/open"))
 	m.must(err)
-	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob", "spare open bob")
+	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob", "spare arrived creator",
+		"spare open bob")
 	m.must(open.Close()) // the first run has changed the times of its directory
-	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob")
-	m.expectWords(dir, "archive~/ archive~/thesis/ archive~/thesis/chapter=work")
+	m.runCleanUp(said, "", "remove damage laptop", "remove directory", "spare arrived bob", "spare arrived creator")
+	m.expectWords(dir, "archive~/ archive~/own=1#2 archive~/thesis/ archive~/thesis/chapter=work own=1#2")
 }
 
 // tryOnlyVersions damages work that no snapshot has.

@@ -205,7 +205,7 @@ func (h *history) tryUndo() (r run, err error) {
 	damaged, member, scope := h.model, choose(h, "alice", "laptop"), h.chooseScope(h.model[0].tree, h.last())
 	killed := h.IntN(3) == 0
 	if killed {
-		h.killUndo(member, scope)
+		scope = h.killUndo(member, scope)
 	}
 	args := []string{"undo", "--by", "laptop", "--since", h.base}
 	r = h.applyCommand(member, scope, args...)
@@ -234,15 +234,27 @@ func (h *history) addTree(err error) error {
 	return err
 }
 
-func (h *history) killUndo(member, scope string) {
+// killUndo returns the path for the next run. On laptop, it follows the printed advice.
+func (h *history) killUndo(member, scope string) string {
 	cmd := h.undoCommand(member, path.Join(h.dir, scope), h.base, "--yes")
 	point := fmt.Sprintf("undo.%s=kill@%d", choose(h, "stepped", "drafted"), 1+h.IntN(4))
 	cmd.Env = append(cmd.Env, "LCFS_FAULT="+point)
-	_ = cmd.Run() // it may be done before the point
+	said, _ := cmd.CombinedOutput() // it may be done before the point
 	h.logf("the tree:%v\n%s: lcfs undo with %s", h.last(), member, point)
 	if h.recordCommand(); h.IntN(2) == 0 {
 		h.addSnapshot()
 	}
+	_, advice, found := strings.Cut(string(said), "; if the path is gone, give ")
+	if found && member == "laptop" && h.last().at[scope].ino == 0 {
+		return strings.TrimPrefix(h.splitAdvice(advice)[1], h.locate(member, ".")+"/")
+	}
+	return scope
+}
+
+// splitAdvice returns "" and the words of the first line, as a shell reads them.
+func (h *history) splitAdvice(text string) []string {
+	line, _, _ := strings.Cut(text, "\n")
+	return strings.Split(string(harness.Output(h, exec.Command("bash", "-c", `printf '\0%s' `+line))), "\x00")
 }
 
 func (h *history) tryRestore() (r run, err error) {
@@ -281,8 +293,7 @@ func (h *history) tryCleanUp(r run) error {
 		}
 		return nil
 	}
-	advice, _, _ = strings.Cut(advice, "\n")
-	args := strings.Split(string(harness.Output(h, exec.Command("bash", "-c", `printf '\0%s' `+advice))), "\x00")
+	args := h.splitAdvice(advice)
 	args[0] = "clean-up"
 	scope := path.Join(".", strings.TrimPrefix(args[len(args)-1], h.locate(r.member, ".")))
 	if !slices.Contains(args, "--by") {

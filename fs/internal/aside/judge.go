@@ -147,9 +147,11 @@ func (j *judge) dateName(n *name) {
 		n.since, n.arrival = n.parent.since, n.parent.arrival
 		// A rename changes only the ctime. The names in a directory change its mtime, too.
 		since := n.since.time.UnixNano()
+		dir := j.attrs[n.dir]
+		isLinked := !a.IsDir() && a.Nlink > 1 && min(a.Ctime, dir.Mtime) >= since && dir.Mtime <= dir.Ctime
 		if link != nil && n.since.precedes(link) {
 			n.arrival = link
-		} else if link == nil && (a.Btime >= since || a.IsDir() && a.Ctime >= since && a.Ctime != a.Mtime) {
+		} else if link == nil && (a.Btime >= since || isLinked || a.IsDir() && a.Ctime >= since && a.Ctime != a.Mtime) {
 			n.arrival = cmp.Or(n.arrival, &edits.Edit{Machine: j.creators[n.Ino]})
 		}
 	}

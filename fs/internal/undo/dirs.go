@@ -39,9 +39,7 @@ func (p *planner) enterDir(f *folder, route []string) {
 	slices.Sort(names)
 	p.fetchChangedEntries(f)
 	for _, name := range slices.Compact(names) {
-		if p.planName(place{f, name}, nil); len(p.inDir[f.inos[0]][name]) > 0 {
-			p.listReplacedFile(place{f, name})
-		}
+		p.planName(place{f, name}, nil)
 	}
 }
 
@@ -55,9 +53,7 @@ func (p *planner) planRoute(at place, rest []string) {
 		}
 		p.planOldNames(at, inos)
 	}
-	if !p.listMovedPath(at) && len(rest) == 0 {
-		p.listReplacedFile(at)
-	}
+	p.listMovedPath(at)
 }
 
 // findParked returns the inodes that an earlier run has set aside from Path, and that must move on.
@@ -78,6 +74,14 @@ func (p *planner) findParked(at place) (inos []lcfs.Ino) {
 // planOldNames lets Path name files by the name that the culprit has given them in their directory.
 func (p *planner) planOldNames(at place, inos []lcfs.Ino) {
 	names := map[string]bool{}
+	for _, o := range p.listOccupants(at.in.inos, at.name) { // an earlier run may have moved it back
+		name := p.listDir(p.present, at.in.inos[0]).nameOf[o.ino]
+		if o.unlink != nil && p.isStray(o) && name != "" && name != at.name {
+			if v := p.judgeName(at.in.inos, name); v.wanted >= 0 && v.occupants[v.wanted].ino == o.ino {
+				names[name] = true
+			}
+		}
+	}
 	for _, ino := range inos {
 		old := p.findLast(ino, isKind(edits.Unlink), p.isByCulprit)
 		if old != nil && old.Dir == at.in.inos[0] && old.Name != at.name {
@@ -149,7 +153,10 @@ func (p *planner) planName(at place, route []string) {
 		p.found = p.found || len(route) == 0 && p.listDir(base, at.in.inos[0]).entries[at.name].ino != 0
 		return
 	}
-	p.found = p.found || len(route) == 0
+	if len(route) == 0 {
+		p.found = true
+		defer p.listHiddenDamage(at, v, len(p.items))
+	}
 	switch {
 	case v.occupants[0].link != nil && isAside(at.name):
 		p.strays = append(p.strays, stray{at: at, entry: now, isAside: true})

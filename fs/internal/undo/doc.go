@@ -21,6 +21,7 @@
 //     it holds only the culprit's work. Otherwise it stays, even if it is in the way (strays.go).
 //   - If another machine has moved damage away, and has put a new file or directory in its place,
 //     that may be a copy, and is listed (moved.go).
+//   - The culprit's last changes of a name do not hide its earlier ones (hidden.go).
 //   - Edits say who has changed a file, not whether it has changed. Each changed inode is compared
 //     with the first snapshot after its last edit, and a difference is listed (compare.go).
 //

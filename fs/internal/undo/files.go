@@ -204,7 +204,7 @@ func (p *planner) acceptCopy(at place, s source, v verdict) {
 // copyBack gives a name a copy of its source, in place of the wanted inode.
 func (p *planner) copyBack(at place, s source, wanted lcfs.Ino) {
 	p.restored[wanted] = true
-	p.watchLinks(at, wanted)
+	p.watchLinks(at, s, wanted)
 	// Another copy may need the permissions of the present file.
 	if now := at.entry(); now.ino != wanted && (now.isDir || !p.isJunk(now.ino) ||
 		!p.isCulpritsOwn(now.ino) && p.isByOther(p.findLast(now.ino, isKind(edits.Permissions)))) {

@@ -14,10 +14,11 @@ type copyKey struct {
 	wanted lcfs.Ino
 }
 
-// linkedFile counts the names of a file that lie within the path.
+// linkedFile has the names of a file that lie within the path.
 type linkedFile struct {
-	now, atBase int
-	copy        place // the first name that gets a copy, if any
+	names  []occupant
+	copy   place // the first name that gets a copy, if any
+	source int   // the moment of that copy
 }
 
 // hasGoodName reports whether a live inode has a name that the culprit has not given it, and that
@@ -48,8 +49,10 @@ func (p *planner) linkBack(at place, o occupant) bool {
 	p.vacateName(at)
 	p.early = append(p.early, undoplan.Step{Action: undoplan.Link, From: p.describeFile(p.places[o.ino]),
 		To: p.describeFile(at), Aside: undoplan.Path(p.reserveAside(at).name)})
+	at.in.entries[at.name] = o.entry
 	p.settleName(at)
 	p.addItem(undoplan.ComesBack, at, false)
+	p.planPermissions(at, o.entry)
 	return true
 }
 
@@ -71,29 +74,32 @@ func (p *planner) countLinks(occupants []occupant) {
 		if p.linked[o.ino] == nil {
 			p.linked[o.ino] = &linkedFile{}
 		}
-		if o.link == nil {
-			p.linked[o.ino].atBase++
-		}
-		if o.unlink == nil {
-			p.linked[o.ino].now++
-		}
+		p.linked[o.ino].names = append(p.linked[o.ino].names, o)
 	}
 }
 
-func (p *planner) watchLinks(at place, wanted lcfs.Ino) {
+func (p *planner) watchLinks(at place, s source, wanted lcfs.Ino) {
 	if file := p.linked[wanted]; file != nil && file.copy.in == nil {
-		file.copy = at
+		if file.copy = at; s.ino == wanted {
+			file.source = s.moment
+		}
 	}
 }
 
 // listSplitLinks lists the copies whose files have or had further names outside the path.
 func (p *planner) listSplitLinks() {
 	for ino, file := range p.linked {
-		hasMore := func(moment, names int) bool {
-			a := p.attrs[inodeAt{moment, ino}]
+		hasMore := func(moment int) bool {
+			a, names := p.attrs[inodeAt{moment, ino}], 0
+			for _, o := range file.names {
+				if (o.link == nil || p.momentBefore(o.link) < moment) &&
+					(o.unlink == nil || p.momentBefore(o.unlink) >= moment) {
+					names++
+				}
+			}
 			return a != nil && int(a.Nlink) > names
 		}
-		if file.copy.in != nil && (hasMore(base, file.atBase) || hasMore(p.present, file.now)) {
+		if file.copy.in != nil && (hasMore(base) && hasMore(file.source) || hasMore(p.present)) {
 			p.addConflict(file.copy, false, nil).Reason = "its hard links outside the path do not get the copy"
 		}
 	}

@@ -9,30 +9,25 @@ import (
 
 // listMovedPath lists a name on the way to Path whose file or directory another machine has taken
 // elsewhere. The walk does not follow it. If the name is in use again, only earlier damage counts.
-func (p *planner) listMovedPath(at place) (listed bool) {
+func (p *planner) listMovedPath(at place) {
 	for _, o := range p.listOccupants(at.in.inos, at.name) {
 		if p.isByCulprit(o.link) || !p.isByOther(o.unlink) || o.entry == at.entry() || !p.isAlive(o.ino) ||
 			!o.isDir && !p.isSpoiled(o.ino) || p.isTouched(o) {
 			continue
 		}
-		if at.entry().ino == 0 || p.hadDamage(o) {
-			p.found, listed = true, true
+		if (at.entry().ino == 0 || p.hadDamage(o)) && (o.isDir || !isListed(p.items, at)) {
+			p.found = true
 			p.addConflict(at, o.isDir, o.unlink).Reason = p.Machines.Name(o.unlink.Machine) +
 				" has moved it away; run undo for its new path"
 		}
 	}
-	return listed
 }
 
 // listReplacedFile lists the new file that another machine has put in the place of a damaged one,
 // which it has renamed. Editors keep their backups that way, so the new file may have the damage.
-func (p *planner) listReplacedFile(at place) {
-	list := p.listOccupants(at.in.inos, at.name)
-	if len(list) < 2 {
-		return
-	}
+func (p *planner) listReplacedFile(at place, list []occupant) {
 	now := list[len(list)-1]
-	if now.isDir || now.entry != at.entry() || !p.isByOther(now.link) || !p.isNew(now.ino) {
+	if len(list) < 2 || now.isDir || now.entry != at.entry() || !p.isByOther(now.link) || !p.isNew(now.ino) {
 		return
 	}
 	for _, o := range slices.Backward(list[:len(list)-1]) {
@@ -42,9 +37,9 @@ func (p *planner) listReplacedFile(at place) {
 		if harm := p.findLast(o.ino, isKind(edits.Content), p.isDamageBefore(o.unlink)); harm != nil {
 			old, saved := p.findGoodVersion(edits.Content, harm)
 			if !saved {
-				p.addConflict(at, false, now.link)
+				p.addConflict(at, false, o.unlink)
 			} else if !p.hasContentOf(now.ino, old) {
-				p.addConflict(at, false, now.link).Snapshot = p.Moments[old.moment].Name
+				p.addConflict(at, false, o.unlink).Snapshot = p.Moments[old.moment].Name
 			}
 			return
 		}

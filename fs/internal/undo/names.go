@@ -112,7 +112,7 @@ func (h *history) isTouched(o occupant) bool {
 	renamed := h.findLast(o.ino, isKind(edits.Link), func(e *edits.Edit) bool {
 		return e.Order >= o.unlink.Order && isRename(e, o.unlink)
 	})
-	return renamed == nil && h.findLast(o.ino, isKind(edits.Content), h.isByCulprit) != nil
+	return renamed == nil && h.findLast(o.ino, isKind(edits.Content), h.isDamageBefore(o.unlink)) != nil
 }
 
 // isRemovedByOther reports whether another machine has removed an occupant. Moving a stray away
@@ -122,7 +122,7 @@ func (h *history) isRemovedByOther(o occupant) bool {
 }
 
 // isStray reports whether the culprit has given an occupant its name, and no other machine has
-// written to it under that name.
+// written to it under that name. A lost write counts only in the culprit's own file.
 func (h *history) isStray(o occupant) bool {
 	if !h.isByCulprit(o.link) {
 		return false
@@ -132,8 +132,16 @@ func (h *history) isStray(o occupant) bool {
 		return !h.isCulpritsOwn(o.ino) || !isLastName || !h.hadWantedNames(o.ino)
 	}
 	return h.findLast(o.ino, isKind(edits.Content), h.isByOther, func(e *edits.Edit) bool {
-		return e.Order > o.link.Order && (o.unlink == nil || e.Order < o.unlink.Order)
+		return e.Order > o.link.Order && (o.unlink == nil || e.Order < o.unlink.Order) &&
+			(!h.isOverwritten(e) || h.isCulpritsOwn(o.ino))
 	}) == nil
+}
+
+// isOverwritten reports whether the culprit has written a file between an edit and the next
+// snapshot.
+func (h *history) isOverwritten(e *edits.Edit) bool {
+	return h.findLast(e.Ino, isKind(edits.Content), h.isDamageBefore(e),
+		func(later *edits.Edit) bool { return later.Order > e.Order }) != nil
 }
 
 // hadWantedNames reports whether a directory is deleted, and the culprit has harmed a file in it

@@ -152,7 +152,8 @@ func (p *planner) inheritsPermissions(at place, occupants []occupant) bool {
 		return false
 	}
 	for _, o := range slices.Backward(occupants[:len(occupants)-1]) {
-		if last := p.findLast(o.ino, isKind(edits.Permissions)); last != nil {
+		isEarly := func(e *edits.Edit) bool { return o.unlink == nil || p.momentBefore(e) <= p.momentBefore(o.unlink) }
+		if last := p.findLast(o.ino, isKind(edits.Permissions), isEarly); last != nil {
 			if !p.isByCulprit(last) || o.isDir {
 				return false
 			}

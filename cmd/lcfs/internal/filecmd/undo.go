@@ -161,7 +161,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		if err := u.askToProceed(ctx, out); err != nil {
 			return err
 		}
-		if u.request.Since != u.plan.Snapshot {
+		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
 			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
 		}
 		if err := u.runPlan(ctx); err != nil {
@@ -208,7 +208,21 @@ func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
 
 // describeResume names the base or the time, because "latest" or "2h" may soon mean another one.
 func (u *undoRun) describeResume() string {
-	return "run the command again with --since " + u.quoteSince()
+	text := "run the command again with --since " + u.quoteSince()
+	if old := u.findOldPath(); old != "" { // on the machine itself, the move back leaves no trace of the path
+		text += "; if the path is gone, give " + cli.QuoteForShell(filepath.Join(u.mount, string(old)))
+	}
+	return text
+}
+
+// findOldPath returns the name to which the path moves back, or "".
+func (u *undoRun) findOldPath() undoplan.Path {
+	for _, i := range u.plan.Items {
+		if i.Outcome == undoplan.MovesBack && i.From == u.request.Path {
+			return i.Path
+		}
+	}
+	return ""
 }
 
 func (u *undoRun) quoteSince() string {
@@ -328,9 +342,8 @@ func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
 
 // isPathGone reports whether the run takes the name away that the user has given.
 func (u *undoRun) isPathGone() bool {
-	return slices.ContainsFunc(u.plan.Items, func(i undoplan.Item) bool {
-		return i.Outcome == undoplan.IsSetAside && i.Path == u.request.Path ||
-			i.Outcome == undoplan.MovesBack && i.From == u.request.Path
+	return u.findOldPath() != "" || slices.ContainsFunc(u.plan.Items, func(i undoplan.Item) bool {
+		return i.Outcome == undoplan.IsSetAside && i.Path == u.request.Path
 	})
 }
 
