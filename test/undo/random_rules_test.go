@@ -184,7 +184,8 @@ func (c cleanUp) findReasonToSpare(p string) string {
 	before, then := c.before.last(), c.before[c.setAside]
 	f := before.at[p]
 	for at := p; isAside(path.Dir(at)); at = path.Dir(at) {
-		if !strings.Contains(then.inodes[before.at[at].ino].names, before.nameAt(at)) {
+		first := c.findFirstAside(before.at[path.Dir(at)].ino)
+		if !strings.Contains(first.inodes[before.at[at].ino].names, before.nameAt(at)) {
 			return "has arrived since it was set aside"
 		}
 	}
@@ -207,6 +208,18 @@ func (c cleanUp) findReasonToSpare(p string) string {
 		}
 	}
 	return ""
+}
+
+// findFirstAside returns the tree since which a directory is set aside. A member may have given it
+// such a name after the run.
+func (c cleanUp) findFirstAside(dir uint64) tree {
+	i := len(c.before) - 1
+	for i > c.setAside && slices.ContainsFunc(c.before[i-1].paths, func(p string) bool {
+		return isAside(p) && c.before[i-1].at[p].ino == dir
+	}) {
+		i--
+	}
+	return c.before[i].tree
 }
 
 // hasCopy reports whether a file that fits is left, or is in a snapshot.

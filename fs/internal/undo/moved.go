@@ -3,6 +3,7 @@ package undo
 import (
 	"slices"
 
+	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
 	"lcfs/pkg/lcfs"
 )
@@ -62,14 +63,18 @@ func (h *history) isDamageBefore(move *edits.Edit) func(*edits.Edit) bool {
 	return func(e *edits.Edit) bool { return h.isByCulprit(e) && h.momentBefore(e) <= h.momentBefore(move) }
 }
 
-// hadDamage reports whether the culprit may have changed a live occupant, or anything below it,
-// before it lost its name.
+// hadDamage reports whether the culprit may have changed an occupant, or anything below it, before
+// it lost its name.
 func (h *history) hadDamage(o occupant) bool {
 	isDamage := h.isDamageBefore(o.unlink)
 	if !o.isDir {
 		return h.findLast(o.ino, isKind(edits.Content), isDamage) != nil
 	}
-	search, next := h.planSearch(o.ino), h.momentBefore(o.unlink)+1
+	var search *diff.Search
+	if h.isAlive(o.ino) {
+		search = h.planSearch(o.ino)
+	}
+	next := h.momentBefore(o.unlink) + 1
 	isOfInode := func(e *edits.Edit) bool { return e.Dir == 0 }
 	seen := map[lcfs.Ino]bool{}
 	for queue := []entry{o.entry}; len(queue) > 0; queue = queue[1:] {

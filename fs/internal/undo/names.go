@@ -106,13 +106,14 @@ func (h *history) isTouched(o occupant) bool {
 		return true
 	case o.unlink == nil:
 		return false
-	case o.isDir:
-		return h.hadWantedNames(o.ino)
 	}
 	renamed := h.findLast(o.ino, isKind(edits.Link), func(e *edits.Edit) bool {
 		return e.Order >= o.unlink.Order && isRename(e, o.unlink)
 	})
-	return renamed == nil && h.findLast(o.ino, isKind(edits.Content), h.isDamageBefore(o.unlink)) != nil
+	if o.isDir {
+		return h.hadWantedNames(o.ino) && (renamed == nil || h.hadDamage(o))
+	}
+	return renamed == nil && h.hadDamage(o)
 }
 
 // isRemovedByOther reports whether another machine has removed an occupant. Moving a stray away
