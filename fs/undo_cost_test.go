@@ -28,7 +28,16 @@ func (r *searchRig) measureUndo(since, path string, items int) [2]searchCost {
 	return [2]searchCost{cost}
 }
 
-// TestUndoCosts counts the requests and the bytes of plans.
+// damageFiles changes and renames the first files of a directory, as ransomware does.
+func (r *searchRig) damageFiles(dir lcfs.Ino, count int) {
+	for i := range count {
+		r.changeFile(dir, fmt.Sprint(i))
+	}
+	r.renameFiles(dir, 0, count)
+}
+
+// TestUndoCosts counts the requests and the bytes of plans. The masters' system calls are no
+// measure: the masters still write the damage to their state file while a plan runs.
 func TestUndoCosts(t *testing.T) { memnet.Run(t, testUndoCosts) }
 
 func testUndoCosts(t *testing.T) {
@@ -39,10 +48,12 @@ func testUndoCosts(t *testing.T) {
 	flat := r.makeDir(lcfs.RootIno, "flat", files)
 
 	takeSnapshot(t, r.v, "base")
-	r.renameFiles(mine, 0, 100)
-	quiet := r.measureUndo("base", "mine", 100)
-	r.renameFiles(flat, 0, files)
-	r.wantAtMost("changes elsewhere", r.measureUndo("base", "mine", 100), quiet, 1.2)
+	takeSnapshot(t, r.v, "source")
+	r.damageFiles(mine, 100)
+	quiet, single := r.measureUndo("base", "mine", 200), r.measureUndo("base", "mine/7.locked", 2)
+	r.damageFiles(flat, files)
+	r.wantAtMost("a folder beside other damage", r.measureUndo("base", "mine", 200), quiet, 1.2)
+	r.wantAtMost("a file beside other damage", r.measureUndo("base", "mine/7.locked", 2), single, 1.2)
 
 	for i := range snapshots {
 		takeSnapshot(t, r.v, fmt.Sprint("s", i))
