@@ -65,7 +65,7 @@ func (h *history) readEdits(inos []lcfs.Ino) (list edits.List) {
 	}
 	if lcfs.KindOf(h.err) == lcfs.Limit {
 		h.err = lcfs.Errorf("read the edits", lcfs.Limit, "one plan cannot hold so many changes").
-			WithRemedy("undo them folder by folder")
+			WithRemedy("undo them folder by folder; if one directory has too many, use 'lcfs restore-files'")
 	}
 	return list
 }
