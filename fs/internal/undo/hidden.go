@@ -14,13 +14,21 @@ import (
 func (p *planner) listHiddenDamage(at place, v verdict, first int) {
 	planned := len(p.items)
 	p.listReplacedFile(at, v.occupants)
+	earlier, want := v.occupants, occupant{}
 	if v.wanted >= 0 {
-		want := v.occupants[v.wanted]
+		earlier, want = v.occupants[:v.wanted], v.occupants[v.wanted]
 		if !want.isDir && p.isAdopted(v.occupants[:v.wanted+1]) {
 			p.addConflict(at, false, p.findLast(want.ino, isKind(edits.Content), p.isByOther))
 		}
-		for _, o := range v.occupants[:v.wanted] {
-			p.addLosses(at, o.isDir, p.listDestroyed(o, map[lcfs.Ino]bool{})...)
+	}
+	for i, o := range earlier {
+		if o.unlink == nil || !p.isDestroyed(o) || p.isStray(o) {
+			continue
+		}
+		if lost := p.listDestroyed(o, map[lcfs.Ino]bool{}); len(lost) > 0 {
+			p.addLosses(at, o.isDir, lost...)
+		} else if len(p.items) == planned && !p.isCopyOf(want, o) {
+			p.addConflict(at, o.isDir, p.findSuccession(v.occupants[i:]))
 		}
 	}
 	if len(p.items) > planned && isListed(p.items[first:planned], at) {
@@ -35,10 +43,42 @@ func isListed(items []undoplan.Item, at place) bool {
 	})
 }
 
+// isDestroyed reports whether the culprit has harmed an occupant that is deleted, and gets no copy.
+func (p *planner) isDestroyed(o occupant) bool {
+	return !p.restored[o.ino] && p.isTouched(o) && !p.isAlive(o.ino)
+}
+
+// findSuccession returns the first edit by which another machine has taken or given the name.
+func (p *planner) findSuccession(occupants []occupant) *edits.Edit {
+	for i, o := range occupants {
+		if i > 0 && p.isByOther(o.link) {
+			return o.link
+		} else if p.isByOther(o.unlink) {
+			return o.unlink
+		}
+	}
+	return nil
+}
+
+// isCopyOf reports whether two files had the same content before the culprit's changes.
+func (p *planner) isCopyOf(later, earlier occupant) bool {
+	var versions [2]inodeAt
+	for i, o := range []occupant{earlier, later} {
+		if o.isDir || o.unlink == nil {
+			return false
+		}
+		var saved bool
+		if versions[i], saved = p.findGoodVersion(edits.Content, o.unlink); !saved {
+			return false
+		}
+	}
+	return p.haveSameContent(versions[0], versions[1])
+}
+
 // listDestroyed returns the versions that the culprit has destroyed in a deleted file or directory,
 // and that no snapshot has.
 func (p *planner) listDestroyed(o occupant, seen map[lcfs.Ino]bool) (lost []*edits.Edit) {
-	if seen[o.ino] || p.restored[o.ino] || !p.isTouched(o) || p.isAlive(o.ino) {
+	if seen[o.ino] || !p.isDestroyed(o) {
 		return nil
 	}
 	if seen[o.ino] = true; o.isDir {
