@@ -210,13 +210,21 @@ func (c cleanUp) findReasonToSpare(p string) string {
 	return ""
 }
 
-// findFirstAside returns the tree since which a directory is set aside. A member may have given it
-// such a name after the run.
+// findFirstAside returns the tree since which a directory is set aside. A member who gives it, or a
+// directory above it, a name with the mark sets it aside anew.
 func (c cleanUp) findFirstAside(dir uint64) tree {
+	findMarked := func(t tree) string {
+		for _, p := range t.paths {
+			for at := p; t.at[p].ino == dir && at != "."; at = path.Dir(at) {
+				if isAside(path.Base(at)) {
+					return t.nameAt(at)
+				}
+			}
+		}
+		return ""
+	}
 	i := len(c.before) - 1
-	for i > c.setAside && slices.ContainsFunc(c.before[i-1].paths, func(p string) bool {
-		return isAside(p) && c.before[i-1].at[p].ino == dir
-	}) {
+	for i > c.setAside && findMarked(c.before[i-1].tree) == findMarked(c.before[i].tree) {
 		i--
 	}
 	return c.before[i].tree
