@@ -54,14 +54,17 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 	})
 }
 
-// hasEditsSince reports whether the culprit has changed anything between two snapshots, at a time
-// or later.
+// hasEditsSince reports whether the culprit has changed anything between two snapshots, from the
+// beginning of a minute on.
 func hasEditsSince(ctx context.Context, cfg undo.Config, ends []SnapshotInfo, at time.Time) (found bool, _ error) {
-	_, err := cfg.Edits.Scan(ctx, ends[0].Number, ends[1].Number, func(list []edits.Edit) {
+	rest, err := cfg.Edits.Scan(ctx, ends[0].Number, ends[1].Number, func(list []edits.Edit) {
 		found = found || slices.ContainsFunc(list, func(e edits.Edit) bool {
 			return slices.Contains(cfg.Culprit, e.Machine) && !e.Time.Before(at)
 		})
 	})
+	for _, machine := range cfg.Culprit { // its new files have no edits
+		found = found || !rest.Writers[machine].LastMinute.Before(at)
+	}
 	return found, err
 }
 

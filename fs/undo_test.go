@@ -103,6 +103,29 @@ func testUndoManyLinks(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
+// TestUndoBaseWithNewFile gives a minute in which the culprit has made a file, which has no edit.
+func TestUndoBaseWithNewFile(t *testing.T) {
+	withLaptop(t, nil, func(l *laptop) {
+		takeSnapshot(l.T, l.v, "early")
+		for _, want := range []string{"early", "idle"} {
+			minute := time.Now().Truncate(time.Minute).Add(time.Minute)
+			time.Sleep(time.Until(minute) + time.Second)
+			if want == "early" {
+				l.save(map[string]string{"new": "bad"})
+				takeSnapshot(l.T, l.v, "late")
+				l.save(map[string]string{"other": "good"})
+			} else {
+				takeSnapshot(l.T, l.v, want)
+			}
+			plan, err := l.v.PlanUndo(bg, undoplan.Request{Machine: "creator", Since: minute.Format("15:04"),
+				SinceTime: minute, Now: time.Now()})
+			if must(l, err); plan.Snapshot != want {
+				l.Errorf("the plan begins at %s, want %s", plan.Snapshot, want)
+			}
+		}
+	})
+}
+
 // TestUndoBase gives a minute whose first snapshot has the damage already. The culprit's mount is
 // then cut off, which the plan must say.
 func TestUndoBase(t *testing.T) {

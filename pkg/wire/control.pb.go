@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90, 0}
 }
 
 type EnrolRequest struct {
@@ -5720,10 +5720,8 @@ type Edits struct {
 	Next  []byte                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`    // empty: this is the last page
 	First uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"` // snapshots with lower numbers have no edits
 	// On the last page, for the whole volume: by machine, the removed names whose edits found no room.
-	Forgotten map[uint64]int64 `protobuf:"bytes,4,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// On the last page, without `only`: by machine, when it has first made or written any file. 0: it
-	// may have destroyed the work of others without an edit. Machine 0 stands for all.
-	Writers       map[uint64]int64 `protobuf:"bytes,5,rep,name=writers,proto3" json:"writers,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Forgotten     map[uint64]int64 `protobuf:"bytes,4,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Writers       []*Writer        `protobuf:"bytes,5,rep,name=writers,proto3" json:"writers,omitempty"` // on the last page, without `only`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5786,11 +5784,72 @@ func (x *Edits) GetForgotten() map[uint64]int64 {
 	return nil
 }
 
-func (x *Edits) GetWriters() map[uint64]int64 {
+func (x *Edits) GetWriters() []*Writer {
 	if x != nil {
 		return x.Writers
 	}
 	return nil
+}
+
+// Writer says when a machine has created or written any file. Machine 0 stands for all.
+type Writer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Machine       uint64                 `protobuf:"fixed64,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`                             // 0: it may have destroyed the work of others without an edit
+	LastMinute    int64                  `protobuf:"varint,3,opt,name=last_minute,json=lastMinute,proto3" json:"last_minute,omitempty"` // the beginning of the minute of its last write
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Writer) Reset() {
+	*x = Writer{}
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Writer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Writer) ProtoMessage() {}
+
+func (x *Writer) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Writer.ProtoReflect.Descriptor instead.
+func (*Writer) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *Writer) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
+func (x *Writer) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Writer) GetLastMinute() int64 {
+	if x != nil {
+		return x.LastMinute
+	}
+	return 0
 }
 
 // EditRow has the edits of one inode or one name between a snapshot and the next one, oldest first.
@@ -5808,7 +5867,7 @@ type EditRow struct {
 
 func (x *EditRow) Reset() {
 	*x = EditRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +5879,7 @@ func (x *EditRow) String() string {
 func (*EditRow) ProtoMessage() {}
 
 func (x *EditRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +5892,7 @@ func (x *EditRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditRow.ProtoReflect.Descriptor instead.
 func (*EditRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *EditRow) GetSnapshot() uint64 {
@@ -5893,7 +5952,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5905,7 +5964,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5918,7 +5977,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Edit) GetKind() uint32 {
@@ -5981,7 +6040,7 @@ type FindCreators struct {
 
 func (x *FindCreators) Reset() {
 	*x = FindCreators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5993,7 +6052,7 @@ func (x *FindCreators) String() string {
 func (*FindCreators) ProtoMessage() {}
 
 func (x *FindCreators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6006,7 +6065,7 @@ func (x *FindCreators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCreators.ProtoReflect.Descriptor instead.
 func (*FindCreators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FindCreators) GetInodes() []uint64 {
@@ -6025,7 +6084,7 @@ type Creators struct {
 
 func (x *Creators) Reset() {
 	*x = Creators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6096,7 @@ func (x *Creators) String() string {
 func (*Creators) ProtoMessage() {}
 
 func (x *Creators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6109,7 @@ func (x *Creators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Creators.ProtoReflect.Descriptor instead.
 func (*Creators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Creators) GetMachines() []uint64 {
@@ -6070,7 +6129,7 @@ type ListMachines struct {
 
 func (x *ListMachines) Reset() {
 	*x = ListMachines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6082,7 +6141,7 @@ func (x *ListMachines) String() string {
 func (*ListMachines) ProtoMessage() {}
 
 func (x *ListMachines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6095,7 +6154,7 @@ func (x *ListMachines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMachines.ProtoReflect.Descriptor instead.
 func (*ListMachines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListMachines) GetAfter() uint64 {
@@ -6115,7 +6174,7 @@ type Machines struct {
 
 func (x *Machines) Reset() {
 	*x = Machines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6186,7 @@ func (x *Machines) String() string {
 func (*Machines) ProtoMessage() {}
 
 func (x *Machines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6199,7 @@ func (x *Machines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machines.ProtoReflect.Descriptor instead.
 func (*Machines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Machines) GetMachines() []*Machine {
@@ -6170,7 +6229,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6241,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6254,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Machine) GetId() uint64 {
@@ -6242,7 +6301,7 @@ type FlushMounts struct {
 
 func (x *FlushMounts) Reset() {
 	*x = FlushMounts{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6254,7 +6313,7 @@ func (x *FlushMounts) String() string {
 func (*FlushMounts) ProtoMessage() {}
 
 func (x *FlushMounts) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6267,7 +6326,7 @@ func (x *FlushMounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushMounts.ProtoReflect.Descriptor instead.
 func (*FlushMounts) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 type MountsFlushed struct {
@@ -6280,7 +6339,7 @@ type MountsFlushed struct {
 
 func (x *MountsFlushed) Reset() {
 	*x = MountsFlushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6351,7 @@ func (x *MountsFlushed) String() string {
 func (*MountsFlushed) ProtoMessage() {}
 
 func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6364,7 @@ func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountsFlushed.ProtoReflect.Descriptor instead.
 func (*MountsFlushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MountsFlushed) GetWithout() []string {
@@ -6333,7 +6392,7 @@ type FindOpen struct {
 
 func (x *FindOpen) Reset() {
 	*x = FindOpen{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +6404,7 @@ func (x *FindOpen) String() string {
 func (*FindOpen) ProtoMessage() {}
 
 func (x *FindOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +6417,7 @@ func (x *FindOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOpen.ProtoReflect.Descriptor instead.
 func (*FindOpen) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FindOpen) GetInodes() []uint64 {
@@ -6379,7 +6438,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6391,7 +6450,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6404,7 +6463,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *OpenFiles) GetMachines() []uint64 {
@@ -6441,7 +6500,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6453,7 +6512,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6466,7 +6525,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -6515,7 +6574,7 @@ type Temporary struct {
 
 func (x *Temporary) Reset() {
 	*x = Temporary{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6586,7 @@ func (x *Temporary) String() string {
 func (*Temporary) ProtoMessage() {}
 
 func (x *Temporary) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6599,7 @@ func (x *Temporary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
 func (*Temporary) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Temporary) GetTag() uint64 {
@@ -6564,7 +6623,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6576,7 +6635,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6589,7 +6648,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -6645,7 +6704,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6716,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6729,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -6703,7 +6762,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6715,7 +6774,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6728,7 +6787,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Redo) GetData() []byte {
@@ -6755,7 +6814,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6767,7 +6826,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6780,7 +6839,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -6823,7 +6882,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6835,7 +6894,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6848,7 +6907,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -6877,7 +6936,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6889,7 +6948,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6902,7 +6961,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -6947,7 +7006,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +7018,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +7031,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Server) GetId() string {
@@ -7030,7 +7089,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7042,7 +7101,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7055,7 +7114,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -7089,7 +7148,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7160,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7173,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -7143,7 +7202,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7155,7 +7214,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7168,7 +7227,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -7209,7 +7268,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7221,7 +7280,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7234,7 +7293,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -7298,7 +7357,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7310,7 +7369,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7323,7 +7382,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -7356,7 +7415,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7368,7 +7427,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7381,7 +7440,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -7404,7 +7463,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7416,7 +7475,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7429,7 +7488,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -7474,7 +7533,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7486,7 +7545,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7499,7 +7558,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Report) GetId() uint64 {
@@ -7663,7 +7722,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7675,7 +7734,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7688,7 +7747,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -7813,7 +7872,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7825,7 +7884,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7838,7 +7897,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -7869,7 +7928,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +7940,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +7953,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -7941,7 +8000,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7953,7 +8012,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7966,7 +8025,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -8042,7 +8101,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8054,7 +8113,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8067,7 +8126,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -8144,7 +8203,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8156,7 +8215,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8169,7 +8228,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -8206,7 +8265,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8218,7 +8277,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8231,7 +8290,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -8279,7 +8338,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8291,7 +8350,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8304,7 +8363,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -8333,7 +8392,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8345,7 +8404,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8358,7 +8417,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -8408,7 +8467,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8420,7 +8479,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8433,7 +8492,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Order) GetId() uint64 {
@@ -8637,7 +8696,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8649,7 +8708,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8662,7 +8721,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -8710,7 +8769,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8722,7 +8781,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8735,7 +8794,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -8758,7 +8817,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8770,7 +8829,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8783,7 +8842,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -8817,7 +8876,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8829,7 +8888,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8842,7 +8901,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -8874,7 +8933,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8886,7 +8945,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8899,7 +8958,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -8962,7 +9021,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8974,7 +9033,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8987,7 +9046,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9023,7 +9082,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9035,7 +9094,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9048,7 +9107,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9075,7 +9134,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9087,7 +9146,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9100,7 +9159,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -9122,7 +9181,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9134,7 +9193,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9147,7 +9206,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -9224,7 +9283,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9236,7 +9295,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9249,7 +9308,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -9277,7 +9336,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9289,7 +9348,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9302,7 +9361,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -9332,7 +9391,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9344,7 +9403,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9357,7 +9416,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -9405,7 +9464,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9417,7 +9476,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9430,7 +9489,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -9458,7 +9517,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9470,7 +9529,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9483,7 +9542,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -9509,7 +9568,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9521,7 +9580,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9534,7 +9593,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -9552,7 +9611,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9564,7 +9623,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9577,7 +9636,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -9589,7 +9648,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9601,7 +9660,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9614,7 +9673,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -9632,7 +9691,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9644,7 +9703,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9657,7 +9716,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 type RecordOffsiteRequest struct {
@@ -9673,7 +9732,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +9744,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +9757,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -9750,7 +9809,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +9821,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +9834,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -9824,7 +9883,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9836,7 +9895,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9849,7 +9908,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -9875,7 +9934,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9887,7 +9946,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9900,7 +9959,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -9929,7 +9988,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9941,7 +10000,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9954,7 +10013,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -10050,7 +10109,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10062,7 +10121,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10075,7 +10134,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -10132,7 +10191,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10144,7 +10203,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10157,7 +10216,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -10189,7 +10248,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10201,7 +10260,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10214,7 +10273,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 type IdentifyClusterReply struct {
@@ -10227,7 +10286,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10239,7 +10298,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10252,7 +10311,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -10277,7 +10336,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10289,7 +10348,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10302,7 +10361,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 // OffsiteLock has the incarnation as in offsite.Copy. A new incarnation ends the lock.
@@ -10316,7 +10375,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10328,7 +10387,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10341,7 +10400,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -10367,7 +10426,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10379,7 +10438,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10392,7 +10451,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -10415,7 +10474,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10427,7 +10486,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10440,7 +10499,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -10484,7 +10543,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10496,7 +10555,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10509,7 +10568,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -10549,7 +10608,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10561,7 +10620,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10574,7 +10633,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -10593,7 +10652,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10605,7 +10664,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10618,7 +10677,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -10638,7 +10697,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10650,7 +10709,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10663,7 +10722,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -10689,7 +10748,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10701,7 +10760,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10714,7 +10773,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -10737,7 +10796,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10749,7 +10808,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10762,7 +10821,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -10811,7 +10870,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10823,7 +10882,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10836,7 +10895,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -10862,7 +10921,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10874,7 +10933,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10887,7 +10946,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -10911,7 +10970,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10923,7 +10982,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10936,7 +10995,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -10978,7 +11037,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10990,7 +11049,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11003,7 +11062,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -11039,7 +11098,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11051,7 +11110,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11064,7 +11123,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -11100,7 +11159,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11112,7 +11171,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11125,7 +11184,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -11159,7 +11218,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11171,7 +11230,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11184,7 +11243,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -11209,7 +11268,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11221,7 +11280,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11234,7 +11293,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 // A name can be used again, so a repeated request must have the number.
@@ -11247,7 +11306,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11259,7 +11318,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11272,7 +11331,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -11295,7 +11354,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11307,7 +11366,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11320,7 +11379,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -11361,7 +11420,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11373,7 +11432,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11386,7 +11445,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -11412,7 +11471,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11424,7 +11483,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11437,7 +11496,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -11456,7 +11515,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11468,7 +11527,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11481,7 +11540,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -11499,7 +11558,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11511,7 +11570,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11524,7 +11583,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 type ListTokensReply struct {
@@ -11536,7 +11595,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11548,7 +11607,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11561,7 +11620,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -11586,7 +11645,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11598,7 +11657,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11611,7 +11670,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ListedToken) GetId() string {
@@ -11668,7 +11727,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11680,7 +11739,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11693,7 +11752,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -11736,7 +11795,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11748,7 +11807,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11761,7 +11820,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -11798,7 +11857,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11810,7 +11869,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11823,7 +11882,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -11864,7 +11923,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11876,7 +11935,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11889,7 +11948,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -11917,7 +11976,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11929,7 +11988,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11942,7 +12001,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -11968,7 +12027,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11980,7 +12039,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11993,7 +12052,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -12012,7 +12071,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12024,7 +12083,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12037,7 +12096,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -12057,7 +12116,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12069,7 +12128,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12082,7 +12141,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -12105,7 +12164,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12117,7 +12176,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12130,7 +12189,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -12164,7 +12223,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12176,7 +12235,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12189,7 +12248,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -12215,7 +12274,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12227,7 +12286,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12240,7 +12299,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -12260,7 +12319,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12272,7 +12331,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12285,7 +12344,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -12310,7 +12369,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12322,7 +12381,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12335,7 +12394,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -12349,7 +12408,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +12420,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +12433,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -12401,7 +12460,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12413,7 +12472,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12426,7 +12485,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -12453,7 +12512,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12465,7 +12524,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12478,7 +12537,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -12508,7 +12567,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12520,7 +12579,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12533,7 +12592,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -12576,7 +12635,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12588,7 +12647,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12601,7 +12660,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -12629,7 +12688,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12641,7 +12700,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12654,7 +12713,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -12680,7 +12739,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12692,7 +12751,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12705,7 +12764,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -12726,7 +12785,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12738,7 +12797,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12751,7 +12810,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -12789,7 +12848,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12801,7 +12860,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12814,7 +12873,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -12862,7 +12921,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12874,7 +12933,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12887,7 +12946,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -12917,7 +12976,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12929,7 +12988,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12942,7 +13001,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -12974,7 +13033,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12986,7 +13045,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12999,7 +13058,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 type ScrubRequest struct {
@@ -13010,7 +13069,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13022,7 +13081,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13035,7 +13094,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -13053,7 +13112,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13065,7 +13124,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13078,7 +13137,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -13137,7 +13196,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13149,7 +13208,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13162,7 +13221,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -13204,7 +13263,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13216,7 +13275,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13229,7 +13288,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -13266,7 +13325,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13278,7 +13337,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13291,7 +13350,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -13326,7 +13385,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13338,7 +13397,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13351,7 +13410,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -13389,7 +13448,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13401,7 +13460,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13414,7 +13473,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -13467,7 +13526,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13479,7 +13538,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13492,7 +13551,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -13510,7 +13569,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13522,7 +13581,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13535,7 +13594,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14026,19 +14085,21 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\x12\x14\n" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x14\n" +
 	"\x05named\x18\x05 \x03(\x04R\x05named\x12\x18\n" +
-	"\atouches\x18\x06 \x01(\bR\atouches\"\xc5\x02\n" +
+	"\atouches\x18\x06 \x01(\bR\atouches\"\xfd\x01\n" +
 	"\x05Edits\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.lcfs.v1.EditRowR\x04rows\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\fR\x04next\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12;\n" +
-	"\tforgotten\x18\x04 \x03(\v2\x1d.lcfs.v1.Edits.ForgottenEntryR\tforgotten\x125\n" +
-	"\awriters\x18\x05 \x03(\v2\x1b.lcfs.v1.Edits.WritersEntryR\awriters\x1a<\n" +
+	"\tforgotten\x18\x04 \x03(\v2\x1d.lcfs.v1.Edits.ForgottenEntryR\tforgotten\x12)\n" +
+	"\awriters\x18\x05 \x03(\v2\x0f.lcfs.v1.WriterR\awriters\x1a<\n" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
-	"\fWritersEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9a\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"Y\n" +
+	"\x06Writer\x12\x18\n" +
+	"\amachine\x18\x01 \x01(\x06R\amachine\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x1f\n" +
+	"\vlast_minute\x18\x03 \x01(\x03R\n" +
+	"lastMinute\"\x9a\x01\n" +
 	"\aEditRow\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x10\n" +
 	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12\x12\n" +
@@ -14736,133 +14797,133 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*FoundName)(nil),                // 63: lcfs.v1.FoundName
 	(*ListEdits)(nil),                // 64: lcfs.v1.ListEdits
 	(*Edits)(nil),                    // 65: lcfs.v1.Edits
-	(*EditRow)(nil),                  // 66: lcfs.v1.EditRow
-	(*Edit)(nil),                     // 67: lcfs.v1.Edit
-	(*FindCreators)(nil),             // 68: lcfs.v1.FindCreators
-	(*Creators)(nil),                 // 69: lcfs.v1.Creators
-	(*ListMachines)(nil),             // 70: lcfs.v1.ListMachines
-	(*Machines)(nil),                 // 71: lcfs.v1.Machines
-	(*Machine)(nil),                  // 72: lcfs.v1.Machine
-	(*FlushMounts)(nil),              // 73: lcfs.v1.FlushMounts
-	(*MountsFlushed)(nil),            // 74: lcfs.v1.MountsFlushed
-	(*FindOpen)(nil),                 // 75: lcfs.v1.FindOpen
-	(*OpenFiles)(nil),                // 76: lcfs.v1.OpenFiles
-	(*Snapshots)(nil),                // 77: lcfs.v1.Snapshots
-	(*Temporary)(nil),                // 78: lcfs.v1.Temporary
-	(*Snapshot)(nil),                 // 79: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 80: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 81: lcfs.v1.Redo
-	(*Servers)(nil),                  // 82: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 83: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 84: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 85: lcfs.v1.Server
-	(*Grant)(nil),                    // 86: lcfs.v1.Grant
-	(*Recall)(nil),                   // 87: lcfs.v1.Recall
-	(*Returned)(nil),                 // 88: lcfs.v1.Returned
-	(*Lock)(nil),                     // 89: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 90: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 91: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 92: lcfs.v1.LockLease
-	(*Report)(nil),                   // 93: lcfs.v1.Report
-	(*Attach)(nil),                   // 94: lcfs.v1.Attach
-	(*Inventory)(nil),                // 95: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 96: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 97: lcfs.v1.Held
-	(*Usage)(nil),                    // 98: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 99: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 100: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 101: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 102: lcfs.v1.Damaged
-	(*Order)(nil),                    // 103: lcfs.v1.Order
-	(*Attached)(nil),                 // 104: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 105: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 106: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 107: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 108: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 109: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 110: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 111: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 112: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 113: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 114: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 115: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 116: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 117: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 118: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 119: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 120: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 121: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 122: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 123: lcfs.v1.OffsiteOutcome
-	(*RecordOffsiteReply)(nil),       // 124: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 125: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 126: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 127: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 128: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 129: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 130: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 131: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 132: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 133: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 134: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 135: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 136: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 137: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 138: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 139: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 140: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 141: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 142: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 143: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 144: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 145: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 146: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 147: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 148: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 149: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 150: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 151: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 152: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 153: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 154: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 155: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 156: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 157: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 158: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 159: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 160: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 161: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 162: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 163: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 164: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 165: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 166: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 167: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 168: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 169: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 170: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 171: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 172: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 173: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 174: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 175: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 176: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 177: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 178: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 179: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 180: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 181: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 182: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 183: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 184: lcfs.v1.Tally
-	(*Operations)(nil),               // 185: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 186: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 187: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 188: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 189: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 190: lcfs.v1.DashboardReply
-	nil,                              // 191: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 192: lcfs.v1.Edits.WritersEntry
+	(*Writer)(nil),                   // 66: lcfs.v1.Writer
+	(*EditRow)(nil),                  // 67: lcfs.v1.EditRow
+	(*Edit)(nil),                     // 68: lcfs.v1.Edit
+	(*FindCreators)(nil),             // 69: lcfs.v1.FindCreators
+	(*Creators)(nil),                 // 70: lcfs.v1.Creators
+	(*ListMachines)(nil),             // 71: lcfs.v1.ListMachines
+	(*Machines)(nil),                 // 72: lcfs.v1.Machines
+	(*Machine)(nil),                  // 73: lcfs.v1.Machine
+	(*FlushMounts)(nil),              // 74: lcfs.v1.FlushMounts
+	(*MountsFlushed)(nil),            // 75: lcfs.v1.MountsFlushed
+	(*FindOpen)(nil),                 // 76: lcfs.v1.FindOpen
+	(*OpenFiles)(nil),                // 77: lcfs.v1.OpenFiles
+	(*Snapshots)(nil),                // 78: lcfs.v1.Snapshots
+	(*Temporary)(nil),                // 79: lcfs.v1.Temporary
+	(*Snapshot)(nil),                 // 80: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 81: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 82: lcfs.v1.Redo
+	(*Servers)(nil),                  // 83: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 84: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 85: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 86: lcfs.v1.Server
+	(*Grant)(nil),                    // 87: lcfs.v1.Grant
+	(*Recall)(nil),                   // 88: lcfs.v1.Recall
+	(*Returned)(nil),                 // 89: lcfs.v1.Returned
+	(*Lock)(nil),                     // 90: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 91: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 92: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 93: lcfs.v1.LockLease
+	(*Report)(nil),                   // 94: lcfs.v1.Report
+	(*Attach)(nil),                   // 95: lcfs.v1.Attach
+	(*Inventory)(nil),                // 96: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 97: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 98: lcfs.v1.Held
+	(*Usage)(nil),                    // 99: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 100: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 101: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 102: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 103: lcfs.v1.Damaged
+	(*Order)(nil),                    // 104: lcfs.v1.Order
+	(*Attached)(nil),                 // 105: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 106: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 107: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 108: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 109: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 110: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 111: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 112: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 113: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 114: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 115: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 116: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 117: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 118: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 119: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 120: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 121: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 122: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 123: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 124: lcfs.v1.OffsiteOutcome
+	(*RecordOffsiteReply)(nil),       // 125: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 126: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 127: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 128: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 129: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 130: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 131: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 132: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 133: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 134: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 135: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 136: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 137: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 138: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 139: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 140: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 141: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 142: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 143: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 144: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 145: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 146: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 147: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 148: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 149: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 150: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 151: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 152: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 153: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 154: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 155: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 156: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 157: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 158: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 159: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 160: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 161: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 162: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 163: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 164: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 165: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 166: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 167: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 168: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 169: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 170: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 171: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 172: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 173: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 174: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 175: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 176: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 177: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 178: lcfs.v1.LostChunksReply
+	(*LostChunk)(nil),                // 179: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 180: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 181: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 182: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 183: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 184: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 185: lcfs.v1.Tally
+	(*Operations)(nil),               // 186: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 187: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 188: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 189: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 190: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 191: lcfs.v1.DashboardReply
+	nil,                              // 192: lcfs.v1.Edits.ForgottenEntry
 	nil,                              // 193: lcfs.v1.RetentionChange.ScheduleEntry
 	nil,                              // 194: lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	nil,                              // 195: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
@@ -14877,14 +14938,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	27,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	48,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	88,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	89,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	49,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	80,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	81,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	51,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	90,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	91,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	92,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	92,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	91,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	92,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	93,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	93,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	53,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	58,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	57,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -14892,13 +14953,13 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	45,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
 	43,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
 	40,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	78,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
-	78,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	79,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	79,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
 	64,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
-	68,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
-	70,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
-	73,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
-	75,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
+	69,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
+	71,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
+	74,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
+	76,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
 	61,  // 28: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
 	11,  // 29: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
 	12,  // 30: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
@@ -14906,14 +14967,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	22,  // 32: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
 	47,  // 33: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
 	50,  // 34: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	82,  // 35: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	86,  // 36: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	87,  // 37: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	81,  // 38: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	83,  // 35: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	87,  // 36: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	88,  // 37: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	82,  // 38: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
 	29,  // 39: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
 	52,  // 40: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
 	54,  // 41: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	77,  // 42: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	78,  // 42: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
 	56,  // 43: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
 	60,  // 44: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
 	46,  // 45: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
@@ -14921,17 +14982,17 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	41,  // 47: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
 	42,  // 48: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
 	65,  // 49: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
-	69,  // 50: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
-	71,  // 51: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
-	74,  // 52: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
-	76,  // 53: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
+	70,  // 50: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	72,  // 51: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	75,  // 52: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	77,  // 53: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
 	62,  // 54: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
-	89,  // 55: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	92,  // 56: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	89,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	83,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	90,  // 55: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	93,  // 56: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	90,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	84,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	184, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	185, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -14962,157 +15023,157 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	39,  // 88: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
 	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
-	66,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	191, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	192, // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Edits.WritersEntry
-	67,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	72,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	79,  // 96: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	79,  // 97: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	79,  // 98: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	85,  // 99: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	83,  // 100: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	85,  // 101: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	67,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	192, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	66,  // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
+	68,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	73,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	80,  // 96: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	80,  // 97: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	80,  // 98: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	86,  // 99: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	84,  // 100: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	86,  // 101: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
 	0,   // 102: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	89,  // 103: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	89,  // 104: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	94,  // 105: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	95,  // 106: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	98,  // 107: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	100, // 108: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	101, // 109: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	102, // 110: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	96,  // 111: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	98,  // 112: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	83,  // 113: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	90,  // 103: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	90,  // 104: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	95,  // 105: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	96,  // 106: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	99,  // 107: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	101, // 108: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	102, // 109: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	103, // 110: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	97,  // 111: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	99,  // 112: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	84,  // 113: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 114: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	97,  // 115: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	98,  // 115: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
 	25,  // 116: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	99,  // 117: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	100, // 117: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
 	11,  // 118: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	104, // 119: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	106, // 120: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	108, // 121: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	109, // 122: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	82,  // 123: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	112, // 124: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	110, // 125: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	111, // 126: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	105, // 127: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	107, // 128: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	105, // 119: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	107, // 120: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	109, // 121: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	110, // 122: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	83,  // 123: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	113, // 124: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	111, // 125: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	112, // 126: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	106, // 127: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	108, // 128: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
 	26,  // 129: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 130: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	114, // 131: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	115, // 131: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
 	193, // 132: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	77,  // 133: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	78,  // 133: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
 	194, // 134: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	195, // 135: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	79,  // 136: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	80,  // 136: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
 	196, // 137: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	123, // 138: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	124, // 138: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	24,  // 139: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 140: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 141: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 142: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	83,  // 142: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
 	35,  // 143: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
 	35,  // 144: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	151, // 145: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	156, // 146: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	159, // 147: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	159, // 148: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	152, // 145: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	157, // 146: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	160, // 147: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	160, // 148: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
 	197, // 149: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
 	198, // 150: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	178, // 151: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	179, // 151: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
 	24,  // 152: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	82,  // 153: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	185, // 154: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	188, // 155: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	83,  // 153: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	186, // 154: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	189, // 155: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 156: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	2,   // 157: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
 	6,   // 158: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
 	8,   // 159: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	93,  // 160: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	141, // 161: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	143, // 162: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	152, // 163: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	152, // 164: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	154, // 165: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	145, // 166: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	147, // 167: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	149, // 168: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	157, // 169: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	157, // 170: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	157, // 171: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	160, // 172: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	129, // 173: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	131, // 174: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	133, // 175: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	135, // 176: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	137, // 177: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	139, // 178: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	162, // 179: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	164, // 180: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	166, // 181: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	168, // 182: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	170, // 183: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	172, // 184: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	182, // 185: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	176, // 186: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	179, // 187: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	179, // 188: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	174, // 189: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	113, // 190: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	116, // 191: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	118, // 192: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	120, // 193: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	189, // 194: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	122, // 195: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	125, // 196: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	127, // 197: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	186, // 198: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	94,  // 160: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	142, // 161: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	144, // 162: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	153, // 163: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	153, // 164: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	155, // 165: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	146, // 166: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	148, // 167: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	150, // 168: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	158, // 169: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	158, // 170: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	158, // 171: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	161, // 172: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	130, // 173: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	132, // 174: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	134, // 175: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	136, // 176: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	138, // 177: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	140, // 178: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	163, // 179: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	165, // 180: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	167, // 181: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	169, // 182: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	171, // 183: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	173, // 184: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	183, // 185: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	177, // 186: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	180, // 187: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	180, // 188: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	175, // 189: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	114, // 190: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	117, // 191: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	119, // 192: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	121, // 193: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	190, // 194: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	123, // 195: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	126, // 196: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	128, // 197: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	187, // 198: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
 	5,   // 199: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
 	3,   // 200: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
 	7,   // 201: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
 	9,   // 202: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	103, // 203: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	142, // 204: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	144, // 205: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	153, // 206: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	153, // 207: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	155, // 208: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	146, // 209: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	148, // 210: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	150, // 211: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	158, // 212: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	158, // 213: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	158, // 214: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	161, // 215: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	130, // 216: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	132, // 217: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	134, // 218: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	136, // 219: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	138, // 220: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	140, // 221: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	163, // 222: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	165, // 223: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	167, // 224: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	169, // 225: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	171, // 226: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	173, // 227: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	183, // 228: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	177, // 229: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	180, // 230: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	181, // 231: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	175, // 232: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	115, // 233: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	117, // 234: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	119, // 235: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	121, // 236: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	190, // 237: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	124, // 238: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	126, // 239: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	128, // 240: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	187, // 241: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	104, // 203: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	143, // 204: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	145, // 205: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	154, // 206: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	154, // 207: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	156, // 208: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	147, // 209: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	149, // 210: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	151, // 211: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	159, // 212: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	159, // 213: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	159, // 214: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	162, // 215: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	131, // 216: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	133, // 217: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	135, // 218: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	137, // 219: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	139, // 220: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	141, // 221: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	164, // 222: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	166, // 223: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	168, // 224: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	170, // 225: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	172, // 226: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	174, // 227: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	184, // 228: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	178, // 229: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	181, // 230: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	182, // 231: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	176, // 232: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	116, // 233: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	118, // 234: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	120, // 235: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	122, // 236: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	191, // 237: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	125, // 238: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	127, // 239: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	129, // 240: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	188, // 241: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
 	199, // [199:242] is the sub-list for method output_type
 	156, // [156:199] is the sub-list for method input_type
 	156, // [156:156] is the sub-list for extension type_name
@@ -15200,7 +15261,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[34].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[38].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[49].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[92].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[93].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -15209,7 +15270,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[102].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[103].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -15220,11 +15281,11 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[112].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[113].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[114].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[115].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[140].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[116].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[141].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -3,7 +3,6 @@ package aside
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
@@ -42,8 +41,30 @@ func (j *judge) findLoss() (loss string, err error) {
 
 // fate has the orders of some edits of one file after one snapshot, or 0.
 type fate struct {
-	work, write     uint64 // the first write of the others, and the culprit's last one
-	discard, unlink uint64 // the last removal of a name by the others, and by the culprit
+	work, write  uint64 // the first write of the others, and the culprit's last one
+	link, unlink uint64 // the last name that the culprit has given, and removed
+}
+
+// isRemoved reports whether the culprit has removed a name, and not just renamed it. The order of
+// the removal is unknown: a machine's Unlink cancels its own Link.
+func (f fate) isRemoved() bool { return f.unlink > f.link }
+
+// add applies an edit of a file. The write of an unknown machine marks a file that any machine has
+// moved out of a project without snapshots, and may have removed without an edit.
+func (f fate) add(e *edits.Edit, isCulprit bool) fate {
+	switch isWrite := e.Kind == edits.Content && !e.OnlyTimes; {
+	case isWrite && isCulprit:
+		f.write = max(f.write, e.Order)
+	case isWrite:
+		if f.work = min(cmp.Or(f.work, e.Order), e.Order); e.Machine == 0 {
+			f.unlink = max(f.unlink, e.Order)
+		}
+	case isCulprit && e.Kind == edits.Unlink:
+		f.unlink = max(f.unlink, e.Order)
+	case isCulprit && e.Kind == edits.Link:
+		f.link = max(f.link, e.Order)
+	}
+	return f
 }
 
 // searchEdits looks for good work that no snapshot has, and that the culprit may have destroyed.
@@ -53,28 +74,17 @@ func (j *judge) searchEdits() (string, error) {
 	fates := map[inodeAt]fate{}
 	list, err := j.Edits.Scan(j.ctx, j.Snapshots[j.base].Number, 0, func(list []edits.Edit) {
 		for _, e := range list {
-			at, isWrite := inodeAt{j.findSnapshot(e.Snapshot), e.Ino}, e.Kind == edits.Content && !e.OnlyTimes
-			f := fates[at]
-			switch isCulprit := slices.Contains(j.culprit, e.Machine); {
-			case e.IsDir || !isWrite && e.Kind != edits.Unlink:
-				continue
-			case isWrite && isCulprit:
-				f.write = max(f.write, e.Order)
-			case isWrite:
-				f.work = min(cmp.Or(f.work, e.Order), e.Order)
-			case isCulprit:
-				f.unlink = max(f.unlink, e.Order)
-			default:
-				f.discard = max(f.discard, e.Order)
+			at := inodeAt{j.findSnapshot(e.Snapshot), e.Ino}
+			if f := fates[at].add(&e, slices.Contains(j.culprit, e.Machine)); !e.IsDir && f != (fate{}) {
+				fates[at] = f
 			}
-			fates[at] = f
 		}
 	})
 	if loss := j.explainWriters(list.Writers); loss != "" || err != nil {
 		return loss, err
 	}
 	for at, f := range fates {
-		if f.write == 0 && f.unlink <= f.discard {
+		if f.write == 0 && !f.isRemoved() {
 			delete(fates, at)
 		}
 	}
@@ -84,21 +94,21 @@ func (j *judge) searchEdits() (string, error) {
 	if !found {
 		return "", err
 	}
-	return j.Machine + " has destroyed a version that no snapshot has; 'lcfs undo --dry-run' of the whole mount " +
-		"lists it", err
+	return j.Machine + " has destroyed a version that no snapshot has, perhaps outside this path; " +
+		"'lcfs undo --dry-run' lists such versions as lost", err
 }
 
 // explainWriters returns the reason for which work without edits may be lost, or "".
-func (j *judge) explainWriters(first map[edits.MachineID]time.Time) string {
+func (j *judge) explainWriters(writers map[edits.MachineID]edits.Writer) string {
 	for _, machine := range append(slices.Clone(j.culprit), 0) {
-		switch at, ok := first[machine]; {
+		switch w, ok := writers[machine]; {
 		case !ok:
-		case at.UnixNano() == 0 && machine == 0:
+		case w.First.UnixNano() == 0 && machine == 0:
 			return "the masters have not recorded all work since the snapshot"
-		case at.UnixNano() == 0:
+		case w.First.UnixNano() == 0:
 			return j.Machine + " has changed or deleted files in a project without snapshots"
-		case at.Before(j.Begin):
-			return j.Machine + " has worked between the snapshot and --since, and may have destroyed that work"
+		case w.First.Before(j.Begin):
+			return j.Machine + " has worked before --since, and the snapshot lacks that work"
 		}
 	}
 	return ""
@@ -132,18 +142,20 @@ func (j *judge) hasDestroyed(snapshot int, inos []lcfs.Ino, fates map[inodeAt]fa
 	}
 	var unlinked []lcfs.Ino
 	for _, ino := range inos {
-		isForeign, f := false, fates[inodeAt{snapshot, ino}]
-		if _, isSaved := saved[ino]; !isSaved {
+		at := inodeAt{snapshot, ino}
+		isForeign, f := j.faulty[at], fates[at] // any machine may have written that version
+		if _, isSaved := saved[ino]; !isSaved && !isForeign {
 			creator, err := j.Edits.FindCreator(j.ctx, ino)
 			if err != nil {
 				return false, err
 			}
 			isForeign = !slices.Contains(j.culprit, creator)
 		}
-		follows := func(order uint64) bool { return order != 0 && (isForeign || f.work != 0 && f.work < order) }
-		if follows(f.write) {
+		switch {
+		case !isForeign && f.work == 0:
+		case f.write != 0 && (isForeign || f.work < f.write):
 			return true, nil
-		} else if f.unlink > f.discard && follows(f.unlink) {
+		case f.isRemoved():
 			unlinked = append(unlinked, ino)
 		}
 	}

@@ -38,16 +38,23 @@ type Edit struct {
 	IsDir bool // of Ino
 }
 
+// Writer says when a machine has created or written files.
+type Writer struct {
+	// First is the Unix time 0 if the machine may have destroyed the work of others without an edit.
+	First time.Time
+	// LastMinute is the beginning of the minute of the last write.
+	LastMinute time.Time
+}
+
 // List holds the edits since a snapshot.
 type List struct {
 	Edits []Edit // sorted by Order, then by Kind
 	// Forgotten counts, for each machine, the names that it has removed, that no snapshot has, and
 	// for whose edits the masters had no room. Under machine 0, it counts all other dropped edits.
 	Forgotten map[MachineID]int64
-	// Writers has the time at which each machine has first written any file, also a private one.
-	// The Unix time 0 says that it may have destroyed the work of others without an edit. Machine 0
+	// Writers has the machines that have created or written any file, also a private one. Machine 0
 	// stands for all. Only a list for the whole volume has this.
-	Writers map[MachineID]time.Time
+	Writers map[MachineID]Writer
 	// First is the number of the first snapshot since which the masters record edits.
 	First uint64
 }

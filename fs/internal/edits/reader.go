@@ -130,9 +130,9 @@ func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List, a
 			for machine, n := range page.GetForgotten() {
 				list.Forgotten[MachineID(machine)] = n
 			}
-			list.Writers = map[MachineID]time.Time{}
-			for machine, at := range page.GetWriters() {
-				list.Writers[MachineID(machine)] = time.Unix(0, at)
+			list.Writers = map[MachineID]Writer{}
+			for _, w := range page.GetWriters() {
+				list.Writers[MachineID(w.Machine)] = Writer{time.Unix(0, w.First), time.Unix(0, w.LastMinute)}
 			}
 			return nil
 		}

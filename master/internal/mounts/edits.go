@@ -133,12 +133,12 @@ func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 	only := inosFromWire(q.Only)
 	slices.Sort(only)
 	page := v.ListEdits(q.Since, q.Until, slices.Compact(only), q.After)
-	r := &wire.Edits{Next: page.Next, First: v.EditsFrom(), Forgotten: map[uint64]int64{}, Writers: map[uint64]int64{}}
+	r := &wire.Edits{Next: page.Next, First: v.EditsFrom(), Forgotten: map[uint64]int64{}}
 	for machine, count := range page.Forgotten {
 		r.Forgotten[uint64(machine)] = count
 	}
-	for machine, time := range page.Writers {
-		r.Writers[uint64(machine)] = time
+	for _, w := range page.Writers {
+		r.Writers = append(r.Writers, &wire.Writer{Machine: uint64(w.Machine), First: w.First, LastMinute: w.LastMinute})
 	}
 	for i := range page.Rows {
 		row := &page.Rows[i]

@@ -78,7 +78,7 @@
 // keeps its whole path. A project whose snapshots are off has edits only for the inodes in older
 // snapshots. A file that leaves it gets a write of machine 0, which is unknown. Where no snapshot
 // and no row can show such a gap, the state counts a forgotten change of machine 0. For the work
-// that has no edits, it keeps one time for each machine (firstWrite).
+// that has no edits, it keeps two times for each machine (Writer).
 //
 // Most rows are about something that a snapshot or the present has, which bounds their number. The
 // others are transient, and have a limit. Beyond it the state only counts the removed names.

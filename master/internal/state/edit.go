@@ -148,14 +148,15 @@ type editTotals struct {
 	Bytes     int64 // of keys and values
 	Transient int64 // rows
 	Forgotten []forgottenNames
-	Writers   []firstWrite // from WithTouches on
+	Writers   []Writer // from WithTouches on
 }
 
-// firstWrite says when a machine has first created or written any file, also a private one. The
-// time 0 says that it may have destroyed the work of others without an edit.
-type firstWrite struct {
+// Writer says when a machine has created or written any file, also a private one.
+type Writer struct {
 	Machine MachineID
-	Time    int64
+	First   int64 // 0: it may have destroyed the work of others without an edit
+	// LastMinute is the beginning of the minute of its last write, so that few commits change it.
+	LastMinute int64
 }
 
 // forgottenNames counts the names that a machine has removed, and whose rows found no room.
@@ -178,9 +179,10 @@ func (s *editTotals) fields(c *codec) {
 		u64Field(c, &f.Count)
 	})
 	if c.hasOptionalField(len(s.Writers) > 0) {
-		listField(c, &s.Writers, func(w *firstWrite) {
+		listField(c, &s.Writers, func(w *Writer) {
 			u64Field(c, &w.Machine)
-			u64Field(c, &w.Time)
+			u64Field(c, &w.First)
+			u64Field(c, &w.LastMinute)
 		})
 	}
 }
@@ -203,14 +205,15 @@ func (s *editTotals) countForgotten(m MachineID, count int64) {
 	}
 }
 
-func (s *editTotals) noteWrite(m MachineID, time int64) {
-	switch at := slices.IndexFunc(s.Writers, func(w firstWrite) bool { return w.Machine == m }); {
+func (s *editTotals) addWriter(w Writer) {
+	switch at := slices.IndexFunc(s.Writers, func(o Writer) bool { return o.Machine == w.Machine }); {
 	case at >= 0:
-		s.Writers[at].Time = min(s.Writers[at].Time, time)
-	case m == 0 || len(s.Writers) < maxListedMachines:
-		s.Writers = append(s.Writers, firstWrite{m, time})
+		old := &s.Writers[at]
+		old.First, old.LastMinute = min(old.First, w.First), max(old.LastMinute, w.LastMinute)
+	case w.Machine == 0 || len(s.Writers) < maxListedMachines:
+		s.Writers = append(s.Writers, w)
 	default:
-		s.noteWrite(0, time)
+		s.addWriter(Writer{0, w.First, w.LastMinute})
 	}
 }
 
@@ -220,6 +223,6 @@ func (s *editTotals) inherit(later *editTotals) {
 		s.countForgotten(f.Machine, f.Count)
 	}
 	for _, w := range later.Writers {
-		s.noteWrite(w.Machine, w.Time)
+		s.addWriter(w)
 	}
 }

@@ -172,7 +172,7 @@ func (h *history) markOlderEdits() {
 	for _, row := range append(h.volumes(), Volume{}) {
 		if v, ok := h.findInterval(row.Number, math.MaxUint64); ok {
 			v.loadTotals()
-			v.totals.noteWrite(0, 0)
+			v.totals.addWriter(Writer{})
 			v.saveTotals()
 		}
 	}

@@ -23,8 +23,7 @@ type EditPage struct {
 	// Forgotten counts the removed names whose rows found no room; machine 0 counts other gaps.
 	// Only the last page has it, so that no name counts twice.
 	Forgotten map[MachineID]int64
-	// Writers has the times of firstWrite. Only the last page of all subjects has it.
-	Writers map[MachineID]int64
+	Writers   []Writer // only on the last page of all subjects
 
 	left int // lookups, rows and edits that the page may still cost
 }
@@ -53,9 +52,10 @@ func (v *View) ListEdits(since, until uint64, only []lcfs.Ino, from []byte) *Edi
 			return page
 		}
 	}
-	page.Forgotten, page.Writers = map[MachineID]int64{}, map[MachineID]int64{}
+	page.Forgotten = map[MachineID]int64{}
+	var sum editTotals
 	if !v.r.m.totals.touches {
-		page.Writers[0] = 0
+		sum.addWriter(Writer{})
 	}
 	row, further := v.r.furtherVolume(v.r.volume)
 	isOutside := func(s Snapshot) bool { return s.Number < since || s.Number >= until }
@@ -64,16 +64,15 @@ func (v *View) ListEdits(since, until uint64, only []lcfs.Ino, from []byte) *Edi
 		for _, f := range totals.Forgotten {
 			page.Forgotten[f.Machine] += f.Count
 		}
-		for _, w := range totals.Writers {
-			if old, ok := page.Writers[w.Machine]; len(only) == 0 && (!ok || w.Time < old) {
-				page.Writers[w.Machine] = w.Time
-			}
+		for i := 0; i < len(totals.Writers) && len(only) == 0; i++ {
+			sum.addWriter(totals.Writers[i])
 		}
 		// The mounts cannot see that a snapshot lacks their whole volume.
 		if further && since != 0 && v.r.m.totals.touches && v.r.get(omissionKey(s.Number, row.Project)) != nil {
 			page.Forgotten[0] = max(page.Forgotten[0], 1)
 		}
 	}
+	page.Writers = sum.Writers
 	return page
 }
 

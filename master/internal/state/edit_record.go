@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -192,20 +193,23 @@ func (r *editRecorder) noteNewBytes(c *meta.Commit) {
 	}
 }
 
-// noteWriter keeps the time of the machine's first write; see firstWrite. A mount sends bytes some
-// seconds late, so the ctime counts if it is earlier, and so does the creation of an empty file.
+// noteWriter keeps the times of the machine's writes. A mount sends bytes some seconds late, so the
+// ctime counts if it is earlier, and so does the creation of an empty file.
 func (r *editRecorder) noteWriter() {
 	for i := range r.inodes {
-		switch n := &r.inodes[i]; {
-		case n.IsDir() || !n.content && n.Nlink > 0 && n.Old.V != 0:
-		case n.Old.Size > 0 && r.isOmitted(n, n.Old.Project(), inodePart{ino: n.Ino}):
-			r.loadTotals()
-			r.totals.noteWrite(r.stamp.Machine, 0)
-			return
-		case n.Nlink > 0:
-			r.loadTotals()
-			r.totals.noteWrite(r.stamp.Machine, max(1, min(n.Ctime, r.stamp.Time)))
+		n := &r.inodes[i]
+		if n.IsDir() || !n.content && n.Nlink > 0 && n.Old.V != 0 {
+			continue
 		}
+		at := max(1, min(n.Ctime, r.stamp.Time))
+		w := Writer{r.stamp.Machine, at, at - at%int64(time.Minute)}
+		if _, lacks := r.h.findOmission(r.base, n.Old.Project(), inodePart{ino: n.Ino}); lacks && n.Old.Size > 0 {
+			w.First = 0
+		} else if n.Nlink == 0 {
+			continue
+		}
+		r.loadTotals()
+		r.totals.addWriter(w)
 	}
 }
 

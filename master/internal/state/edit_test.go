@@ -209,7 +209,11 @@ func (g *neighbour) machine() MachineID { return MachineOf(g.clientName()) }
 func (w *editors) expectWriters(since uint64, want map[MachineID]int64) {
 	w.t.Helper()
 	w.m.View(func(v *View) {
-		if got := v.In(w.machines[0].Number).ListEdits(since, 0, nil, nil).Writers; !maps.Equal(got, want) {
+		got := map[MachineID]int64{}
+		for _, writer := range v.In(w.machines[0].Number).ListEdits(since, 0, nil, nil).Writers {
+			got[writer.Machine] = writer.First
+		}
+		if !maps.Equal(got, want) {
 			w.t.Errorf("the first writes are %v, want %v", got, want)
 		}
 	})
@@ -401,7 +405,7 @@ func editRecords() []record {
 	return []record{
 		&EditRow{Edits: []Edit{{EditLink, 1, 2, 3, 4, true}}, FID: lcfs.FID{5}, Domain: 6, removed: true},
 		&editTotals{Bytes: 1, Transient: 2, Forgotten: []forgottenNames{{3, 4}}},
-		&editTotals{Writers: []firstWrite{{1, 2}}},
+		&editTotals{Writers: []Writer{{1, 2, 3}}},
 		&rangeOwner{Session: lcfs.SessionID{1}, Creator: MachineOf("a")},
 		&entry{Time: 1, Cmd: &NameMachine{Client: "a", Label: "b", Host: "c"}},
 		&entry{Time: 1, Cmd: RaiseTo(WithTouches)},

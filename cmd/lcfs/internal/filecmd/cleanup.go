@@ -183,14 +183,23 @@ func (c *cleanUp) fetchUndoItems(ctx context.Context, since when.When) ([]undopl
 	if err != nil {
 		return nil, err
 	}
-	if r.Snapshot = plan.Snapshot; since.Text != plan.Snapshot {
-		r.Begin = since.Time
-	}
-	isUnknown := func(i undoplan.Item) bool { return i.Outcome == undoplan.Unknown }
-	if !c.acceptsLosses && (plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, isUnknown)) {
-		c.loss = "'lcfs undo --dry-run' lists changes that are unknown"
+	r.Snapshot, r.Begin = plan.Snapshot, findBegin(since, plan, r.Now)
+	if !c.acceptsLosses && hasLosses(plan) {
+		c.loss = "'lcfs undo --dry-run' lists versions as lost, or changes as unknown"
 	}
 	return plan.Items, nil
+}
+
+// findBegin returns the time before which no work is damage. That also matters for the name of a
+// snapshot, as a sleeping machine sends its work late. A wrong clock's date tells nothing.
+func findBegin(since when.When, plan *undoplan.Plan, now time.Time) time.Time {
+	switch {
+	case since.Text != plan.Snapshot:
+		return since.Time
+	case plan.Taken.Before(now):
+		return plan.Taken
+	}
+	return time.Time{}
 }
 
 // findAsideRoot cuts a path before its first name that is set aside: undo has no plan below that.

@@ -177,7 +177,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		fmt.Fprintln(out, "done")
 	}
 	if u.report.Done = true; u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
-		if u.hasLosses() {
+		if hasLosses(u.plan) {
 			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; the clean-up spares them.")
 		}
 		fmt.Fprintln(out, "Restart programs that had the files open, and check the result; 'lcfs verify' reads it all. "+
@@ -230,9 +230,11 @@ func (u *undoRun) quoteSince() string {
 		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken})
 }
 
-func (u *undoRun) hasLosses() bool {
-	isLost := func(i undoplan.Item) bool { return i.Outcome == undoplan.Lost && i.Reason == "" } // not just a mode
-	return slices.ContainsFunc(u.plan.Items, isLost) || u.report.Counts[undoplan.Unknown] > 0 || u.plan.Forgotten > 0
+// hasLosses reports whether a plan lists content that is lost, or may be.
+func hasLosses(plan *undoplan.Plan) bool {
+	return plan.Forgotten > 0 || slices.ContainsFunc(plan.Items, func(i undoplan.Item) bool {
+		return i.Outcome == undoplan.Unknown || i.Outcome == undoplan.Lost && i.Reason == "" // not just a mode
+	})
 }
 
 // asideSuffix ends the names of the files that this run sets aside.
@@ -350,7 +352,7 @@ func (u *undoRun) isPathGone() bool {
 // findRemedy returns the first half of a remedy that ends with another run.
 func (u *undoRun) findRemedy(err error) string {
 	switch {
-	case errors.Is(err, unix.EDQUOT) && (u.hasLosses() || !u.hasSetAside.Load()):
+	case errors.Is(err, unix.EDQUOT) && (hasLosses(u.plan) || !u.hasSetAside.Load()):
 		return "raise the quota, and "
 	case errors.Is(err, unix.EDQUOT):
 		return "raise the quota, or remove the files that were set aside (" + u.describeRemoval() + "), and "

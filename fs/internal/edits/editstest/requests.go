@@ -161,10 +161,10 @@ type master struct{ *Volume }
 func (m master) ListEdits(_ context.Context, q *wire.ListEdits) (*wire.Edits, error) {
 	verb, page := "edits", &wire.Edits{First: m.first, Forgotten: m.forgotten}
 	if len(q.Only) == 0 {
-		verb, page.Writers = "all-edits", map[uint64]int64{}
-		for _, e := range slices.Backward(m.writes) {
+		verb = "all-edits"
+		for _, e := range slices.Backward(m.writes) { // the reader keeps a machine's last entry
 			if e.Snapshot >= q.Since {
-				page.Writers[uint64(e.Machine)] = e.Time.UnixNano()
+				page.Writers = append(page.Writers, &wire.Writer{Machine: uint64(e.Machine), First: e.Time.UnixNano()})
 			}
 		}
 	}
