@@ -40,7 +40,7 @@ type Edit struct {
 
 // Writer says when a machine has created or written files.
 type Writer struct {
-	// First is the Unix time 0 if the machine may have destroyed the work of others without an edit.
+	// First is the Unix time 0 if the machine may have destroyed others' work without an edit.
 	First time.Time
 	// LastMinute is the beginning of the minute of the last write.
 	LastMinute time.Time

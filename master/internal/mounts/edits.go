@@ -138,7 +138,8 @@ func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 		r.Forgotten[uint64(machine)] = count
 	}
 	for _, w := range page.Writers {
-		r.Writers = append(r.Writers, &wire.Writer{Machine: uint64(w.Machine), First: w.First, LastMinute: w.LastMinute})
+		r.Writers = append(r.Writers,
+			&wire.Writer{Machine: uint64(w.Machine), First: w.First, LastMinute: w.LastMinute})
 	}
 	for i := range page.Rows {
 		row := &page.Rows[i]
