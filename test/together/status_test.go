@@ -141,6 +141,7 @@ var advice = []struct {
 	{`set two-masters=accept`, func(r *rig, _ string) { r.acceptTwoMasters() }},
 	{`set (balance=gentle|protect=0)`, func(r *rig, setting string) { r.lcfs("set", setting) }},
 	{`project set PATH --replicas (\d)`, func(r *rig, n string) { r.limitProjects(int(n[0] - '0')) }},
+	{`project set PATH --replicas default`, func(r *rig, _ string) { r.limitProjects(0) }},
 	{`drain (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "drain") }},
 	{`server remove (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "server", "remove") }},
 	// Outside machine_test.go, all servers share one machine. test/package follows this advice.
