@@ -142,6 +142,10 @@ func walkTree(h *history, route []string, pinned map[lcfs.Ino]*edits.Edit) *plan
 		permitted: map[lcfs.Ino]bool{}, origins: map[place]place{}, arrivals: map[place]stray{},
 		linked: map[lcfs.Ino]*linkedFile{}, replacedDirs: map[place]occupant{}, goodNames: map[lcfs.Ino]bool{}}
 	p.found = len(route) == 0
+	if !h.Whole && h.isNew(h.Top) {
+		p.items = append(p.items, undoplan.Item{Outcome: undoplan.Stays, IsDir: true,
+			Reason: "the snapshot lacks the mounted directory; it may have replaced another, so mount its parent"})
+	}
 	p.enterDir(p.loadFolder(h.Top, place{}), route)
 	p.judgeStrays()
 	p.listSplitLinks()
