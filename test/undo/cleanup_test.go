@@ -33,6 +33,7 @@ func TestCleanUp(t *testing.T) {
 	m.tryRestoredFiles()
 	m.tryInterruptedUndo()
 	m.tryNeighbours()
+	m.trySwap()
 	m.tryEarlierWork()
 	m.tryIdleMachine()
 	m.tryEarlierRun()
@@ -253,6 +254,20 @@ func (m *team) tryNeighbours() {
 	said := m.undoAnyway(dir, since)
 	m.runScript("laptop", dir, "printf y >>$(echo c.*); mv c.* keep/; save $(echo e.*) y")
 	m.runCleanUp(said, "", "spare changed laptop", "spare changed laptop")
+}
+
+// trySwap exchanges a new file with one that is set aside.
+func (m *team) trySwap() {
+	const dir = "swapped"
+	said := m.undoAnyway(dir, m.damageDir(dir, "", "put a x; put b x"))
+	m.runScript("laptop", dir, "put c work; put d work")
+	exchange := func(member, from, to string) {
+		m.must(unix.Renameat2(unix.AT_FDCWD, m.findAside(member, dir+from), unix.AT_FDCWD,
+			m.findAside(member, dir+to), unix.RENAME_EXCHANGE))
+	}
+	exchange("laptop", "/a.*", "/c")
+	exchange("bob", "/d", "/b.*")
+	m.runCleanUp(said, "", "spare changed bob", "spare changed laptop")
 }
 
 // tryEarlierWork gives a time. The machine's work from before is set aside, but is no damage.

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -136,7 +137,7 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	now := max(tx.Now(src), tx.Now(dst), tx.Now(n))
+	now, ownMark, oldMark := max(tx.Now(src), tx.Now(dst), tx.Now(n)), findAsideMark(n), findAsideMark(old)
 	if err := tx.Unlink(src, r.name, n); err != nil {
 		return nil, nil, err
 	}
@@ -162,21 +163,34 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	Touch(tx, dst, now)
 	tx.Edit(n).Ctime = now
 	if old != nil && left != old { // no run overwrites a file, so n has changed after the setting aside
-		markAside(tx, n, r.name, r.newName, now-1)
-	} else {
-		markAside(tx, n, r.name, r.newName, now)
+		oldMark = cmp.Or(oldMark, now-1)
 	}
-	markAside(tx, left, r.newName, r.name, now)
+	markAside(tx, n, r.name, r.newName, cmp.Or(oldMark, now))
+	markAside(tx, left, r.newName, r.name, cmp.Or(ownMark, now))
 	return n, old, nil
 }
 
 // markAside keeps the moment at which a file is set aside in its atime. The rename may get no edit,
 // and 'lcfs clean-up' must tell its ctime from that of a later change. n may be nil.
-func markAside(tx *metadata.Tx, n *metadata.Node, from, to string, now int64) {
+func markAside(tx *metadata.Tx, n *metadata.Node, from, to string, at int64) {
 	_, before := undoplan.CutStamp(from)
 	if _, stamp := undoplan.CutStamp(to); n != nil && stamp != "" && stamp != before {
-		tx.Edit(n).Atime = now
+		tx.Edit(n).Atime = max(at, n.Rec.Btime+1) // an earlier atime is no mark
 	}
+}
+
+// findAsideMark returns the moment that markAside has kept, or 0. A file that takes the place of a
+// marked one gets its mark, and so counts as later work. A run exchanges only its drafts, which are
+// new copies or hard links. n may be nil.
+func findAsideMark(n *metadata.Node) int64 {
+	if n == nil {
+		return 0
+	}
+	if r := &n.Rec; r.Btime < r.Atime && r.Atime != r.Mtime &&
+		(r.Atime == r.Ctime || r.Atime < r.Ctime && (r.IsDir() || r.Nlink == 1)) {
+		return r.Atime
+	}
+	return 0
 }
 
 // takeOverOldName returns the inode that takes over the old name in dir after a rename, or nil. A
