@@ -32,8 +32,8 @@ func (w codingCluster) writeLostChunk(size int) uint64 {
 		w.start(i)
 	}
 	harness.Await(w.t, "the loss", func() bool {
-		lost, _, _ := w.leader().replicas.Refiller.ListLost(0) // empty until all servers have reported
-		return slices.ContainsFunc(lost, func(c state.Chunk) bool { return c.ID == lcfs.ChunkID(id) })
+		page, _ := w.leader().replicas.Refiller.ListLost(0) // empty until all servers have reported
+		return slices.ContainsFunc(page.Lost, func(c state.Chunk) bool { return c.ID == lcfs.ChunkID(id) })
 	})
 	return id
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -152,6 +153,40 @@ func testProtectOnFullChunkserver(t *testing.T) {
 	}
 	c.setProtect("0")
 	c.write("after", len(junk))
+}
+
+// TestRestoredSnapshotStays: a snapshot from before a restore keeps the spare room, until a program
+// needs it.
+func TestRestoredSnapshotStays(t *testing.T) { inVirtualTime(t, testRestoredSnapshotStays) }
+
+func testRestoredSnapshotStays(t *testing.T) {
+	const size = 70 << 20
+	disk, w := mountSmallDisk(t, "200m"), &checkedCluster{t: t}
+	w.m, w.stop = startNew(t, testConfig(t))
+	w.add(filepath.Join(disk, "cs"))
+	c, l := newProtectedCluster(t, w.m), w.m.leading.Load()
+	c.write("old", size)
+	c.takeScheduled("restored", 0)
+	c.remove("old")
+	c.must(c.volume.Sync(t.Context()))
+	harness.Await(t, "the file to be left to its snapshot", func() bool {
+		return snapshots.List(c.m.self.State, state.AllVolumes).Snapshots[0].Bytes == size
+	})
+	if n, _ := l.snapshots.CountYielding(); n != 0 {
+		t.Errorf("%d protected snapshots may go", n)
+	}
+	c.must(l.beginNextIncarnation(1))
+	c.setProtect("0")
+	time.Sleep(time.Minute)
+	c.wantSnapshots("restored")
+	if s := l.reporter.Status(); !strings.Contains(fmt.Sprint(s.Reasons), "up to 1 restored snapshot will go") {
+		t.Errorf("the status has %+v", s.Reasons)
+	}
+	if free, spare := l.replicas.Refiller.Room(); free < 100<<20 || spare != free {
+		t.Errorf("%d bytes are free, %d of them to spare", free, spare)
+	}
+	c.write("new", size)
+	c.wantSnapshots()
 }
 
 // TestProtectOnFullMaster lets a client use up the master's disk, and all of the log that it may.

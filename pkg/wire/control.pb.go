@@ -12779,6 +12779,7 @@ type LostChunksReply struct {
 	Chunks        []*LostChunk           `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`    // may be empty before the end
 	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`       // `after` of the next request; 0 at the end
 	Mending       bool                   `protobuf:"varint,3,opt,name=mending,proto3" json:"mending,omitempty"` // repair may yet bring some lost chunks back by itself
+	Room          *RefillRoom            `protobuf:"bytes,4,opt,name=room,proto3" json:"room,omitempty"`        // absent from a leader up to 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12834,6 +12835,82 @@ func (x *LostChunksReply) GetMending() bool {
 	return false
 }
 
+func (x *LostChunksReply) GetRoom() *RefillRoom {
+	if x != nil {
+		return x.Room
+	}
+	return nil
+}
+
+// RefillRoom counts bytes on the chunkservers' disks.
+type RefillRoom struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Needed        uint64                 `protobuf:"varint,1,opt,name=needed,proto3" json:"needed,omitempty"` // by the replicas or shards that the chunks up to `next` lack, also those that repair makes
+	Free          uint64                 `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
+	Spare         uint64                 `protobuf:"varint,3,opt,name=spare,proto3" json:"spare,omitempty"`         // of `free`: with less, the cluster is low on space
+	Snapshots     uint32                 `protobuf:"varint,4,opt,name=snapshots,proto3" json:"snapshots,omitempty"` // the scheduled snapshots that the leader may drop for space
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefillRoom) Reset() {
+	*x = RefillRoom{}
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefillRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefillRoom) ProtoMessage() {}
+
+func (x *RefillRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
+func (*RefillRoom) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+}
+
+func (x *RefillRoom) GetNeeded() uint64 {
+	if x != nil {
+		return x.Needed
+	}
+	return 0
+}
+
+func (x *RefillRoom) GetFree() uint64 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *RefillRoom) GetSpare() uint64 {
+	if x != nil {
+		return x.Spare
+	}
+	return 0
+}
+
+func (x *RefillRoom) GetSnapshots() uint32 {
+	if x != nil {
+		return x.Snapshots
+	}
+	return 0
+}
+
 // LostChunk is a chunk that a file, a snapshot or a backup needs, and that live servers do not give.
 type LostChunk struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -12848,7 +12925,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12860,7 +12937,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12873,7 +12950,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -12921,7 +12998,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12933,7 +13010,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12946,7 +13023,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -12976,7 +13053,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12988,7 +13065,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13001,7 +13078,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -13033,7 +13110,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13045,7 +13122,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13058,7 +13135,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 type ScrubRequest struct {
@@ -13069,7 +13146,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13081,7 +13158,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13094,7 +13171,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -13112,7 +13189,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13124,7 +13201,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13137,7 +13214,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -13196,7 +13273,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13208,7 +13285,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13221,7 +13298,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -13263,7 +13340,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13275,7 +13352,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13288,7 +13365,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -13325,7 +13402,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13337,7 +13414,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13350,7 +13427,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -13385,7 +13462,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13397,7 +13474,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13410,7 +13487,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -13448,7 +13525,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13460,7 +13537,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13473,7 +13550,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -13526,7 +13603,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13538,7 +13615,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13551,7 +13628,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -13569,7 +13646,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13581,7 +13658,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13594,7 +13671,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14604,11 +14681,18 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\awithout\x18\x01 \x03(\tR\awithout\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\bR\x04done\")\n" +
 	"\x11LostChunksRequest\x12\x14\n" +
-	"\x05after\x18\x01 \x01(\x04R\x05after\"k\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"\x94\x01\n" +
 	"\x0fLostChunksReply\x12*\n" +
 	"\x06chunks\x18\x01 \x03(\v2\x12.lcfs.v1.LostChunkR\x06chunks\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x18\n" +
-	"\amending\x18\x03 \x01(\bR\amending\"\x8e\x01\n" +
+	"\amending\x18\x03 \x01(\bR\amending\x12'\n" +
+	"\x04room\x18\x04 \x01(\v2\x13.lcfs.v1.RefillRoomR\x04room\"l\n" +
+	"\n" +
+	"RefillRoom\x12\x16\n" +
+	"\x06needed\x18\x01 \x01(\x04R\x06needed\x12\x12\n" +
+	"\x04free\x18\x02 \x01(\x04R\x04free\x12\x14\n" +
+	"\x05spare\x18\x03 \x01(\x04R\x05spare\x12\x1c\n" +
+	"\tsnapshots\x18\x04 \x01(\rR\tsnapshots\"\x8e\x01\n" +
 	"\tLostChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x12\n" +
@@ -14729,7 +14813,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 198)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 199)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -14910,26 +14994,27 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*ReplaceAuthorityProgress)(nil), // 176: lcfs.v1.ReplaceAuthorityProgress
 	(*LostChunksRequest)(nil),        // 177: lcfs.v1.LostChunksRequest
 	(*LostChunksReply)(nil),          // 178: lcfs.v1.LostChunksReply
-	(*LostChunk)(nil),                // 179: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 180: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 181: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 182: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 183: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 184: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 185: lcfs.v1.Tally
-	(*Operations)(nil),               // 186: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 187: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 188: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 189: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 190: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 191: lcfs.v1.DashboardReply
-	nil,                              // 192: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 193: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 194: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 195: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 196: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 197: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 198: lcfs.v1.SetReply.ValuesEntry
+	(*RefillRoom)(nil),               // 179: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 180: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 181: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 182: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 183: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 184: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 185: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 186: lcfs.v1.Tally
+	(*Operations)(nil),               // 187: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 188: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 189: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 190: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 191: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 192: lcfs.v1.DashboardReply
+	nil,                              // 193: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 194: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 195: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 196: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 197: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 198: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 199: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -14992,7 +15077,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	90,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	84,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	185, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	186, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -15024,7 +15109,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	67,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	192, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	193, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	66,  // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	68,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	73,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -15064,12 +15149,12 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	26,  // 129: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	25,  // 130: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	115, // 131: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	193, // 132: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	194, // 132: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
 	78,  // 133: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	194, // 134: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	195, // 135: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	195, // 134: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	196, // 135: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	80,  // 136: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	196, // 137: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	197, // 137: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	124, // 138: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	24,  // 139: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	24,  // 140: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
@@ -15081,104 +15166,105 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	157, // 146: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
 	160, // 147: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
 	160, // 148: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	197, // 149: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	198, // 150: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	179, // 151: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	24,  // 152: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	83,  // 153: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	186, // 154: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	189, // 155: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 156: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 157: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 158: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 159: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	94,  // 160: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	142, // 161: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	144, // 162: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	153, // 163: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	153, // 164: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	155, // 165: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	146, // 166: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	148, // 167: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	150, // 168: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	158, // 169: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	158, // 170: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	158, // 171: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	161, // 172: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	130, // 173: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	132, // 174: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	134, // 175: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	136, // 176: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	138, // 177: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	140, // 178: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	163, // 179: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	165, // 180: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	167, // 181: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	169, // 182: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	171, // 183: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	173, // 184: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	183, // 185: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	177, // 186: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	180, // 187: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	180, // 188: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	175, // 189: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	114, // 190: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	117, // 191: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	119, // 192: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	121, // 193: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	190, // 194: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	123, // 195: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	126, // 196: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	128, // 197: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	187, // 198: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 199: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 200: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 201: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 202: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	104, // 203: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	143, // 204: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	145, // 205: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	154, // 206: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	154, // 207: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	156, // 208: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	147, // 209: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	149, // 210: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	151, // 211: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	159, // 212: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	159, // 213: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	159, // 214: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	162, // 215: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	131, // 216: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	133, // 217: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	135, // 218: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	137, // 219: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	139, // 220: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	141, // 221: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	164, // 222: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	166, // 223: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	168, // 224: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	170, // 225: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	172, // 226: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	174, // 227: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	184, // 228: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	178, // 229: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	181, // 230: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	182, // 231: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	176, // 232: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	116, // 233: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	118, // 234: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	120, // 235: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	122, // 236: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	191, // 237: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	125, // 238: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	127, // 239: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	129, // 240: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	188, // 241: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	199, // [199:242] is the sub-list for method output_type
-	156, // [156:199] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	198, // 149: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	199, // 150: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	180, // 151: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	179, // 152: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	24,  // 153: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	83,  // 154: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	187, // 155: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	190, // 156: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 157: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 158: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 159: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 160: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	94,  // 161: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	142, // 162: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	144, // 163: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	153, // 164: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	153, // 165: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	155, // 166: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	146, // 167: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	148, // 168: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	150, // 169: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	158, // 170: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	158, // 171: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	158, // 172: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	161, // 173: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	130, // 174: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	132, // 175: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	134, // 176: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	136, // 177: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	138, // 178: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	140, // 179: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	163, // 180: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	165, // 181: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	167, // 182: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	169, // 183: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	171, // 184: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	173, // 185: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	184, // 186: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	177, // 187: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	181, // 188: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	181, // 189: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	175, // 190: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	114, // 191: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	117, // 192: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	119, // 193: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	121, // 194: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	191, // 195: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	123, // 196: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	126, // 197: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	128, // 198: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	188, // 199: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 200: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 201: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 202: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 203: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	104, // 204: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	143, // 205: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	145, // 206: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	154, // 207: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	154, // 208: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	156, // 209: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	147, // 210: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	149, // 211: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	151, // 212: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	159, // 213: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	159, // 214: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	159, // 215: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	162, // 216: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	131, // 217: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	133, // 218: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	135, // 219: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	137, // 220: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	139, // 221: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	141, // 222: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	164, // 223: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	166, // 224: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	168, // 225: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	170, // 226: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	172, // 227: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	174, // 228: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	185, // 229: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	178, // 230: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	182, // 231: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	183, // 232: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	176, // 233: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	116, // 234: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	118, // 235: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	120, // 236: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	122, // 237: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	192, // 238: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	125, // 239: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	127, // 240: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	129, // 241: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	189, // 242: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	200, // [200:243] is the sub-list for method output_type
+	157, // [157:200] is the sub-list for method input_type
+	157, // [157:157] is the sub-list for extension type_name
+	157, // [157:157] is the sub-list for extension extendee
+	0,   // [0:157] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -15292,7 +15378,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   198,
+			NumMessages:   199,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

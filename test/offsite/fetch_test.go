@@ -176,9 +176,13 @@ func TestFetchDamaged(t *testing.T) {
 	var result struct {
 		Fetched  int `json:"fetched_chunks"`
 		Examples []struct{ Problem string }
+		Room     struct {
+			Needed int `json:"needed_bytes"`
+		}
 	}
 	out, _ := w.Command("offsite", "fetch", "--json", w.dest).Output()
-	if w.Must(json.Unmarshal(out, &result)); fmt.Sprint(result) != "{0 [{damaged} {missing}]}" {
+	if w.Must(json.Unmarshal(out, &result)); result.Room.Needed>>20 != 4 ||
+		fmt.Sprint(result.Fetched, result.Examples) != "0 [{damaged} {missing}]" {
 		t.Errorf("the JSON is %s", out)
 	}
 }
@@ -243,7 +247,7 @@ func TestFetchIntoSmallDisks(t *testing.T) {
 	w.MustRun(t, "offsite", "run", w.dest)
 	w.replaceServers(1, servers)
 	w.MustRun(t, "set", "replicas=2", "coding=on", "coding-after=0s", "erase-after=1h")
-	w.fetch(0, fmt.Sprint("Fetched ", chunks))
+	w.fetch(0, "need 32", fmt.Sprint("Fetched ", chunks))
 	w.awaitFiles("chunks/*/*.chunk", 0)
 
 	for _, shard := range w.findOnDisks("chunks/*/" + w.chunkOf("0").ID + ".shard")[:2] {
@@ -264,7 +268,7 @@ func TestFetchWithoutRoom(t *testing.T) {
 	w.writeChunks(8, 5<<20)
 	w.MustRun(t, "offsite", "run", w.dest)
 	w.replaceServers(1, 1)
-	w.fetch(1, "the chunkservers are full", "add a disk")
+	w.fetch(1, "need 40", "warning: The disks are too small", "the chunkservers are full", "add a disk")
 	w.Up(t, "--chunkservers", "3")
 	w.fetch(0)
 	w.ReadAll()

@@ -16,10 +16,13 @@ import (
 // ListLostChunks returns a page of the chunks that are needed and cannot be read.
 func (s *Service) ListLostChunks(ctx context.Context, r *wire.LostChunksRequest) (*wire.LostChunksReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.ListLostChunks, r, func(l *Leader) (*wire.LostChunksReply, error) {
-		lost, next, err := l.Replicas.Refiller.ListLost(lcfs.ChunkID(r.After))
-		reply := &wire.LostChunksReply{Next: uint64(next), Mending: l.Replicas.MayMendLostChunks()}
-		for i := range lost {
-			c := &lost[i]
+		page, err := l.Replicas.Refiller.ListLost(lcfs.ChunkID(r.After))
+		yielding, _ := l.Snapshots.CountYielding()
+		room := &wire.RefillRoom{Needed: page.Needed, Snapshots: uint32(yielding)}
+		room.Free, room.Spare = l.Replicas.Refiller.Room()
+		reply := &wire.LostChunksReply{Next: uint64(page.Next), Mending: l.Replicas.MayMendLostChunks(), Room: room}
+		for i := range page.Lost {
+			c := &page.Lost[i]
 			reply.Chunks = append(reply.Chunks,
 				&wire.LostChunk{Id: uint64(c.ID), Length: c.Length, Root: c.Root[:], HasFiles: c.Live > 0,
 					OnlyForBackups: c.IsHeld()})

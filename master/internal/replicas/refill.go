@@ -54,20 +54,62 @@ func (s *survey) isLost(c *state.Chunk) bool {
 	return c.State == state.ChunkClosed && c.Length > 0 && !s.canRead(c)
 }
 
-// ListLost returns some lost chunks with ids above after. next is the value of after for the next
-// call, or 0 at the end. Kind Busy: the state may name replicas that a server lacks.
-func (f *Refiller) ListLost(after lcfs.ChunkID) (lost []state.Chunk, next lcfs.ChunkID, err error) {
+// LostPage describes the chunks in a range of ids.
+type LostPage struct {
+	Lost   []state.Chunk
+	Next   lcfs.ChunkID // the argument of the next ListLost, or 0 at the end
+	Needed uint64       // bytes on the disks for all missing replicas, also of chunks that are not lost
+}
+
+// ListLost returns some lost chunks with ids above after. Kind Busy: the state may name replicas
+// that a server lacks.
+func (f *Refiller) ListLost(after lcfs.ChunkID) (p LostPage, err error) {
 	now := f.m.takeSurvey()
 	if now.unsettled != "" {
-		return nil, 0, lcfs.Errorf("list lost chunks", lcfs.Busy, "%s has not told the leader its replicas", now.unsettled)
+		return p, lcfs.Errorf("list lost chunks", lcfs.Busy, "%s has not told the leader its replicas", now.unsettled)
 	}
-	scan := chunkScan{lists: []chunkList{listOfAllChunks()}, after: after}
-	for n := 0; n < lostPages && len(lost) < term.PageSize && !scan.isOver(); n++ {
+	scan, policy := chunkScan{lists: []chunkList{listOfAllChunks()}, after: after}, f.m.currentCodingPolicy(&now)
+	for n := 0; n < lostPages && len(p.Lost) < term.PageSize && !scan.isOver(); n++ {
 		var page []state.Chunk
 		f.m.term.View(func(v *state.View) { page, _ = scan.nextPage(v, term.PageSize) })
-		lost = append(lost, slices.DeleteFunc(page, func(c state.Chunk) bool { return !now.isLost(&c) })...)
+		for i := range page {
+			c := &page[i]
+			if p.Needed += now.countMissingBytes(c, &policy); now.isLost(c) {
+				p.Lost = append(p.Lost, *c)
+			}
+		}
 	}
-	return lost, scan.after, nil
+	p.Next = scan.after
+	return p, nil
+}
+
+// countMissingBytes returns the room that a chunk takes further until it has its replicas or
+// shards. A chunk that only backups need yields its room, and so counts as 0.
+func (s *survey) countMissingBytes(c *state.Chunk, p *codingPolicy) uint64 {
+	if c.State != state.ChunkClosed || c.IsHeld() {
+		return 0
+	}
+	bytes := int64(c.Length) * int64(s.With(c.Rule()).Wanted)
+	if code := p.codeFor(c); code.Valid() && (c.Coded() || p.whyUncoded(c) == "") {
+		bytes = int64(c.Length) * int64(code.Shards()) / int64(code.Data)
+	}
+	for i := range c.Replicas {
+		if r := &c.Replicas[i]; s.Counts(r) {
+			bytes -= c.Size(r.Shard)
+		}
+	}
+	return uint64(max(bytes, 0))
+}
+
+// Room returns the bytes on the disks that chunks can take, and how many of these have to stay free
+// so that the cluster is not low on space.
+func (f *Refiller) Room() (free, spare uint64) {
+	now, known := f.m.takeSurvey(), f.m.servers.ListServers()
+	free = now.roomOnDisks(now.Wanted)
+	for i, s := range now.Servers {
+		now.Servers[i].Free -= wantedSpareBytes(known[s.ID].Usage.GetCapacity())
+	}
+	return free, free - now.roomOnDisks(now.Wanted)
 }
 
 // Refill places new replicas of a lost chunk, and passes them to offer. It waits for Confirm, and

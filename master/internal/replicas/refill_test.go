@@ -6,6 +6,7 @@ import (
 
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 )
 
@@ -48,6 +49,23 @@ func TestChooseRefillServers(t *testing.T) {
 		}
 		if got != test.want || lcfs.KindOf(err) != test.refusal {
 			t.Errorf("%+v: got %q, %v", test, got, err)
+		}
+	}
+}
+
+func TestCountMissingBytes(t *testing.T) {
+	s := survey{Cluster: placement.Cluster{Replicas: 3, Wanted: 3, Servers: []placement.Server{{ID: "a"}}}}
+	off, on := codingPolicy{}, codingPolicy{settings: state.Settings{Replicas: 3}}
+	on.codes[3] = erasure.Code{Data: 4, Parity: 2}
+	for _, test := range []struct {
+		holder lcfs.ServerID
+		policy *codingPolicy
+		want   uint64 // MiB
+	}{{"gone", &off, 48}, {"a", &off, 32}, {"gone", &on, 24}} {
+		c := &state.Chunk{State: state.ChunkClosed, Length: 16 << 20, Synced: 16 << 20, Live: 16 << 20,
+			Replicas: []state.Replica{{Server: test.holder, State: state.ReplicaGood}}}
+		if got := s.countMissingBytes(c, test.policy); got != test.want<<20 {
+			t.Errorf("%+v: %d bytes are missing", test, got)
 		}
 	}
 }

@@ -31,6 +31,7 @@ type diagnosis struct {
 	backups   backupFacts
 
 	damagedSnapshots []string // see replicas.Manager.DamagedSnapshots
+	restoredAtRisk   int      // restored snapshots that hold the room of nearly full disks
 	idleProtection   string   // see findIdleProtection
 
 	minReplicas    int                // the setting
@@ -156,6 +157,12 @@ func (d *diagnosis) checkSpace() (out []status.Reason) {
 	if d.Snapshots.Yielded > 0 {
 		out = append(out, status.Reason{Health: status.Healthy,
 			What:   fmt.Sprintf("disks are nearly full: %s had to go before the time", units.Count(uint64(d.Snapshots.Yielded), "snapshot")),
+			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
+	}
+	if d.restoredAtRisk > 0 {
+		out = append(out, status.Reason{Health: status.Healthy,
+			What: fmt.Sprintf("disks are nearly full: up to %s will go when a program finds no room",
+				units.Count(d.restoredAtRisk, "restored snapshot")),
 			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
 	}
 	if !d.fullOn.IsZero() {

@@ -143,6 +143,9 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		d.idleProtection = findIdleProtection(v)
 	})
 	s.Snapshots.ShortOfSpace = s.Snapshots.Protected > 0 && r.Replicas.LowOnSpace()
+	if _, restored := r.Snapshots.CountYielding(); restored > 0 && r.Replicas.LowOnSpace() {
+		d.restoredAtRisk = restored
+	}
 	s.Snapshots.Garbage = r.Replicas.Waiting()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()
 	if s.Coding.Chunks > 0 {

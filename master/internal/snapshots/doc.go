@@ -11,6 +11,7 @@
 //   - Full disks cost no protected snapshot (protect.go): writers get NoSpace instead. The schedule
 //     spares them, too, as far as the limit allows. Otherwise it would drop the last good snapshot
 //     a day after the damage. Protection follows from the state alone, without a clock.
+//   - A snapshot from before a restore does not go merely to keep spare room.
 //   - Only a person deletes a manual snapshot.
 //   - A session drops only its own temporary snapshots (temporary.go). They are no part of the
 //     volume's history: they have a limit and a list of their own, and go first if disks run full.

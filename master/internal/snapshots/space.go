@@ -84,9 +84,29 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 	return some && bytes >= worthwhile
 }
 
+// CountYielding counts the scheduled snapshots that may be dropped if the chunkservers run full,
+// and the restored ones among them.
+func (m *Manager) CountYielding() (n, restored int) {
+	_, all := m.readScheduleAndSnapshots()
+	if !m.wouldDroppingFreeEnough(all) {
+		return 0, 0
+	}
+	protected := m.listProtected()
+	for _, s := range selectScheduled(all) {
+		if isAmong(s, protected) {
+			continue
+		}
+		if n++; s.Predates(m.Term.Cluster().Incarnation) {
+			restored++
+		}
+	}
+	return n, restored
+}
+
 // makeRoom drops the oldest temporary snapshot, or else the oldest scheduled one, if space is low
 // and none is about to become free anyway. That includes the masters' own disks, where the names
-// that only snapshots hold take space. Protected snapshots stay.
+// that only snapshots hold take space. Protected snapshots stay. A restored snapshot goes only if a
+// program or a master finds no room: it may be the reason for the restore.
 func (m *Manager) makeRoom(now time.Time) error {
 	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
 	if !refused && !full && (!m.Room.LowOnSpace() || m.Room.Refilling()) {
@@ -113,6 +133,10 @@ func (m *Manager) makeRoom(now time.Time) error {
 		}
 	}
 	if oldest == nil {
+		return nil
+	}
+	if !refused && !full && oldest.Scheduled && oldest.Predates(m.Term.Cluster().Incarnation) {
+		m.short = time.Time{} // so that a refusal waits for erasures first
 		return nil
 	}
 	m.log.Warn("disks run full: a snapshot goes before its time", "name", oldest.Name)

@@ -47,6 +47,9 @@ func (s *Snapshot) IsTemporary() bool { return strings.HasPrefix(s.Name, Tempora
 // IsManual reports whether a person took the snapshot, so that only a person may drop it.
 func (s *Snapshot) IsManual() bool { return !s.Scheduled && !s.IsTemporary() }
 
+// Predates reports whether an earlier incarnation took the snapshot, as one before a restore.
+func (s *Snapshot) Predates(incarnation uint16) bool { return s.Number < uint64(incarnation)*numbers }
+
 func (s *Snapshot) fields(c *codec) {
 	u64Field(c, &s.Number)
 	stringField(c, &s.Name)

@@ -35,15 +35,15 @@ type fetcher struct {
 	began time.Time
 
 	mu            sync.Mutex
-	chunks, bytes uint64               // fetched
-	left          uint64               // bytes
-	unfetchable   map[uint64]lcfs.Kind // by chunk: the error of its object
-	advanced      time.Time            // when a call last succeeded
-	obstacle      error                // of a call that has failed since
+	chunks, bytes uint64           // fetched
+	left          uint64           // bytes
+	unfetchable   map[uint64]error // by chunk: the error of its object
+	advanced      time.Time        // when a call last succeeded
+	obstacle      error            // of a call that has failed since
 }
 
 func newFetcher(admin wire.AdminClient, data *client.Data, from offsite.Destination) *fetcher {
-	return &fetcher{admin: admin, data: data, from: from, began: time.Now(), unfetchable: map[uint64]lcfs.Kind{}}
+	return &fetcher{admin: admin, data: data, from: from, unfetchable: map[uint64]error{}}
 }
 
 func objectOf(c *wire.LostChunk) offsite.Ref {
@@ -67,11 +67,11 @@ func (f *fetcher) describeProgress() string {
 func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
 	for passes, passed := 0, time.Now(); ; {
 		result, left := &fetchResult{Examples: []fetchExample{}}, uint64(0)
-		mending, err := f.listLost(ctx, func(c *wire.LostChunk) {
-			if kind := f.whyUnfetchable(c); kind == 0 {
+		last, err := f.listLost(ctx, func(c *wire.LostChunk) {
+			if why := f.whyUnfetchable(c); why == nil {
 				left += uint64(c.Length)
 			} else if !c.OnlyForBackups { // copies leave such chunks out, so only an older one may have them
-				result.addLost(c, kind)
+				result.addLost(c, why)
 			}
 		})
 		f.mu.Lock()
@@ -84,7 +84,7 @@ func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
 		case left > 0:
 			err = f.runPass(ctx)
 			passes, passed = passes+1, time.Now()
-		case result.LostBytes > 0 && mending && time.Since(passed) < mendPatience:
+		case result.LostBytes > 0 && last.Mending && time.Since(passed) < mendPatience:
 			err = wait.Sleep(ctx, lastFetchPause)
 		default:
 			return result, nil
@@ -95,8 +95,10 @@ func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
 	}
 }
 
-// listLost calls visit for each lost chunk. It reports whether repair may yet bring some back.
-func (f *fetcher) listLost(ctx context.Context, visit func(*wire.LostChunk)) (mending bool, err error) {
+// listLost calls visit for each lost chunk. It returns the last page, with the room that all
+// pages need.
+func (f *fetcher) listLost(ctx context.Context, visit func(*wire.LostChunk)) (*wire.LostChunksReply, error) {
+	var needed uint64
 	for q := (&wire.LostChunksRequest{}); ; {
 		var page *wire.LostChunksReply
 		err := f.retry(ctx, func() (err error) {
@@ -106,19 +108,23 @@ func (f *fetcher) listLost(ctx context.Context, visit func(*wire.LostChunk)) (me
 			return wire.FromStatus(err)
 		})
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 		for _, c := range page.Chunks {
 			visit(c)
 		}
+		if page.Room != nil {
+			needed += page.Room.Needed
+			page.Room.Needed = needed
+		}
 		if q.After = page.Next; page.Next == 0 {
-			return page.Mending, nil
+			return page, nil
 		}
 	}
 }
 
-// whyUnfetchable returns 0 unless the destination has failed to give a chunk.
-func (f *fetcher) whyUnfetchable(c *wire.LostChunk) lcfs.Kind {
+// whyUnfetchable returns nil unless the destination has failed to give a chunk.
+func (f *fetcher) whyUnfetchable(c *wire.LostChunk) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.unfetchable[c.Id]
@@ -159,7 +165,7 @@ func (f *fetcher) runPass(ctx context.Context) error {
 	}
 	enqueue := func(rank int) error {
 		_, err := f.listLost(ctx, func(c *wire.LostChunk) {
-			if rankOf(c) == rank && f.whyUnfetchable(c) == 0 {
+			if rankOf(c) == rank && f.whyUnfetchable(c) == nil {
 				select {
 				case queue <- c:
 				case <-ctx.Done():
@@ -180,7 +186,8 @@ func (f *fetcher) runPass(ctx context.Context) error {
 	return group.Wait()
 }
 
-// fetchChunk brings one chunk back, or notes that the destination cannot give it.
+// fetchChunk brings one chunk back, or notes that its object is missing or damaged. A refusal of
+// the destination is neither, and ends the fetch.
 func (f *fetcher) fetchChunk(ctx context.Context, c *wire.LostChunk, buffer []byte) error {
 	content, err := offsite.ReadObject(ctx, f.from, objectOf(c), buffer)
 	kind := lcfs.KindOf(err)
@@ -191,10 +198,8 @@ func (f *fetcher) fetchChunk(ctx context.Context, c *wire.LostChunk, buffer []by
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case isBadObject:
-		f.unfetchable[c.Id] = kind
-	case c.OnlyForBackups && errors.Is(err, lcfs.NoSpace):
-		f.unfetchable[c.Id] = lcfs.NoSpace
+	case isBadObject, c.OnlyForBackups && errors.Is(err, lcfs.NoSpace):
+		f.unfetchable[c.Id] = err
 	case err != nil:
 		return err
 	default:

@@ -1,0 +1,56 @@
+package offsitecmd
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"lcfs/pkg/wire"
+)
+
+// twoPages is a leader that lists a lost chunk on each of two pages.
+type twoPages struct {
+	wire.AdminClient
+	room func() *wire.RefillRoom
+}
+
+func (m twoPages) ListLostChunks(_ context.Context, q *wire.LostChunksRequest,
+	_ ...grpc.CallOption) (*wire.LostChunksReply, error) {
+	return &wire.LostChunksReply{Chunks: []*wire.LostChunk{{Id: q.After + 1}}, Next: 1 - q.After, Room: m.room()}, nil
+}
+
+func TestFetchForecast(t *testing.T) {
+	for _, test := range []struct {
+		free              uint64 // MiB; the pages need 200, and 150 are to spare
+		snapshots, atRisk uint32
+		warning           string
+	}{
+		{free: 350, snapshots: 2},
+		{free: 300},
+		{300, 2, 2, "nearly full. The cluster may then delete 2 scheduled snapshots"},
+		{100, 2, 2, "add at least 250"},
+		{100, 0, 0, "too small"},
+	} {
+		cmd, said := &cobra.Command{}, &strings.Builder{}
+		cmd.SetContext(t.Context())
+		cmd.SetErr(said)
+		r, err := newFetcher(twoPages{room: func() *wire.RefillRoom {
+			return &wire.RefillRoom{Needed: 100 << 20, Free: test.free << 20, Spare: 150 << 20,
+				Snapshots: test.snapshots}
+		}}, nil, nil).confirmRoom(cmd)
+		first, warning, _ := strings.Cut(said.String(), "\n")
+		if err != nil || r.SnapshotsAtRisk != test.atRisk || !strings.Contains(first, "need 200") ||
+			!strings.Contains(warning, test.warning) || test.warning == "" && warning != "" {
+			t.Errorf("%+v: got %+v, %v:\n%s", test, r, err, said)
+		}
+	}
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+	old := twoPages{room: func() *wire.RefillRoom { return nil }}
+	if r, err := newFetcher(old, nil, nil).confirmRoom(cmd); r != nil || err != nil {
+		t.Errorf("under a leader of 0.4: %+v, %v", r, err)
+	}
+}
