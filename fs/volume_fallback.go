@@ -31,15 +31,20 @@ func (d dataPlane) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst
 	}
 	id := lcfs.ChunkID(row.Id)
 	v.db.DoubtChunk(id) // a fetch may have brought the chunk back
-	switch err := v.cfg.Fallback(ctx, lcfs.Hash(row.Root), off, dst, accept); {
+	err := v.cfg.Fallback(ctx, lcfs.Hash(row.Root), off, dst, accept)
+	mayPass := lcfs.KindOf(err) == lcfs.Unavailable || ctx.Err() != nil
+	// A chunk that has replicas may well be newer than the copies.
+	if err != nil && !mayPass && (len(row.Replicas) == 0 || lcfs.KindOf(err) != lcfs.NotFound) {
+		v.cfg.Log.Error("the offsite copy does not give a chunk", "chunk", id, "err", err)
+	}
+	switch {
 	case err == nil:
 		return nil
 	case len(row.Replicas) > 0:
 		return ofServers
-	case lcfs.KindOf(err) == lcfs.Unavailable || ctx.Err() != nil:
+	case mayPass:
 		return err
 	default: // not Corrupt, after which the reader would wait for a repair
-		v.cfg.Log.Error("the offsite copy does not give a chunk", "chunk", id, "err", err)
 		return &lcfs.Error{Op: op, Kind: lcfs.IO, Chunk: id, Err: err}
 	}
 }
