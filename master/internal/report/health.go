@@ -221,6 +221,8 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	case voters == 2 && down == 0:
 		out = append(out, d.describeTwoMasters())
 	case len(out) > 0:
+	case voters == 1 && slices.ContainsFunc(d.Offsite, func(o status.Offsite) bool { return !o.LastCopy.IsZero() }):
+		out = append(out, d.describeChangesSinceCopy())
 	case d.private:
 		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
 			Remedy: "back up what matters, or add machines: see 'From one machine to three' in docs/03-cluster.md"})
@@ -230,6 +232,16 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup FILE'"))
 	}
 	return out
+}
+
+// describeChangesSinceCopy makes the reason for a single master whose files have an offsite copy.
+func (d *diagnosis) describeChangesSinceCopy() status.Reason {
+	if d.private {
+		return status.Reason{Health: status.Healthy, What: "only this machine has the changes since the last offsite copy",
+			Remedy: "copy often, or add machines: see 'From one machine to three' in docs/03-cluster.md"}
+	}
+	return newReason(d.Masters[0].ID, status.Healthy, string(d.Masters[0].ID)+" is the only master: while it is away nothing "+
+		"works, and without its data the changes since the last offsite copy are lost", "add two others")
 }
 
 // describeTwoMasters makes the reason for two voting masters, which stop when either fails.

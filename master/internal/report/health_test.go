@@ -197,6 +197,10 @@ func TestHealthOfRoom(t *testing.T) {
 			f.private, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
 			f.Chunks.ByReplicas[1] = 5
 		}, status.Healthy, "the only copy of all files is on this machine"},
+		{"a mount's own cluster with an offsite copy", func(f *diagnosis) {
+			f.private, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
+			f.Offsite = []status.Offsite{{Address: "/usb", LastCopy: time.Now()}}
+		}, status.Healthy, "only this machine has the changes since the last offsite copy"},
 		{"two masters are accepted", func(f *diagnosis) { f.Masters, f.acceptsTwo = f.Masters[:2], true }, status.Healthy,
 			"there are two masters, and the cluster stops if either fails"},
 		{"a server is full", func(f *diagnosis) { f.Chunkservers[1].Full = true }, status.Degraded,
