@@ -9,16 +9,19 @@ import (
 // Destination is a bucket or a directory. Names are relative, with slashes. All methods are safe
 // for concurrent use, repeat a request after a passing fault, and give up on silence.
 //
-// Kinds: NotFound only for a file that is missing; Unavailable, also if the bucket or the directory
-// itself is missing; AccessDenied; NoSpace; IO. Each error has a remedy.
+// Each error has a remedy. Three kinds show damage: NotFound, only for a file that is missing; IO
+// if the medium has lost bytes; Corrupt if another program has encrypted the file. The others say
+// nothing about the file, and keep the server's reason: AccessDenied and Unsupported for a refusal;
+// NoSpace; Unavailable, also if the bucket or the directory itself is missing.
 type Destination interface {
 	// Put replaces a file in one step: a crash leaves no part of it under its name. Unless
 	// lockUntil is zero, nobody can destroy the new version before then; Kind Unsupported if the
-	// destination has no object lock.
+	// destination has no object lock. On a slow line, Put waits for the earlier calls (Line).
 	Put(ctx context.Context, name string, body *io.SectionReader, lockUntil time.Time) error
 	// Get reads length bytes from an offset, or fewer if the file ends before. length is positive.
 	// The version "" is the present one. The reader returns io.EOF only at the true end, and an
-	// error of Kind Unavailable if the connection breaks for good.
+	// error of Kind Unavailable if the connection breaks for good. Get reads the medium, and not
+	// the page cache; see AllowCache.
 	Get(ctx context.Context, name, version string, off, length int64) (io.ReadCloser, error)
 	// List calls f for each file below a folder, such as "objects/", in any order and one at a
 	// time. A missing folder is empty. List returns the first error of f.

@@ -9,10 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
 )
@@ -21,6 +24,9 @@ const (
 	opDirectory    = "use the directory"
 	maxFolderDepth = 8 // a listing ignores deeper folders; lcfs makes two levels
 )
+
+// lossErrors are the ways in which disks and filesystems report lost bytes.
+var lossErrors = []syscall.Errno{unix.EIO, unix.EBADMSG, unix.EUCLEAN, unix.ENODATA, unix.EILSEQ}
 
 // directory is a Destination on any filesystem that can rename: it needs no links, locks, owners or
 // modes. Only regular files in real folders count, so a FIFO blocks nothing, and a symbolic link
@@ -33,8 +39,27 @@ type directory struct {
 
 // NewDirectory returns the Destination in a directory, which it never creates. limit may be nil.
 func NewDirectory(path string, limit *Limiter) Destination {
-	return watched{&directory{path: path, limit: limit}, path}
+	return lined{watched{&directory{path: path, limit: limit}, path}, NewLine(limit)}
 }
+
+// lined sends files in the order of a Line. It lies above watched, as a wait is no silence.
+type lined struct {
+	Destination
+	line *Line
+}
+
+func (d lined) Put(ctx context.Context, name string, body *io.SectionReader, lockUntil time.Time) error {
+	turn := d.line.Begin()
+	defer turn.End()
+	return turn.Send(ctx, func(int64) int64 { return body.Size() },
+		func() error { return d.Destination.Put(ctx, name, body, lockUntil) })
+}
+
+type cacheKey struct{}
+
+// AllowCache lets a directory answer Get from the page cache. It is for a reader that verifies its
+// bytes, but not the disk.
+func AllowCache(ctx context.Context) context.Context { return context.WithValue(ctx, cacheKey{}, true) }
 
 // openRoot opens the directory for one call, so that the next call notices its absence.
 func (d *directory) openRoot(ctx context.Context) (*os.Root, error) {
@@ -51,11 +76,14 @@ func (d *directory) openRoot(ctx context.Context) (*os.Root, error) {
 
 // explainError gives an error of the system its Kind and its remedy.
 func (d *directory) explainError(err error) error {
-	if _, ok := errors.AsType[syscall.Errno](err); !ok {
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok {
 		return err
 	}
-	kind, remedy := lcfs.IO, "check its disk: see 'dmesg'"
+	kind, remedy := lcfs.Unavailable, "check its disk or its file server: see 'dmesg'"
 	switch {
+	case slices.Contains(lossErrors, errno):
+		kind, remedy = lcfs.IO, "check its disk: see 'dmesg'"
 	case lcfs.KindOf(err) == lcfs.NoSpace:
 		kind, remedy = lcfs.NoSpace, "make room on its disk, or choose a larger one"
 	case errors.Is(err, fs.ErrPermission):
@@ -63,7 +91,7 @@ func (d *directory) explainError(err error) error {
 	case errors.Is(err, syscall.EROFS):
 		kind, remedy = lcfs.AccessDenied, "mount its disk for writing"
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EISDIR), errors.Is(err, fs.ErrExist):
-		remedy = "move that entry away, as lcfs has not made it"
+		kind, remedy = lcfs.Unsupported, "move that entry away, as lcfs has not made it"
 	}
 	// Only the text stays: a vanished folder must not look like a missing file
 	return lcfs.E(opDirectory, kind, errors.New(strings.ReplaceAll(err.Error(), " "+d.path+"/", " ./"))).
@@ -154,6 +182,10 @@ func (d *directory) Get(ctx context.Context, name, version string, off, length i
 	}
 	switch {
 	case f != nil:
+		if ctx.Value(cacheKey{}) == nil {
+			// The whole file, as the kernel keeps a large page that a range covers only in part.
+			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a filesystem without it has no cache
+		}
 		return &fileRange{d, f, io.NewSectionReader(f, off, length)}, nil
 	case err == nil, errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return nil, lcfs.Errorf(opDirectory, lcfs.NotFound, "%s has no file %s", d.path, name).

@@ -95,12 +95,12 @@ func TestDirectoryWithForeignEntries(t *testing.T) {
 		os.Symlink("one", d.path+"/objects/ab/link"), os.Symlink("ab", d.path+"/objects/cd"))
 	d.wantFiles("objects/", "objects/ab/one")
 	d.wantKind(lcfs.NotFound, d.read("objects/ab/fifo"), d.read("objects/ab/link"), d.read("objects/cd/one"))
-	d.wantKind(lcfs.IO, d.List(ctx, "copies/", nil), d.put("objects/cd/one", ""), d.Delete(ctx, "objects/cd/one"))
+	d.wantKind(lcfs.Unsupported, d.List(ctx, "copies/", nil), d.put("objects/cd/one", ""), d.Delete(ctx, "objects/cd/one"))
 	d.must(d.put("objects/ab/fifo", "x"), d.put("objects/ab/link", ""), d.read("objects/ab/fifo"), d.read("objects/ab/one"))
 
 	// a run deletes all that this folder lists
 	d.must(os.Remove(d.path+"/lcfs-partial"), os.Symlink("objects/ab", d.path+"/lcfs-partial"))
-	d.wantKind(lcfs.IO, d.List(ctx, PartialFolder, nil))
+	d.wantKind(lcfs.Unsupported, d.List(ctx, PartialFolder, nil))
 }
 
 func TestDirectoryOnSmallDisk(t *testing.T) {

@@ -77,7 +77,7 @@ func TestMountHangsAtEachCall(t *testing.T) {
 
 func TestSlowDirectoryIsNotHung(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDirectory(t.TempDir(), NewLimiter(1)).(watched)
+		d := NewDirectory(t.TempDir(), NewLimiter(1))
 		if err := d.Put(t.Context(), "slow", sectionOf(make([]byte, 2*writeSilence/time.Second)), time.Time{}); err != nil {
 			t.Error(err)
 		}

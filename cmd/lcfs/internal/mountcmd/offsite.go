@@ -160,7 +160,7 @@ func (w *worker) openOffsite() error {
 		w.copyKey, err = keys.DecodeIdentity(w.Offsite.Key)
 	}
 	w.fallback = func(ctx context.Context, root lcfs.Hash, off uint32, dst []byte, accept func([]byte) error) error {
-		return offsite.ReadRange(ctx, d, root, off, dst, accept)
+		return offsite.ReadRange(offsite.AllowCache(ctx), d, root, off, dst, accept)
 	}
 	return cli.Fail("open "+w.Offsite.Destination.String(), err, "")
 }
