@@ -174,7 +174,7 @@ func TestSharedSchedule(t *testing.T) {
 	bucket, config := server.MakeBucket(t, "team", false), filepath.Join(t.TempDir(), "lcfs.toml")
 	a.Must(os.WriteFile(config, nil, 0o600))
 	b := a.with("LCFS_CONFIG="+config, "LCFS_DATA_DIR=")
-	a.with(server.Env()...).expect(0, "offsite add --every 6h "+bucket)
+	a.with(server.Env()...).expect(0, "offsite add --every 6h "+bucket, "keeps no versions")
 	b.with(server.Env()...).expect(0, "offsite add --every 6h "+bucket+" --data-dir "+a.Dir+"/data/master-2")
 	a.expect(0, "offsite add team --limit 1G --json", `"every_s": 21600`)
 	b.expect(0, "offsite run --due", "Copy 1")

@@ -29,8 +29,12 @@ func TestIntruder(t *testing.T) {
 				o.Must(owner.Client().EnableVersioning(t.Context(), "team"))
 			}
 			o = o.with(user.Env()...)
-			o.expect(0, "offsite add --keep last=1 "+dest+flags)
+			o.expect(0, "offsite add --keep last=1 "+dest+flags, "The bucket keeps versions")
 			o.expect(0, "offsite run")
+			if locked { // another machine lacks the setting
+				other := o.with("LCFS_CONFIG=" + o.writeEmptyConfig())
+				other.expect(0, "offsite add --take-over "+dest, "new copies get none", "--lock 30d")
+			}
 			o.expect(0, "offsite run", "expiry of 1 copy")
 			o.expect(0, "offsite list --deleted", "complete, deleted")
 			if strings.Contains(o.expect(0, "offsite list"), "deleted") {
@@ -42,8 +46,20 @@ func TestIntruder(t *testing.T) {
 			o.expect(4, "offsite check --all", "replace the credentials")
 			o.restoreAndCompare(dest)
 			o.expect(1, "offsite run", "lcfs-offsite") // and so the status reports it
+
+			// The owner replaces the user, whose credentials stay saved.
+			next := owner.AddUser(t)
+			policy := o.readPolicy(next.AccessKey)
+			o.Must(owner.Client().SetBucketPolicy(t.Context(), "team", policy))
+			o.with(next.Env()...).expect(0, "offsite list", "uses those of the environment")
 		})
 	}
+}
+
+func (o operator) writeEmptyConfig() string {
+	path := o.TempDir() + "/lcfs.toml"
+	o.Must(os.WriteFile(path, nil, 0o600))
+	return path
 }
 
 // readPolicy returns the reference's policy for the bucket "team".

@@ -1,14 +1,13 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
-	"io"
+	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -24,30 +23,67 @@ type Config struct {
 	PlainHTTP bool
 	Bucket    string
 	Prefix    string // of all names; empty, or with a slash at its end
-	Region    string // "": ask the server
+	Region    string // "": ask the server; a region in Amazon's host comes first
+	Style     string // "virtual": the bucket is a part of the host; "path"; "" or "auto": by the provider
 
 	AccessKey, SecretKey, SessionToken string
 
-	Limit *offsite.Limiter // for bytes sent; may be nil
+	StorageClass string           // "": the bucket's default
+	Limit        *offsite.Limiter // for bytes sent; may be nil
+	Warn         func(string)     // may be nil
 }
 
 type bucket struct {
 	Config
 	client    *minio.Core
 	transport *transport
-	hasWorked atomic.Bool // the server has accepted a request
-	hasLocked atomic.Bool // the server has confirmed a lock
+	line      *offsite.Line
+	scheme    string
+	isVirtual bool
+
+	amazon     string // the domain of Amazon's ordinary hosts, if Host is one
+	hostRegion string // the region in such a host
+
+	hasWorked    atomic.Bool // the server has accepted a request
+	hasFiles     atomic.Bool // the server has shown a file
+	isElsewhere  atomic.Bool // Amazon has the bucket in Region, and not in hostRegion
+	triedLock    atomic.Bool // the server has passed tryVersions with a lock, or is at it
+	isSlow       atomic.Bool // a file has missed wholeTime
+	refusesParts atomic.Bool
+	warnOnce     sync.Once
 }
+
+var amazonHost = regexp.MustCompile(
+	`^s3(?:[.-](?:dualstack\.)?([a-z]{2}(?:-[a-z]+)+-\d+))?(\.amazonaws\.com(?:\.cn)?)(?::443)?$`)
 
 // New returns the destination in a bucket. It makes no request. Kind Invalid.
 func New(c Config) (offsite.Destination, error) {
-	b := &bucket{Config: c}
+	b := &bucket{Config: c, line: offsite.NewLine(c.Limit), scheme: "https"}
 	b.transport = newTransport(b)
+	if c.PlainHTTP {
+		b.scheme = "http"
+	}
+	if m := amazonHost.FindStringSubmatch(c.Host); m != nil {
+		b.hostRegion, b.amazon = m[1], m[2]
+	}
+	switch c.Style {
+	case "", "auto":
+		b.isVirtual = s3utils.IsVirtualHostSupported(url.URL{Scheme: b.scheme, Host: c.Host}, c.Bucket)
+	case "virtual", "path":
+		b.isVirtual = c.Style == "virtual"
+	default:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "there is no addressing style %.20q", c.Style).
+			WithRemedy("set AWS_S3_ADDRESSING_STYLE to virtual, path or auto")
+	}
+	options := &minio.Options{Secure: !c.PlainHTTP, Region: cmp.Or(c.Region, b.hostRegion), Transport: b.transport,
+		Creds: credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken), MaxRetries: 1,
+		BucketLookup: minio.BucketLookupPath}
+	if b.isVirtual {
+		options.BucketLookup = minio.BucketLookupDNS
+	}
 	err := s3utils.CheckValidBucketName(c.Bucket)
 	if err == nil {
-		b.client, err = minio.NewCore(c.Host, &minio.Options{Secure: !c.PlainHTTP, Region: c.Region,
-			Creds:     credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken),
-			Transport: b.transport, MaxRetries: 1})
+		b.client, err = minio.NewCore(c.Host, options)
 	}
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.Invalid, err).WithRemedy(checkAddress)
@@ -55,111 +91,19 @@ func New(c Config) (offsite.Destination, error) {
 	return b, nil
 }
 
-func (b *bucket) Put(ctx context.Context, name string, body *io.SectionReader, lockUntil time.Time) error {
-	sum := md5.New()
-	if _, err := io.Copy(sum, io.NewSectionReader(body, 0, body.Size())); err != nil {
-		return err
-	}
-	// The signature covers Content-MD5, so a pass of SHA-256 would add nothing.
-	options := minio.PutObjectOptions{DisableContentSha256: true}
-	if !lockUntil.IsZero() {
-		options.Mode, options.RetainUntilDate = minio.Compliance, roundUp(lockUntil)
-	}
-	err := b.retry(ctx, "write "+name, func() error {
-		from := &loan{from: io.NewSectionReader(body, 0, body.Size())}
-		defer from.end()
-		_, err := b.client.PutObject(ctx, b.Bucket, b.Prefix+name, b.Limit.Pace(ctx, from), body.Size(),
-			base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", options)
-		return err
-	})
-	if err != nil || lockUntil.IsZero() || b.hasLocked.Load() {
-		return err
-	}
-	return b.confirmLock(ctx, name, lockUntil) // a server may ignore headers that it does not know
-}
-
-// loan lends a reader to net/http, which may go on reading after a request has failed. By then the
-// caller of Put uses the bytes for something else.
-type loan struct {
-	mu   sync.Mutex
-	from io.Reader
-}
-
-func (l *loan) Read(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.from.Read(p)
-}
-
-func (l *loan) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.from = strings.NewReader("")
-}
-
-// roundUp rounds to the whole seconds that a lock's header can express.
-func roundUp(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second).UTC() }
-
-func (b *bucket) Lock(ctx context.Context, name string, until time.Time) error {
-	err := b.retry(ctx, "lock "+name, func() error {
-		return b.client.PutObjectRetention(ctx, b.Bucket, b.Prefix+name,
-			minio.PutObjectRetentionOptions{Mode: new(minio.Compliance), RetainUntilDate: new(roundUp(until))})
-	})
-	if err != nil && lcfs.KindOf(err) != lcfs.Unavailable && b.confirmLock(ctx, name, until) == nil {
-		return nil // the server has refused to shorten a longer lock
-	}
-	return err
-}
-
-// confirmLock returns an error unless a file is locked until then.
-func (b *bucket) confirmLock(ctx context.Context, name string, until time.Time) error {
-	return b.retry(ctx, "show the lock of "+name, func() error {
-		// not GetObjectRetention, whose XML differs between servers
-		info, err := b.client.StatObject(ctx, b.Bucket, b.Prefix+name, minio.StatObjectOptions{})
-		if err != nil {
-			return err
-		}
-		end, _ := time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date"))
-		if info.Metadata.Get("X-Amz-Object-Lock-Mode") != string(minio.Compliance) || end.Before(until) {
-			return lcfs.Errorf(op, lcfs.Unsupported, "%s shows no object lock on %s", b.Host, name).
-				WithRemedy("give the credentials the right s3:GetObjectRetention, or leave out --lock")
-		}
-		b.hasLocked.Store(true)
-		return nil
-	})
-}
-
-func (b *bucket) List(ctx context.Context, folder string, f func(offsite.File) error) error {
-	return b.list(ctx, folder, false, f)
-}
-
-func (b *bucket) ListVersions(ctx context.Context, prefix string, f func(offsite.File) error) error {
-	return b.list(ctx, prefix, true, f)
-}
-
-// list needs no retry: the transport repeats the request for a page.
-func (b *bucket) list(ctx context.Context, prefix string, versions bool, f func(offsite.File) error) error {
-	begun := false
-	for o := range b.client.ListObjectsIter(ctx, b.Bucket,
-		minio.ListObjectsOptions{Prefix: b.Prefix + prefix, Recursive: true, WithVersions: versions}) {
-		if ctx.Err() != nil || versions && !begun && hidesVersions(o.Err) {
-			break
-		}
-		if o.Err != nil {
-			return b.explainError("list "+prefix, o.Err)
-		}
-		begun = true
-		// Web consoles show an empty object with a slash at its end as a folder.
-		if !strings.HasPrefix(o.Key, b.Prefix+prefix) || strings.HasSuffix(o.Key, "/") ||
-			versions && (o.IsLatest || o.IsDeleteMarker) {
-			continue
-		}
-		file := offsite.File{Name: o.Key[len(b.Prefix):], Version: o.VersionID, Size: o.Size, Modified: o.LastModified}
-		if err := f(file); err != nil {
-			return err
+// locate returns the host for requests, and the region for their signature.
+func (b *bucket) locate(ctx context.Context) (host, region string, err error) {
+	host, region = b.Host, b.hostRegion
+	if region == "" || b.isElsewhere.Load() {
+		// Only the first call makes a request, and only without a Region.
+		if region, err = b.client.GetBucketLocation(ctx, b.Bucket); b.amazon != "" {
+			host = "s3." + region + b.amazon
 		}
 	}
-	return ctx.Err() // minio-go ends a cancelled listing as if it were complete
+	if b.isVirtual {
+		host = b.Bucket + "." + host
+	}
+	return strings.TrimSuffix(host, map[bool]string{true: ":80", false: ":443"}[b.PlainHTTP]), region, err
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

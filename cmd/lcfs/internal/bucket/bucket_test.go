@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"lcfs/internal/offsite"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/harness/s3"
@@ -58,6 +60,15 @@ func TestRealServer(t *testing.T) {
 func TestRealVersionsAndLocks(t *testing.T) {
 	b, _ := openReal(t, true)
 	ctx, until := t.Context(), time.Now().Add(time.Hour)
+	if found, err := Try(ctx, b, true); found != KeepsVersions || err != nil {
+		t.Errorf("the bucket's versions are %q: %v", found, err)
+	}
+	inParts := strings.Repeat("0123456", leastPart/4)
+	b.isSlow.Store(true)
+	must(t, b.putText("parts", inParts, until), b.confirmLock(ctx, "parts", until), b.expectText(ctx, "parts", "", inParts))
+	if info, _ := b.client.StatObject(ctx, "team", b.Prefix+"parts", minio.StatObjectOptions{}); !strings.HasSuffix(info.ETag, "-2") {
+		t.Errorf("the ETag %s is not that of two parts", info.ETag)
+	}
 	must(t, b.putText("a", "first", until), b.Lock(ctx, "a", until.Add(time.Hour)), b.Lock(ctx, "a", until),
 		b.confirmLock(ctx, "a", until.Add(time.Hour)))
 	must(t, b.putText("a", "second", until), b.Delete(ctx, "a"))

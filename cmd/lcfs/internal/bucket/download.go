@@ -50,13 +50,14 @@ func (d *download) connect() error {
 		return err
 	case d.off > 0 && !strings.HasPrefix(header.Get("Content-Range"), fmt.Sprintf("bytes %d-", d.off)):
 		body.Close()
-		return lcfs.Errorf(op, lcfs.IO, "%s does not send the wanted part of %s", b.Host, d.name).
+		return lcfs.Errorf(op, lcfs.Unsupported, "%s does not send the wanted part of %s", b.Host, d.name).
 			WithRemedy("check that no proxy drops the header Range")
 	case d.etag != "" && info.ETag != d.etag:
 		body.Close()
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s was replaced while it was read", d.name).WithRemedy("try again")
 	}
 	d.body, d.etag = body, info.ETag
+	b.hasFiles.Store(true)
 	var first, last int64
 	if _, err := fmt.Sscanf(header.Get("Content-Range"), "bytes %d-%d", &first, &last); err == nil {
 		d.end = min(d.end-1, last) + 1

@@ -22,8 +22,12 @@ import (
 const (
 	op           = "use the bucket"
 	checkAddress = "check the address, which has the form s3://HOST/BUCKET/PREFIX"
+	askProvider  = "see the server's log, or its provider's manual"
 	maxMessage   = 200 // characters of a server's message
 	maxPause     = 15 * time.Second
+	unknownTries = 4 // for a refusal that lcfs does not know
+
+	statusClientClosed = 499 // Traefik's answer to an upload that takes too long
 )
 
 // patience says when a call gives up.
@@ -57,7 +61,7 @@ func (b *bucket) retry(ctx context.Context, action string, try func() error) err
 			return nil
 		}
 		firstFault = cmp.Or(firstFault, time.Now())
-		if p := b.patience(); !b.mayPass(err) || n >= p.tries && time.Since(firstFault) >= p.retries ||
+		if p := b.patience(); !b.mayPass(err, n) || n >= p.tries && time.Since(firstFault) >= p.retries ||
 			wait.Sleep(ctx, pause/2+rand.N(pause)) != nil {
 			return cmp.Or(ctx.Err(), b.explainError(action, err))
 		}
@@ -82,6 +86,7 @@ func isSilence(err error) bool {
 
 func isBusy(status int) bool {
 	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
+		status == statusClientClosed ||
 		status >= 500 && status != http.StatusNotImplemented && status != http.StatusInsufficientStorage
 }
 
@@ -95,22 +100,28 @@ func mentions(a minio.ErrorResponse, words string) bool {
 	return strings.Contains(strings.ToLower(a.Code+" "+a.Message), words)
 }
 
-func hidesVersions(err error) bool {
-	a := answerIn(err)
-	return a.Code == "AccessDenied" || a.StatusCode == http.StatusNotImplemented ||
-		a.StatusCode == http.StatusMethodNotAllowed
+// isPassing reports whether an answer names a fault that goes by. The status may have been 200.
+func isPassing(a minio.ErrorResponse) bool {
+	switch a.Code {
+	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted", "InternalError", "SlowDown",
+		"ServiceUnavailable":
+		return !isFull(a)
+	}
+	return isBusy(a.StatusCode) && !isFull(a)
 }
 
-// mayPass reports whether a repetition may cure a fault.
-func (b *bucket) mayPass(err error) bool {
-	switch a := answerIn(err); a.Code {
-	case "":
-		return !hasType[*lcfs.Error](err) && (b.hasWorked.Load() || !isSilence(err))
-	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
-		return true
-	default:
-		return isBusy(a.StatusCode) && !isFull(a)
+// isUnknown reports whether explainAnswer has no remedy of its own for an answer.
+func isUnknown(a minio.ErrorResponse) bool {
+	_, _, remedy := new(bucket).explainAnswer(a)
+	return remedy == askProvider
+}
+
+// mayPass reports whether a repetition may cure the fault of the nth try.
+func (b *bucket) mayPass(err error, n int) bool {
+	if a := answerIn(err); a.Code != "" {
+		return isPassing(a) || isUnknown(a) && n < unknownTries
 	}
+	return !hasType[*lcfs.Error](err) && (b.hasWorked.Load() || !isSilence(err))
 }
 
 // explainError gives a fault its Kind and its remedy. The text has no credentials, even if the
@@ -120,6 +131,12 @@ func (b *bucket) explainError(action string, err error) error {
 		return explained
 	}
 	a := answerIn(err)
+	if cut, ok := errors.AsType[*cutError](err); ok {
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s does not %s: it ends an upload after %.0f s (%s), and the line "+
+			"does not send %d KiB in that time", b.Host, action, cut.after.Seconds(),
+			b.cleanText(cmp.Or(a.Code, "the connection breaks")), cut.bytes>>10).
+			WithRemedy("raise --limit, or the time that the server or its proxy allows for a request")
+	}
 	if a.Code == "" {
 		why, remedy := b.explainConnection(err)
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s %s", b.Host, why).WithRemedy("%s", remedy)
@@ -173,21 +190,28 @@ func (b *bucket) explainAnswer(a minio.ErrorResponse) (kind lcfs.Kind, why, reme
 	case "AuthorizationHeaderMalformed", "InvalidRegion", "PermanentRedirect", "TemporaryRedirect":
 		return lcfs.Unavailable, "the bucket is in another region",
 			"set AWS_REGION to " + cmp.Or(b.cleanText(a.Region), "that region") + ", and use that region's host"
+	case "InvalidStorageClass":
+		return lcfs.Unsupported, "it has no storage class " + b.StorageClass, "give 'lcfs offsite add' another --storage-class"
 	case "InvalidObjectState":
-		return lcfs.Corrupt, "the file is in an archive", "move the files to a storage class that can be read at once"
+		return lcfs.AccessDenied, "the file is in an archive",
+			"move the files to a storage class that can be read at once"
 	}
 	why = cmp.Or(b.cleanText(a.Message), "it gives no reason")
 	switch {
 	case isFull(a):
 		return lcfs.NoSpace, "the bucket is full", "raise its quota, or make room on its server"
-	case a.StatusCode == http.StatusForbidden, a.StatusCode == http.StatusUnauthorized:
+	case mentions(a, "virtual host"), mentions(a, "virtual-host"), mentions(a, "pathstyle"):
+		return lcfs.Unsupported, why, "set AWS_S3_ADDRESSING_STYLE to virtual"
+	case mentions(a, "cap exceeded"), mentions(a, "cap is exceeded"):
+		return lcfs.AccessDenied, why, "raise the cap in the provider's account, or wait until it begins anew"
+	case a.StatusCode == http.StatusForbidden, a.StatusCode == http.StatusUnauthorized, a.Code == "AccessDenied":
 		return lcfs.AccessDenied, why, "check the credentials, and give them the policy in docs/reference/offsite.md"
 	case mentions(a, "objectlock"), mentions(a, "object lock"):
 		return lcfs.Unsupported, "the bucket has no object lock", "create a bucket with object lock, or leave out --lock"
 	case a.StatusCode == http.StatusNotImplemented:
 		return lcfs.Unsupported, why, "leave out --lock, or choose another server"
-	case isBusy(a.StatusCode):
+	case isPassing(a):
 		return lcfs.Unavailable, why, "try again later, or see the server's log"
 	}
-	return lcfs.IO, why, "see the server's log, or its provider's manual"
+	return lcfs.AccessDenied, why, askProvider
 }

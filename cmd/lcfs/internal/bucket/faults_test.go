@@ -37,6 +37,11 @@ func (l pipeListener) Accept() (net.Conn, error) {
 
 // withScript runs a test in virtual time, with a bucket whose server is in memory.
 func withScript(t *testing.T, answer script, test func(*testing.T, *bucket)) {
+	withConfig(t, Config{Host: "127.0.0.1", Region: "here"}, answer, test)
+}
+
+func withConfig(t *testing.T, c Config, answer script, test func(*testing.T, *bucket)) {
+	c.PlainHTTP = true
 	synctest.Test(t, func(t *testing.T) {
 		var n atomic.Int32
 		l := make(pipeListener)
@@ -44,7 +49,7 @@ func withScript(t *testing.T, answer script, test func(*testing.T, *bucket)) {
 			answer(int(n.Add(1)), w, q)
 		})}
 		go server.Serve(l)
-		b := open(t, Config{Host: "127.0.0.1", PlainHTTP: true, Region: "here"})
+		b := open(t, c)
 		b.transport.dial = func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			l <- far
@@ -129,6 +134,10 @@ func TestMistakesFailQuickly(t *testing.T) {
 		{refuse(403, "RequestTimeTooSkewed"), lcfs.AccessDenied, "clock"},
 		{refuse(400, "AuthorizationHeaderMalformed"), lcfs.Unavailable, "AWS_REGION to there"},
 		{refuse(301, "PermanentRedirect"), lcfs.Unavailable, "AWS_REGION"},
+		{refuse(410, "Strange"), lcfs.AccessDenied, "no, … (Strange)"},
+		{refuse(200, "AccessDenied"), lcfs.AccessDenied, "policy"},
+		{refuse(403, "InvalidObjectState"), lcfs.AccessDenied, "archive"},
+		{refuse(403, "PathStyleDomainForbidden"), lcfs.Unsupported, "AWS_S3_ADDRESSING_STYLE"},
 		{refuse(507, "XMinioStorageFull"), lcfs.NoSpace, "full"},
 	} {
 		for _, call := range []func(*bucket) error{
@@ -228,7 +237,7 @@ func TestDownloadResumes(t *testing.T) {
 		_, err = b.getText("broken", "", 0, 10)
 		wantError(t, err, lcfs.Unavailable, "EOF")
 		_, err = b.getText("rangeless", "", 2, 10)
-		wantError(t, err, lcfs.IO, "Range")
+		wantError(t, err, lcfs.Unsupported, "Range")
 	})
 }
 

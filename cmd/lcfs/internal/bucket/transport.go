@@ -3,6 +3,7 @@ package bucket
 import (
 	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 var errNotS3 = errors.New("the answer is not one of S3")
 
 // transport does for each request what minio-go does not: it gives up on silence, limits the size
-// of answers, recognises other servers than S3, and repeats the request for a page of a listing.
+// of answers, and recognises other servers than S3, and errors with the status 200.
 type transport struct {
 	bucket *bucket
 	http   *http.Transport
@@ -64,29 +66,39 @@ func (c *watchedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func (t *transport) RoundTrip(q *http.Request) (r *http.Response, err error) {
+func (t *transport) RoundTrip(q *http.Request) (*http.Response, error) {
+	// For Amazon, minio-go takes the host from its own table, which has other hosts, and lacks new
+	// regions.
+	if t.bucket.amazon != "" && !q.URL.Query().Has("location") {
+		return t.signAndSend(q.Clone(q.Context()))
+	}
+	return t.send(q)
+}
+
+// signAndSend gives a request its host and its signature, and sends it.
+func (t *transport) signAndSend(q *http.Request) (*http.Response, error) {
+	b := t.bucket
+	host, region, err := b.locate(q.Context())
+	if err != nil {
+		return nil, err
+	}
+	q.Host, q.URL.Host = host, host
+	r, err := t.send(signer.SignV4(*q, b.AccessKey, b.SecretKey, b.SessionToken, region))
+	if err == nil && r.StatusCode >= 300 && b.Region != "" && region != b.Region &&
+		r.Header.Get("X-Amz-Bucket-Region") == b.Region {
+		b.isElsewhere.Store(true)
+		return nil, errors.New("the bucket is in the region " + b.Region) // the repetition goes there
+	}
+	return r, err
+}
+
+// send makes one request. It reads the whole answer, unless that is an object.
+func (t *transport) send(q *http.Request) (*http.Response, error) {
 	if q.ContentLength >= largeBody {
 		// A refusal in the middle of a body resets the connection, and so loses its reason.
 		q = q.Clone(q.Context())
 		q.Header.Set("Expect", "100-continue")
 	}
-	if query := q.URL.Query(); !query.Has("list-type") && !query.Has("versions") {
-		return t.send(q)
-	}
-	err = t.bucket.retry(q.Context(), "list its files", func() (err error) {
-		if r, err = t.send(q); err == nil && isBusy(r.StatusCode) {
-			return minio.ErrorResponse{StatusCode: r.StatusCode, Code: r.Status}
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return r, nil
-}
-
-// send makes one request. It reads the whole answer, unless that is an object.
-func (t *transport) send(q *http.Request) (*http.Response, error) {
 	r, err := t.http.RoundTrip(q)
 	if err != nil || r.StatusCode/100 == 2 && q.Header.Get("Range") != "" && r.Header.Get("Last-Modified") != "" {
 		return r, err
@@ -101,8 +113,15 @@ func (t *transport) send(q *http.Request) (*http.Response, error) {
 	if len(document) == maxDocument || needsXML && !isXML(document) {
 		return nil, errNotS3
 	}
+	if r.StatusCode/100 == 2 && isError(document) {
+		r.StatusCode, r.Status = http.StatusBadRequest, "400 Bad Request"
+	}
 	r.Body = io.NopCloser(bytes.NewReader(document))
 	return r, nil
+}
+
+func isError(document []byte) bool {
+	return len(document) > 0 && xml.Unmarshal(document, new(minio.ErrorResponse)) == nil // by the root's name
 }
 
 func isXML(document []byte) bool {

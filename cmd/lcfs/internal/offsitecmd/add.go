@@ -5,13 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lcfs/cmd/lcfs/internal/bucket"
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/settings"
@@ -24,11 +26,16 @@ import (
 const aboutRecovery = "Only the key that made the volume opens the copies. " +
 	"Keep its recovery copy ('lcfs key recovery') and that passphrase in another building."
 
+var validClass = regexp.MustCompile(`^[A-Z0-9_-]{0,64}$`)
+
 // addition is one call of 'lcfs offsite add'.
 type addition struct {
 	options
 	name  string
 	every destination.Period
+	class string
+
+	versions bucket.Versions // as the test has found them
 }
 
 func addCommand() *cobra.Command {
@@ -57,6 +64,7 @@ replace the saved ones.`,
 	a.declareWritingFlags(cmd)
 	cmd.Flags().Var(&a.every, "every", "time between two copies; off: only by 'lcfs offsite run'")
 	cmd.Flags().StringVar(&a.name, "name", "", "short name for DEST on this machine (default: the end of its address)")
+	cmd.Flags().StringVar(&a.class, "storage-class", "", "the bucket's storage class for new objects, such as STANDARD_IA")
 	cli.DeclareYes(cmd)
 	return cmd
 }
@@ -68,6 +76,11 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 	}
 	if err := s.ChooseName(a.name); err != nil {
 		return err
+	}
+	if a.cmd.Flags().Changed("storage-class") {
+		if s.StorageClass = strings.ToUpper(a.class); !validClass.MatchString(s.StorageClass) || s.IsDirectory() {
+			return cli.UsageError(a.cmd, "--storage-class needs a bucket, and a name such as STANDARD_IA")
+		}
 	}
 	s.ReadEnvironment()
 	j, err := a.connect(s)
@@ -115,7 +128,10 @@ func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
 	}
 	d, err := j.open(ctx, a.claim.Create)
 	if err == nil {
-		err = tryRequests(ctx, d, j.Lock > 0)
+		err = d.List(ctx, offsite.PartialFolder, func(offsite.File) error { return nil })
+	}
+	if err == nil {
+		a.versions, err = bucket.Try(ctx, d, j.Lock > 0)
 	}
 	if err != nil {
 		return err
@@ -124,35 +140,42 @@ func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
 		return lcfs.WithRemedy(errors.New("the destination is empty"), "check that its disk is mounted, or begin anew with %s",
 			cli.QuoteCommand("lcfs offsite add", j.Address))
 	}
+	if err == nil {
+		a.warnOfDroppedLock(ctx, j, d)
+	}
 	return err
 }
 
-// tryRequests makes those requests of a run that the claim does not make. So a missing right shows
-// now, and not when the first lock has to be extended.
-func tryRequests(ctx context.Context, d offsite.Destination, locks bool) error {
-	const name = offsite.PartialFolder + "test"
-	if err := d.List(ctx, offsite.PartialFolder, func(offsite.File) error { return nil }); err != nil {
-		return err
+// warnOfDroppedLock warns if the copies have an object lock, and the next one gets none.
+// The lock is a setting of a machine, and no command takes it from a copy: an intruder could forge
+// a lock of years, which nobody can shorten.
+func (o *options) warnOfDroppedLock(ctx context.Context, j *job, d offsite.Destination) {
+	if j.Lock > 0 || j.IsDirectory() || o.cmd.Flags().Changed("lock") {
+		return
 	}
-	if locks {
-		until := time.Now().Add(20 * time.Minute) // S3's clock may be 15 minutes ahead
-		if err := d.Put(ctx, name, io.NewSectionReader(strings.NewReader("\n"), 0, 1), until); err != nil {
-			return err
-		}
-		if err := d.Lock(ctx, name, until.Add(time.Minute)); err != nil {
-			return err
+	copies, _ := offsite.ListCopies(ctx, d) // a run reports the error
+	for i, c := range slices.Backward(copies) {
+		if c.LockedUntil.After(time.Now()) || i == len(copies)-1 && !c.LockedUntil.IsZero() {
+			printWarning(o.cmd, "copy %d was made with an object lock until %s, but new copies get none; "+
+				"%s keeps them locked", c.Number, c.LockedUntil.Local().Format(time.DateOnly),
+				cli.QuoteCommand("lcfs offsite add --lock 30d", j.Address))
+			return
 		}
 	}
-	return d.Delete(ctx, name)
 }
 
 func (a *addition) printResult(j *job, isNew, hasTimer bool) error {
+	if j.SessionToken != "" {
+		printWarning(a.cmd, "the saved credentials have a session token, so the runs will fail once it expires, "+
+			"often within hours; add the destination again with a lasting access key")
+	}
 	if a.asJSON {
 		return cli.PrintJSON(a.cmd.OutOrStdout(), map[string]any{"name": j.Name, "address": j.Address, "file": j.Path(),
-			"every_s": time.Duration(j.Every).Seconds(), "timer": hasTimer && j.Every > 0})
+			"every_s": time.Duration(j.Every).Seconds(), "timer": hasTimer && j.Every > 0, "versions": a.versions})
 	}
 	a.warnOfSameDisk(j)
 	cli.PrintSuccess(a.cmd, "%s works, and is saved in %s.", j.Address, j.Path())
+	a.printVersions(j)
 	switch {
 	case j.Every == 0:
 		cli.PrintSuccess(a.cmd, "It has no schedule; --every 1d would give it one.")
@@ -168,6 +191,22 @@ func (a *addition) printResult(j *job, isNew, hasTimer bool) error {
 		cli.PrintSuccess(a.cmd, aboutRecovery)
 	}
 	return nil
+}
+
+func (a *addition) printVersions(j *job) {
+	switch {
+	case j.IsDirectory():
+	case j.Lock > 0:
+		cli.PrintSuccess(a.cmd, "The bucket keeps versions, and has protected a locked one.")
+	case a.versions == bucket.KeepsVersions:
+		cli.PrintSuccess(a.cmd, "The bucket keeps versions.")
+	case a.versions == bucket.HidesVersions:
+		printWarning(a.cmd, "these credentials cannot show whether the bucket keeps versions; give them the rights %s",
+			bucket.VersionRights)
+	default:
+		printWarning(a.cmd, "the bucket keeps no versions, so an intruder on this machine can destroy all copies; "+
+			"turn its versioning on, or keep a second destination")
+	}
 }
 
 func formatCronLine() string {

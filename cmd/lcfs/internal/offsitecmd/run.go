@@ -107,6 +107,9 @@ func (r *runner) makeCopy(ctx context.Context, j *job) (_ offsite.Result, err er
 	if c.Claim.Create {
 		r.warnOfSameDisk(j)
 	}
+	if c.Claim.TakeOver {
+		r.warnOfDroppedLock(ctx, j, c.Destination)
+	}
 	progress, end := showSteps(r.cmd)
 	defer end()
 	c.Progress = progress
