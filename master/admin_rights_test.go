@@ -25,7 +25,7 @@ func testAdminRights(t *testing.T) {
 		methods = append(methods, d.StreamName)
 	}
 	for _, role := range []lcfs.Role{lcfs.RoleClient, lcfs.RoleChunkserver} {
-		open := []string{"Status", "Events", "ListSnapshots", "TakeSnapshot"}
+		open := []string{"Status", "Events", "ShareNote", "ListSnapshots", "TakeSnapshot"}
 		if role == lcfs.RoleClient {
 			open = append(open, "OpenInvitation", "AwaitGuest", "CloseInvitation", "AnswerInvitation")
 		}

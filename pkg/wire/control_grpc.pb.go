@@ -443,6 +443,7 @@ const (
 	Admin_Understands_FullMethodName       = "/lcfs.v1.Admin/Understands"
 	Admin_FindOriginal_FullMethodName      = "/lcfs.v1.Admin/FindOriginal"
 	Admin_Events_FullMethodName            = "/lcfs.v1.Admin/Events"
+	Admin_ShareNote_FullMethodName         = "/lcfs.v1.Admin/ShareNote"
 )
 
 // AdminClient is the client API for Admin service.
@@ -495,6 +496,7 @@ type AdminClient interface {
 	Understands(ctx context.Context, in *UnderstandsRequest, opts ...grpc.CallOption) (*UnderstandsReply, error)
 	FindOriginal(ctx context.Context, in *FindOriginalRequest, opts ...grpc.CallOption) (*FindOriginalReply, error)
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error)
+	ShareNote(ctx context.Context, in *ShareNoteRequest, opts ...grpc.CallOption) (*ShareNoteReply, error)
 }
 
 type adminClient struct {
@@ -957,6 +959,16 @@ func (c *adminClient) Events(ctx context.Context, in *EventsRequest, opts ...grp
 	return out, nil
 }
 
+func (c *adminClient) ShareNote(ctx context.Context, in *ShareNoteRequest, opts ...grpc.CallOption) (*ShareNoteReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShareNoteReply)
+	err := c.cc.Invoke(ctx, Admin_ShareNote_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -1007,6 +1019,7 @@ type AdminServer interface {
 	Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error)
 	FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error)
 	Events(context.Context, *EventsRequest) (*EventsReply, error)
+	ShareNote(context.Context, *ShareNoteRequest) (*ShareNoteReply, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -1130,6 +1143,9 @@ func (UnimplementedAdminServer) FindOriginal(context.Context, *FindOriginalReque
 }
 func (UnimplementedAdminServer) Events(context.Context, *EventsRequest) (*EventsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Events not implemented")
+}
+func (UnimplementedAdminServer) ShareNote(context.Context, *ShareNoteRequest) (*ShareNoteReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShareNote not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -1780,6 +1796,24 @@ func _Admin_Events_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_ShareNote_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShareNoteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ShareNote(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ShareNote_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ShareNote(ctx, req.(*ShareNoteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1906,6 +1940,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Events",
 			Handler:    _Admin_Events_Handler,
+		},
+		{
+			MethodName: "ShareNote",
+			Handler:    _Admin_ShareNote_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -26,6 +26,7 @@ var layers = []struct {
 	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
 	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "offsitecmd",
 		"volumecmd", "hint", "complete"), sealed: true},
+	{folders: commandFolders("notify")},
 	{folders: commandFolders("target")},
 	{folders: commandFolders("destination")},
 	{folders: commandFolders("membership")},

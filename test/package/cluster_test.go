@@ -214,7 +214,9 @@ timeout 120 sh -c 'until lcfs status >/dev/null; do sleep 1; done'`)
 	wantServers(t, a, "HEALTHY "+three)
 	failsWith(t, c, "lcfs mount /mnt/team", "lcfs key add")
 	checkOffsiteTimer(t, a)
+	checkNotify(t, a)
 	checkOwnRemoval(t, a, b)
+	a.Run(t, "test ! -e /etc/lcfs/notify; ! systemctl is-enabled lcfs-notify")
 	a.Run(t, "test -s /etc/lcfs/offsite/usb.toml;"+noOffsiteTimer)
 }
 
@@ -227,6 +229,14 @@ func checkOffsiteTimer(t *testing.T, m *machine.Machine) {
 	m.Run(t, `lcfs offsite add /srv/usb; systemctl is-enabled lcfs-offsite.timer; systemctl is-active lcfs-offsite.timer
 systemctl start lcfs-offsite; timeout 120 sh -c 'while systemctl -q is-active lcfs-offsite; do sleep 0.1; done'
 lcfs offsite check usb`)
+}
+
+// checkNotify leaves a watcher. Its command needs the rights that sendmail needs.
+func checkNotify(t *testing.T, m *machine.Machine) {
+	failsWith(t, m, `lcfs notify set --command 'echo no mail here; false'; lcfs notify test`, "no mail here")
+	m.Run(t, `lcfs notify set --command 'cat - /proc/self/cgroup /proc/self/status >/var/mail/root'; lcfs notify test
+grep 'this is a test' /var/mail/root; grep lcfs-notify.service /var/mail/root; grep 'NoNewPrivs:.0' /var/mail/root
+systemctl is-enabled lcfs-notify; test "$(stat -c %a /etc/lcfs/notify/settings.toml)" = 600`)
 }
 
 // checkOwnRemoval lets the first of three machines take itself out. It has the key and a mount, and

@@ -62,6 +62,7 @@ var actions = []action{
 	{"end a mount that is cut off", 3, true, inAnyVolume((*rig).endCutOffMount)},
 
 	{"check the health", 2, false, inAnyVolume((*rig).sampleHealth)},
+	{"call for help", 1, true, (*rig).callForHelp},
 	{"scrub", 1, false, (*rig).scrub},
 	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
 	{"restart all chunkservers", 1, true, (*rig).restartChunkservers},

@@ -151,6 +151,7 @@ var advice = []struct {
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},
+	{`notify test`, func(*rig, string) {}}, // for another machine: see callForHelp
 	{`status`, func(*rig, string) {}},
 	{`cluster join`, func(*rig, string) {}}, // for another machine: see addServers
 }

@@ -25,6 +25,7 @@ import (
 var openToMembers = map[string]bool{
 	wire.Admin_Status_FullMethodName:        true,
 	wire.Admin_Events_FullMethodName:        true,
+	wire.Admin_ShareNote_FullMethodName:     true, // see findCallersServer
 	wire.Admin_ListSnapshots_FullMethodName: true,
 	wire.Admin_TakeSnapshot_FullMethodName:  true, // see checkMayTakeSnapshot
 

@@ -17,11 +17,12 @@
 // Findings about a further volume are notes, and never change the health (volumes_notes.go).
 // Confine cuts a status down to what the members of one volume may see (volumes.go).
 //
-// The package changes nothing in the cluster.
+// The Reporter also passes notes between the watchers of `lcfs notify` (notes.go). The package
+// changes nothing in the cluster.
 //
 // # Goroutines and locks
 //
 // The Reporter's goroutines end with the term: one asks the other masters every ten seconds, and
-// one at a time refreshes the cached status. Web.Run ends with its context. The cache and the
-// forecast have a lock each, and never hold both.
+// one at a time refreshes the cached status. Web.Run ends with its context. The cache, the
+// forecast and the notes have a lock each, and never hold two.
 package report

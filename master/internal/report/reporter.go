@@ -49,6 +49,7 @@ type Reporter struct {
 	answers  atomic.Pointer[map[lcfs.ServerID]*wire.UnderstandsReply] // the last of each other master
 	cache    statusCache
 	forecast forecast
+	notes    noteBoard
 }
 
 // Rollback knows whether the masters have gone back to an earlier state.
@@ -152,6 +153,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		d.oldMounts = r.Mounts.WithoutShards()
 	}
 	s.Health, s.Reasons = d.judgeHealth()
+	s.Reasons = append(s.Reasons, r.checkWatchers()...)
 	hideUnconfirmedCounts(s)
 	return s
 }

@@ -9,7 +9,7 @@ import (
 // Commands returns the commands that ask a master.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{statusCommand(), eventsCommand(), dashboardCommand(), setCommand(), scrubCommand(),
-		drainCommand(), serverCommand(), snapshotCommand(), tokenCommand(), authorityCommand()}
+		drainCommand(), serverCommand(), snapshotCommand(), tokenCommand(), authorityCommand(), notifyCommand()}
 }
 
 // declareClientFlags declares the flags of the commands that also work on clients.

@@ -1,3 +1,3 @@
 // Package admincmd has the commands that ask the masters about the cluster, or change it: status,
-// events, dashboard, set, scrub, drain, server, snapshot, token and authority.
+// events, dashboard, notify, set, scrub, drain, server, snapshot, token and authority.
 package admincmd

@@ -17,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/host"
 	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/notify"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	volume "lcfs/fs"
@@ -130,7 +131,8 @@ func (d *departure) leaveCluster(ctx context.Context) error {
 		}
 	}()
 	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseMembers, d.refuseMounts,
-		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.endOffsiteSchedules, d.resetSettings} {
+		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.endOffsiteSchedules,
+		d.endNotify, d.resetSettings} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -295,6 +297,17 @@ func (d *departure) endOffsiteSchedules(ctx context.Context) error {
 	}
 	_, err := destination.UpdateTimer(ctx)
 	return err
+}
+
+// endNotify ends the watcher of the cluster that the machine leaves, as no master would answer it.
+func (d *departure) endNotify(ctx context.Context) error {
+	s, unset := notify.Load()
+	own := s.Cluster.MasterDir
+	if unset != nil || len(d.dirs)+len(d.keyDirs) == 0 || own != "" && master.Exists(own) {
+		return nil //nolint:nilerr // no watcher can start, or it has a local volume
+	}
+	d.note("This machine calls for help no more: run 'lcfs notify set' on another server.")
+	return notify.TurnOff(ctx)
 }
 
 // resetSettings undoes savePlan. It spares the settings of a machine that is yet to join.

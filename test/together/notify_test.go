@@ -1,0 +1,40 @@
+package together
+
+import (
+	"slices"
+
+	"lcfs/internal/status"
+	"lcfs/test/cluster"
+	"lcfs/test/harness"
+)
+
+// callForHelp lets the machines of a master and of a chunkserver watch, while another chunkserver
+// is away. The repairs change the health in steps, so the number of messages is open.
+func (r *rig) callForHelp() {
+	r.awaitSpare()
+	servers, receiver := r.listServers("chunkserver"), cluster.NewReceiver(r)
+	victim := chooseOne(r, servers[1:]...)
+	var watchers []*cluster.Watcher
+	for _, server := range []string{chooseOne(r, r.listServers("master")...), servers[0]} {
+		r.note("  the machine of %s watches", server)
+		w := r.NewWatcher(r, server, receiver, "2s")
+		defer w.Kill()
+		w.Start(r)
+		watchers = append(watchers, w)
+	}
+	endExcuse := r.excuse("", chunkservers-1)
+	r.stopServer(victim)
+	receiver.Take(r, "trouble", victim)
+	r.startServer()
+	r.awaitSpare()
+	endExcuse()
+	r.awaitStatus("that "+victim+" is back", func(s *status.Cluster) bool {
+		return !slices.ContainsFunc(s.Reasons, func(why status.Reason) bool { return string(why.Server) == victim })
+	})
+	receiver.Take(r, "", "no longer in trouble: ")
+	for _, w := range watchers {
+		harness.Output(r, w.Command("notify", "test"))
+		receiver.Take(r, "test", "")
+		harness.Output(r, w.Command("notify", "off"))
+	}
+}
