@@ -34,6 +34,8 @@ func TestIntruder(t *testing.T) {
 			if locked { // another machine lacks the setting
 				other := o.with("LCFS_CONFIG=" + o.writeEmptyConfig())
 				other.expect(0, "offsite add --take-over "+dest, "new copies get none", "--lock 30d")
+				o.expect(0, "offsite run "+dest+"-2 --lock 30d")
+				o.expect(0, "offsite run --take-over "+dest+"-2", "new copies get none")
 			}
 			o.expect(0, "offsite run", "expiry of 1 copy")
 			o.expect(0, "offsite list --deleted", "complete, deleted")

@@ -38,6 +38,7 @@ type bucket struct {
 	client    *minio.Core
 	transport *transport
 	line      *offsite.Line
+	slowTurn  chan struct{} // holds a token while a slow download has its turn
 	scheme    string
 	isVirtual bool
 
@@ -45,7 +46,7 @@ type bucket struct {
 	hostRegion string // the region in such a host
 
 	hasWorked    atomic.Bool // the server has accepted a request
-	hasFiles     atomic.Bool // the server has shown a file
+	hasFiles     atomic.Bool // the server has listed a file
 	isElsewhere  atomic.Bool // Amazon has the bucket in Region, and not in hostRegion
 	triedLock    atomic.Bool // the server has passed tryVersions with a lock, or is at it
 	isSlow       atomic.Bool // a file has missed wholeTime
@@ -58,7 +59,7 @@ var amazonHost = regexp.MustCompile(
 
 // New returns the destination in a bucket. It makes no request. Kind Invalid.
 func New(c Config) (offsite.Destination, error) {
-	b := &bucket{Config: c, line: offsite.NewLine(c.Limit), scheme: "https"}
+	b := &bucket{Config: c, line: offsite.NewLine(c.Limit), slowTurn: make(chan struct{}, 1), scheme: "https"}
 	b.transport = newTransport(b)
 	if c.PlainHTTP {
 		b.scheme = "http"

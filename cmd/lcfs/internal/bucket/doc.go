@@ -16,6 +16,7 @@
 // that the line cannot send within seconds goes in parts (upload.go). A fast line needs no parts,
 // and a server that refuses them gets whole files. The credentials may lack the rights to list and
 // abort uploads, so no run resumes an upload, and a lifecycle rule frees abandoned parts.
+// Large downloads begin together, and take turns once they prove slow (download.go).
 //
 // # Locks
 //

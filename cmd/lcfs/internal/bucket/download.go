@@ -7,11 +7,16 @@ import (
 	"math"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 
+	"lcfs/internal/offsite"
 	"lcfs/pkg/lcfs"
 )
+
+// slowDownload is the rate in bytes per second below which large downloads take turns.
+const slowDownload = 256 << 10
 
 // download reads a range of an object, over as many connections as that takes.
 type download struct {
@@ -21,6 +26,9 @@ type download struct {
 	off, end      int64         // the bytes that are still to come
 	etag          string        // of the first answer
 	body          io.ReadCloser // nil between two connections
+
+	slowAt  time.Time // from then on, the download is slow; zero if it takes no turn
+	hasTurn bool
 }
 
 func (b *bucket) Get(ctx context.Context, name, version string, off, length int64) (io.ReadCloser, error) {
@@ -29,7 +37,27 @@ func (b *bucket) Get(ctx context.Context, name, version string, off, length int6
 	if err := b.retry(ctx, "read "+name, d.connect); err != nil {
 		return nil, err
 	}
+	if length <= offsite.MaxObjectSize { // only a list has more, whose reader may open further files
+		d.slowAt = time.Now().Add(offsite.LineTime)
+	}
 	return d, nil
+}
+
+// awaitTurn lets slow downloads finish one after another, so that an interruption loses only one.
+func (d *download) awaitTurn() error {
+	if d.hasTurn || d.slowAt.IsZero() || d.end-d.off < leastPart || time.Now().Before(d.slowAt) {
+		return nil
+	}
+	if len(d.bucket.slowTurn) > 0 {
+		d.disconnect()
+	}
+	select {
+	case d.bucket.slowTurn <- struct{}{}:
+		d.hasTurn = true
+		return nil
+	case <-d.ctx.Done():
+		return d.ctx.Err()
+	}
 }
 
 // connect asks for the rest of the range.
@@ -57,7 +85,6 @@ func (d *download) connect() error {
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s was replaced while it was read", d.name).WithRemedy("try again")
 	}
 	d.body, d.etag = body, info.ETag
-	b.hasFiles.Store(true)
 	var first, last int64
 	if _, err := fmt.Sscanf(header.Get("Content-Range"), "bytes %d-%d", &first, &last); err == nil {
 		d.end = min(d.end-1, last) + 1
@@ -71,6 +98,9 @@ func (d *download) Read(p []byte) (n int, err error) {
 	if d.off >= d.end {
 		return 0, io.EOF
 	}
+	if err := d.awaitTurn(); err != nil {
+		return 0, err
+	}
 	p = p[:min(int64(len(p)), d.end-d.off)]
 	err = d.bucket.retry(d.ctx, "read "+d.name, func() (err error) {
 		if d.body == nil {
@@ -79,21 +109,30 @@ func (d *download) Read(p []byte) (n int, err error) {
 			}
 		}
 		if n, err = d.body.Read(p); err != nil {
-			d.Close()
+			d.disconnect()
 		}
 		if n > 0 {
 			return nil
 		}
 		return err
 	})
-	d.off += int64(n)
+	if d.off += int64(n); !d.slowAt.IsZero() {
+		d.slowAt = d.slowAt.Add(time.Duration(n) * time.Second / slowDownload)
+	}
 	return n, err
 }
 
-func (d *download) Close() error {
+func (d *download) disconnect() {
 	if d.body != nil {
 		d.body.Close()
 		d.body = nil
+	}
+}
+
+func (d *download) Close() error {
+	if d.disconnect(); d.hasTurn {
+		d.hasTurn = false
+		<-d.bucket.slowTurn
 	}
 	return nil
 }

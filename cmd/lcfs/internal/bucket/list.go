@@ -48,7 +48,7 @@ func (b *bucket) List(ctx context.Context, folder string, f func(offsite.File) e
 
 func (b *bucket) ListVersions(ctx context.Context, prefix string, f func(offsite.File) error) error {
 	isHidden, err := b.listVersions(ctx, prefix, f)
-	if isHidden && !b.hasFiles.Load() && b.Warn != nil {
+	if isHidden && strings.HasSuffix(prefix, "/") && !b.hasFiles.Load() && b.Warn != nil {
 		b.warnOnce.Do(func() {
 			b.Warn("the bucket looks empty, but its earlier versions may have copies; " +
 				"these credentials lack the right s3:ListBucketVersions")

@@ -231,7 +231,7 @@ func TestTooSlowLine(t *testing.T) {
 }
 
 func TestSlowDownloads(t *testing.T) {
-	s, text := &farServer{}, content[:4<<20]
+	s, text := &farServer{}, content[:13<<20]
 	s.setRate(slowRate)
 	withScript(t, func(_ int, w http.ResponseWriter, q *http.Request) {
 		var off int
@@ -242,16 +242,18 @@ func TestSlowDownloads(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}
 	}, func(t *testing.T, b *bucket) {
-		var gets sync.WaitGroup
-		for range 4 {
-			gets.Go(func() {
+		began, arrived := time.Now(), make(chan time.Duration)
+		for range 3 {
+			go func() {
 				if err := b.expectText(t.Context(), "a", "", text); err != nil {
 					t.Error(err)
 				}
-			})
+				arrived <- time.Since(began)
+			}()
 		}
-		if gets.Wait(); s.cuts == 0 {
-			t.Error("the proxy has ended no request")
+		// One file takes 67 s, and so more than one request.
+		if first, _, last := <-arrived, <-arrived, <-arrived; first > 80*time.Second || last > 210*time.Second {
+			t.Errorf("the files arrive from %v to %v", first, last)
 		}
 	})
 }
