@@ -251,6 +251,13 @@ groups:
           summary: "Offsite runs to {{ $labels.destination }} fail"
           description: "'lcfs status' shows the last error and its remedy."
 
+      - alert: LcfsOffsiteDamaged
+        expr: max by (destination) (lcfs_cluster_offsite_losses) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.destination }} has lost files of offsite copies"
+          description: "'lcfs status' says what is lost, and 'lcfs offsite check' shows which copies are whole."
+
       - alert: LcfsCertificateEnds
         # Certificates last ten years and are renewed each year. Remove this alert if 'lcfs master --certificate-life' is below 60 days.
         expr: min by (name, role) (lcfs_cluster_certificate_end_timestamp_seconds) - time() < 30 * 86400

@@ -182,7 +182,16 @@ tests:
       - { series: 'lcfs_cluster_offsite_failed{instance="a",destination="/usb"}', values: "1x47 stale" }
       - { series: 'lcfs_cluster_offsite_failed{instance="b",destination="/usb"}', values: "_x48 1x83 0x24" }
       - { series: 'lcfs_cluster_offsite_overdue{instance="b",destination="/usb"}', values: "_x48 0x59 1x23 0x24" }
+      - { series: 'lcfs_cluster_offsite_losses{instance="b",destination="/usb"}', values: "_x48 0x59 1x23 0x24" }
     alert_rule_test:
+      - { alertname: LcfsOffsiteDamaged, eval_time: 8h }
+      - alertname: LcfsOffsiteDamaged
+        eval_time: 10h
+        exp_alerts:
+          - exp_labels: { severity: warning, destination: /usb }
+            exp_annotations:
+              summary: /usb has lost files of offsite copies
+              description: "'lcfs status' says what is lost, and 'lcfs offsite check' shows which copies are whole."
       - { alertname: LcfsOffsiteFailing, eval_time: 7h }
       - { alertname: LcfsOffsiteOverdue, eval_time: 9h }
       - alertname: LcfsOffsiteFailing

@@ -3,7 +3,7 @@ package offsite
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -18,212 +18,292 @@ const (
 
 // Report is the result of Check.
 type Report struct {
-	Copies        []CopyReport
+	Copies        []Copy // Err is set if no file of a copy is readable
 	Objects       uint64 // that these copies name
 	ReadBytes     uint64
-	BadObjects    uint64   // missing or damaged
+	BadObjects    uint64   // missing or damaged files, also those with an intact spare
 	HiddenObjects uint64   // files of which only an earlier version is right, until it expires
-	Examples      []string // names of bad or hidden objects
-}
+	Examples      []string // names of bad or hidden files
 
-// CopyReport is a checked copy. Err is set if its file is damaged.
-type CopyReport struct {
-	Copy
-	BadObjects uint64
+	NewLosses uint64 // bad or hidden files, without those of copies whose damage the user has accepted
+	HasRot    bool   // a run finds some of them only if it reads everything
 }
 
 // IsIntact reports whether the check has found every file as it was written.
 func (r *Report) IsIntact() bool {
 	return r.BadObjects+r.HiddenObjects == 0 &&
-		!slices.ContainsFunc(r.Copies, func(c CopyReport) bool { return c.Err != nil })
+		!slices.ContainsFunc(r.Copies, func(c Copy) bool { return c.Err != nil || c.BadObjects > 0 })
 }
 
-// verifier reads objects back.
-type verifier struct {
-	from     Destination
-	buffers  buffers
-	progress *Progress
-	sample   map[Ref][]int64 // numbers of leaves
-	read     atomic.Uint64   // bytes
-}
+// verdict is the state of a file.
+type verdict uint64
 
-// drawSample cuts the leaves of all objects into n equal parts, and draws one leaf from each.
-func (v *verifier) drawSample(objects *table, n int64) {
-	var total, first int64
-	for e := range objects.all() {
-		total += e.leafCount()
+const (
+	isRight verdict = iota
+	isHidden
+	isBad
+)
+
+func (r *Report) noteFile(name string, v verdict, isNew bool) {
+	switch v {
+	case isRight:
+		return
+	case isHidden:
+		r.HiddenObjects++
+	default:
+		r.BadObjects++
 	}
-	var drawn []int64
-	for i := range n {
-		if from, to := total*i/n, total*(i+1)/n; from < to {
-			drawn = append(drawn, from+rand.N(to-from))
-		}
+	if isNew {
+		r.NewLosses++
 	}
-	v.sample = map[Ref][]int64{}
-	for e := range objects.all() {
-		for ; len(drawn) > 0 && drawn[0] < first+e.leafCount(); drawn = drawn[1:] {
-			v.sample[e.Ref] = append(v.sample[e.Ref], drawn[0]-first)
-		}
-		first += e.leafCount()
+	if len(r.Examples) < maxExamples {
+		r.Examples = append(r.Examples, name)
 	}
 }
 
-// verify reads a version of an object: whole, or its hashes and its leaves in the sample.
-func (v *verifier) verify(ctx context.Context, r Ref, version string, whole bool) error {
-	if leaves := v.sample[r]; !whole && r.leafCount() > 2*int64(len(leaves)) {
-		v.countBytes(int64(len(leaves))*lcfs.LeafSize + r.leafCount()*hashSize)
-		return verifyLeaves(ctx, v.from, r, version, leaves)
-	}
-	buffer, release := v.buffers.take(r)
-	defer release()
-	defer v.countBytes(int64(r.Length))
-	return verifyObject(ctx, v.from, r, version, buffer)
-}
-
-func (v *verifier) countBytes(n int64) {
-	v.read.Add(uint64(n))
-	v.progress.addBytes(uint32(n))
+// checkedShelf is what a check knows of the objects, or of their spares.
+type checkedShelf struct {
+	folder string
+	named  table // with the times in the newest copy that names them
+	listed table
+	wrong  table // with their verdicts
 }
 
 // checker is one call of Check.
 type checker struct {
 	verifier
 	Report
-	named, listed, bad, hidden table
-	hasHiddenCopy              bool
+	*catalog
+	all             bool
+	objects, spares checkedShelf
+	metadata        table              // the segments of the newest copy
+	wrongFiles      map[string]verdict // of copies
+	hasRot          atomic.Bool
 }
 
-// Check compares the listing of a destination with the lists of its copies, and reads a sample of
-// the objects, or all. It may run beside a run. Kinds: as for ListCopies.
-func Check(ctx context.Context, d Destination, all bool, p *Progress) (Report, error) {
-	c := &checker{verifier: verifier{from: d, buffers: newBuffers(), progress: p}}
-	for _, t := range []*table{&c.named, &c.listed, &c.bad, &c.hidden} {
-		defer t.reset()
+// Check compares the listing of a destination with its ledger, and with the lists of its copies. It
+// reads the metadata of the newest copy, the files with new times, and a sample of the objects, or
+// all. It may run beside a run. Kinds: as for ListCopies.
+func Check(ctx context.Context, d Destination, all bool, p *Progress) (_ Report, err error) {
+	c := &checker{verifier: verifier{from: d, buffers: newBuffers(), progress: p}, all: all,
+		wrongFiles: map[string]verdict{}}
+	c.spares.folder = spareFolder
+	shelves := []*checkedShelf{&c.objects, &c.spares}
+	defer c.metadata.reset()
+	var markerErr error
+	if c.catalog, markerErr, err = readCatalogAsReader(ctx, d); err == nil && !isLoss(markerErr) {
+		err = cmp.Or(markerErr, c.refusal)
 	}
-	p.beginStep("reading the lists of the copies", 0)
-	copies, err := listUnexpiredCopies(ctx, d)
-	for i := 0; i < len(copies) && err == nil; i++ {
-		err = c.addCopy(ctx, copies[i])
+	for _, s := range shelves {
+		for _, t := range []*table{&s.named, &s.listed, &s.wrong} {
+			defer t.reset()
+		}
+		if err == nil {
+			err = listObjects(ctx, d, s.folder, &s.listed, p)
+		}
 	}
 	if err == nil {
-		err = c.verifyObjects(ctx, all)
+		err = c.addCopies(ctx)
 	}
-	if err == nil && (c.bad.count()+c.hidden.count() > 0 || c.hasHiddenCopy || !c.IsIntact()) {
+	for _, s := range shelves {
+		if err == nil {
+			err = c.verifyShelf(ctx, s)
+		}
+	}
+	if err == nil && (c.objects.wrong.count()+c.spares.wrong.count() > 0 || len(c.wrongFiles)+len(c.badLedgers) > 0 ||
+		markerErr != nil || !c.IsIntact()) {
 		err = c.countDamage(ctx)
 	}
-	c.Objects, c.ReadBytes = c.named.count(), c.read.Load()
+	c.Objects, c.ReadBytes = c.objects.named.count(), c.read.Load()
 	return c.Report, err
 }
 
-// listUnexpiredCopies includes the deleted copies that are newer than all others: no run deletes
-// the newest copy.
-func listUnexpiredCopies(ctx context.Context, d Destination) ([]Copy, error) {
-	copies, err := ListCopies(ctx, d)
-	newest := newestPresentCopy(copies).Number
-	return slices.DeleteFunc(copies, func(c Copy) bool { return c.Deleted && c.Number < newest }), err
-}
-
-// newestPresentCopy returns the zero Copy if there is none.
-func newestPresentCopy(copies []Copy) Copy {
-	for _, c := range slices.Backward(copies) {
-		if !c.Deleted {
-			return c
+// judgeFile reads a file, and its earlier versions if need be. A refusal is an error.
+func (c *checker) judgeFile(ctx context.Context, name string, read func(name, version string) error) (verdict, error) {
+	v := isRight
+	err := tryVersions(ctx, c.from, []string{name}, func(name, version string) error {
+		if version != "" {
+			v = isHidden
 		}
+		return read(name, version)
+	})
+	if isLoss(err) {
+		return isBad, nil
 	}
-	return Copy{}
+	return v, err
 }
 
-func (c *checker) addCopy(ctx context.Context, k Copy) error {
-	k, hidden, err := c.named.addObjectsOf(ctx, c.from, k)
-	if k.Err = err; err != nil && !isDamage(err) && lcfs.KindOf(err) != lcfs.VersionMismatch {
-		return err
+func (c *checker) addCopies(ctx context.Context) error {
+	c.progress.beginStep("reading the lists of the copies", 0)
+	for _, k := range slices.Backward(c.copies) {
+		if !k.Kept {
+			continue
+		}
+		if c.all || k.BadObjects == allObjects {
+			k.BadObjects = 0 // otherwise a run may have seen more than the sample shows
+		}
+		f, err := loadCopy(ctx, c.from, k)
+		if err == nil {
+			k, err = f.Copy, c.addCopy(ctx, f)
+			f.reset()
+		}
+		if k.Err = err; err != nil && !isLoss(err) && lcfs.KindOf(err) != lcfs.VersionMismatch {
+			return err
+		}
+		c.Copies = append(c.Copies, k)
 	}
-	c.hasHiddenCopy = c.hasHiddenCopy || hidden
-	c.Copies = append(c.Copies, CopyReport{Copy: k})
+	slices.Reverse(c.Copies)
+	if !c.all {
+		c.drawSample(&c.objects.named, checkSample)
+	}
 	return nil
 }
 
-func (c *checker) verifyObjects(ctx context.Context, all bool) error {
-	if err := listObjects(ctx, c.from, &c.listed, c.progress); err != nil {
-		return err
-	}
-	if c.progress.beginStep("reading all objects", c.named.bytes); !all {
-		c.progress.beginStep("reading a sample", 0)
-		c.drawSample(&c.named, checkSample)
-	}
-	err := forEach(ctx, c.named.all(), func(ctx context.Context, e entry) error {
-		listed, last := c.listed.has(e.Ref), ""
-		if listed && !all && c.sample[e.Ref] == nil {
-			return nil
+// addCopy verifies both files of a copy, and notes its objects and spares.
+func (c *checker) addCopy(ctx context.Context, f *copyFile) error {
+	for i, name := range withSpare(f.Name) {
+		if name == f.source || i > 0 && !f.hasSpare && !f.inLedger {
+			continue
 		}
-		err := tryVersions(ctx, c.from, e.name(), func(version string) error {
-			if last = version; !listed && version == "" {
-				return lcfs.NotFound
-			}
-			return c.verify(ctx, e.Ref, version, all)
+		v, err := c.judgeFile(ctx, name, func(name, version string) error {
+			return verifyCopyFile(ctx, c.from, f.Copy, name, version)
 		})
-		switch {
-		case isDamage(err) || lcfs.KindOf(err) == lcfs.IO:
-			c.bad.add(e.Ref, 0)
-		case err != nil:
+		if err != nil {
 			return err
-		case last != "":
-			c.hidden.add(e.Ref, 0)
 		}
-		return nil
-	})
-	return cmp.Or(err, c.bad.sort(), c.hidden.sort())
+		if v != isRight {
+			c.wrongFiles[name] = v
+		}
+	}
+	isNewest, want := c.objects.named.count() == 0, f.segments
+	if isNewest && !f.inLedger && !f.hasSpare {
+		want = math.MaxUint64
+	}
+	segments, err := f.findSegments(ctx, c.from, want, func(o Ref) bool {
+		return c.spares.listed.hasRoot(o) || c.spares.named.has(o)
+	}, c.objects.named.has)
+	defer segments.reset()
+	for e := range segments.all() {
+		if isNewest {
+			c.metadata.add(e.Ref, 0)
+		}
+		if !c.spares.named.has(e.Ref) && (c.spares.listed.hasRoot(e.Ref) || f.inLedger && c.objects.listed.has(e.Ref)) {
+			c.spares.named.add(e.Ref, 0)
+		}
+	}
+	return cmp.Or(err, c.metadata.sort(), c.spares.named.sort(), f.addObjectsTo(&c.objects.named))
 }
 
-// countDamage finds the copies that name the bad and hidden objects. It drops the copies that have
-// expired during the check, because a run may have freed their objects.
+func (c *checker) verifyShelf(ctx context.Context, s *checkedShelf) error {
+	switch {
+	case s == &c.spares:
+		c.progress.beginStep("reading the spare metadata", 0)
+	case c.all:
+		c.progress.beginStep("reading all objects", s.named.bytes)
+	default:
+		c.progress.beginStep("reading the metadata and a sample", 0)
+	}
+	err := forEach(ctx, s.named.all(), func(ctx context.Context, e entry) error {
+		now, listed := s.listed.find(e.Ref)
+		unchanged := now == e || s == &c.spares && now.value <= c.ledger.SpareTime
+		whole := c.all || c.metadata.has(e.Ref) || listed && !unchanged
+		if listed && !whole && (s == &c.spares || c.sample[e.Ref] == nil) {
+			return nil
+		}
+		v, err := c.judgeFile(ctx, s.folder+e.name(), func(name, version string) error {
+			if !listed && version == "" {
+				return lcfs.NotFound
+			}
+			return c.verify(ctx, name, version, e.Ref, whole)
+		})
+		if err == nil && v != isRight {
+			s.wrong.add(e.Ref, uint64(v))
+			c.hasRot.CompareAndSwap(false, listed)
+		}
+		return err
+	})
+	return cmp.Or(err, s.wrong.sort())
+}
+
+// countDamage finds the copies that name the wrong files. It drops the copies that have expired
+// during the check, because a run may have freed their objects.
 func (c *checker) countDamage(ctx context.Context) error {
-	copies, err := listUnexpiredCopies(ctx, c.from)
+	now, markerErr, err := readCatalogAsReader(ctx, c.from)
 	if err != nil {
 		return err
 	}
-	remains := namesOf(copies)
-	c.Copies = slices.DeleteFunc(c.Copies, func(k CopyReport) bool { return !remains[k.Name] })
-	var needed table
+	remains := namesOf(slices.DeleteFunc(now.copies, func(k Copy) bool { return !k.Kept }))
+	c.Copies = slices.DeleteFunc(c.Copies, func(k Copy) bool { return !remains[k.Name] })
+	var needed, news table // the wrong objects of all copies, and of those with new damage
 	defer needed.reset()
+	defer news.reset()
 	for i := range c.Copies {
-		if err := c.countDamageOf(ctx, &c.Copies[i], &needed); err != nil {
+		if err := c.countDamageOf(ctx, &c.Copies[i], &needed, &news); err != nil {
 			return err
 		}
 	}
-	err = needed.sort()
+	err = cmp.Or(needed.sort(), news.sort())
 	for e := range needed.all() {
-		if c.bad.has(e.Ref) {
-			c.BadObjects++
-		} else {
-			c.HiddenObjects++
-		}
-		if len(c.Examples) < maxExamples {
-			c.Examples = append(c.Examples, e.name())
+		for _, s := range []*checkedShelf{&c.objects, &c.spares} {
+			found, _ := s.wrong.find(e.Ref)
+			c.noteFile(s.folder+e.name(), verdict(found.value), news.has(e.Ref) || !c.isLost(e.Ref))
 		}
 	}
+	for _, name := range now.badLedgers {
+		if slices.Contains(c.badLedgers, name) {
+			c.noteFile(name, isBad, true)
+		}
+	}
+	if isLoss(markerErr) {
+		c.noteFile(markerName, isBad, true)
+	}
+	c.HasRot = c.hasRot.Load() && c.NewLosses > 0
 	return err
 }
 
-func (c *checker) countDamageOf(ctx context.Context, k *CopyReport, needed *table) error {
+// isLost reports whether no present file has an object.
+func (c *checker) isLost(o Ref) bool {
+	return c.objects.wrong.has(o) && (!c.spares.named.has(o) || c.spares.wrong.has(o))
+}
+
+func (c *checker) countDamageOf(ctx context.Context, k *Copy, needed, news *table) error {
 	if k.Err != nil {
+		if isLoss(k.Err) {
+			c.NewLosses++
+		}
 		return nil
 	}
-	f, err := loadCopy(ctx, c.from, k.Copy)
+	f, err := loadCopy(ctx, c.from, *k)
 	if err != nil {
 		return err
 	}
 	defer f.reset()
-	if f.hidden {
-		c.HiddenObjects++
+	for _, name := range withSpare(k.Name) {
+		c.noteFile(name, c.wrongFiles[name], true)
+	}
+	if k.hasSpare && c.wrongFiles[spareFolder+k.Name] != isRight {
+		c.hasRot.Store(true)
+	}
+	var lost, bad uint64
+	err = f.eachObject(func(e entry) {
+		object, isWrong := c.objects.wrong.find(e.Ref)
+		spare, hasWrongSpare := c.spares.wrong.find(e.Ref)
+		if isWrong || hasWrongSpare {
+			needed.add(e.Ref, 0)
+		}
+		if c.isLost(e.Ref) {
+			if lost++; verdict(object.value) == isBad && verdict(spare.value) != isHidden {
+				bad++
+			}
+		}
+	})
+	if k.BadObjects = max(k.BadObjects, bad); err != nil || lost <= k.accepted {
+		return err
 	}
 	return f.eachObject(func(e entry) {
-		if c.bad.has(e.Ref) {
-			k.BadObjects++
-		} else if !c.hidden.has(e.Ref) {
-			return
+		if c.isLost(e.Ref) {
+			news.add(e.Ref, 0)
 		}
-		needed.add(e.Ref, 0)
 	})
 }
 

@@ -132,7 +132,7 @@ func (c Claim) checkWithoutMarker(ctx context.Context, d Destination, why error)
 	if err != nil {
 		return err
 	}
-	copies = slices.DeleteFunc(copies, func(k Copy) bool { return k.Number == 0 || k.Deleted && k.Volume != c.Volume })
+	copies = slices.DeleteFunc(copies, func(k Copy) bool { return k.Deleted && k.Volume != c.Volume })
 	switch {
 	case slices.ContainsFunc(copies, func(k Copy) bool { return k.Err == nil && k.Volume != c.Volume }):
 		return errOtherVolume

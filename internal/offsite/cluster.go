@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"time"
 
 	"lcfs/internal/election"
@@ -37,7 +38,7 @@ func FetchOwner(ctx context.Context, admin wire.AdminClient) (o Owner, err error
 	return o, wire.FromStatus(err)
 }
 
-// LockAndRun is Run for the cluster behind a control socket; it sets c.Cluster, c.Incarnation and
+// LockAndRun is Run for the cluster behind a control socket; it sets c.Cluster, c.Memory and
 // c.Claim.Owner. The lock lasts as long as a stream to that master, so it ends when this process
 // dies. Kind Busy if another run has the lock.
 func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Result, err error) {
@@ -62,11 +63,22 @@ func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Res
 	}()
 	data := client.NewData(client.Config{CID: c.Claim.Cluster})
 	defer data.Close()
-	c.Cluster, c.Incarnation = &lockedCluster{admin, lock.Run, data}, lock.Incarnation
+	c.Cluster, c.Memory = &lockedCluster{admin, lock.Run, data}, parseMemory(lock)
 	result, err := Run(ctx, c)
 	cancel(nil)
 	<-ended
 	return result, err
+}
+
+func parseMemory(lock *wire.OffsiteLock) Memory {
+	m := Memory{lock.Incarnation, map[uint64]bool{}, time.Unix(0, lock.KnownUntil)}
+	if !lock.Remembers { // a master of 0.4
+		m.Until = time.Unix(0, math.MaxInt64)
+	}
+	for _, id := range lock.KnownCopies {
+		m.Copies[id] = true
+	}
+	return m
 }
 
 // askLeader repeats a call that reads, or renews the lock, while the masters elect a leader.
@@ -81,10 +93,17 @@ func askLeader(ctx context.Context, call func(context.Context) error) error {
 }
 
 func (c *lockedCluster) ConfirmLock(ctx context.Context) error {
-	return askLeader(ctx, func(ctx context.Context) error {
-		_, err := c.admin.HoldOffsite(ctx, &wire.HoldOffsiteRequest{Run: c.run})
+	_, err := c.RememberCopies(ctx, nil, nil)
+	return err
+}
+
+func (c *lockedCluster) RememberCopies(ctx context.Context, add, drop []uint64) (remembers bool, err error) {
+	err = askLeader(ctx, func(ctx context.Context) error {
+		r, err := c.admin.HoldOffsite(ctx, &wire.HoldOffsiteRequest{Run: c.run, Remember: add, Forget: drop})
+		remembers = r.GetRemembers()
 		return err
 	})
+	return remembers, err
 }
 
 func (c *lockedCluster) ListChunks(ctx context.Context, f func(Chunk)) error {

@@ -9,7 +9,6 @@ import (
 	"hash/crc32"
 	"io"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -38,7 +37,7 @@ var copyName = regexp.MustCompile(`^copies/(\d{6,18})-(\d{8}T\d{6}Z)-[0-9a-f]{32
 // Copy describes one copy.
 type Copy struct {
 	Name   string // of its file
-	Number uint64 // rises with each copy of a destination; 0 for a foreign file
+	Number uint64 // rises with each copy of a destination
 	Time   time.Time
 	Owner
 	Incarnation   uint64    // changes whenever the masters go back to an earlier state; 0 before
@@ -47,10 +46,28 @@ type Copy struct {
 	Bytes         uint64 // of the objects
 	MissingChunks uint64 // that the cluster could not read; 0 in a complete copy
 
-	Deleted bool  // only an earlier version has the file: it has expired, or an intruder hides it
+	Deleted bool  // at most an earlier version has the file: it has expired, or an intruder hides it
 	Err     error // why the head cannot be read; only Name, Number and Time are known then
 
-	modified time.Time // of the file's first version, by the destination's clock
+	Kept       bool   // the destination must have the copy
+	Stays      bool   // the cluster that writes here does not know the copy, so it never expires
+	BadObjects uint64 // missing or damaged, as far as the last run knew
+
+	modified                    time.Time // of the file's first version, by the destination's clock
+	hasFile, hasSpare, inLedger bool
+	segments, accepted          uint64 // objects with a spare; bad objects that the user knows of
+}
+
+// allObjects is the BadObjects of a copy without a readable file.
+const allObjects = 1 << 40
+
+// IsLost reports whether not even an earlier version has the copy.
+func (c *Copy) IsLost() bool { return c.Deleted && c.Err != nil }
+
+// id is the beginning of the checksum. The masters know a copy by it.
+func (c *Copy) id() uint64 {
+	id, _ := strconv.ParseUint(strings.Split(c.Name, "-")[2][:16], 16, 64) // copyName has matched
+	return id
 }
 
 func (c *Copy) encodeHead() []byte {
@@ -101,27 +118,20 @@ func (c *Copy) nameFor(sum []byte) string {
 	return name
 }
 
+// copyOfFile returns nil for a foreign file. File managers and web consoles leave some.
 func copyOfFile(f File) *Copy {
-	c := &Copy{Name: f.Name, modified: f.Modified}
-	if m := copyName.FindStringSubmatch(f.Name); m != nil {
-		if at, err := time.Parse(timeInName, m[2]); err == nil {
-			c.Number, _ = strconv.ParseUint(m[1], 10, 64)      // the pattern bounds it
-			c.Incarnation, _ = strconv.ParseUint(m[3], 16, 64) // 0 if it is absent
-			c.Time = at.Local()
-			return c
-		}
+	m := copyName.FindStringSubmatch(f.Name)
+	if m == nil {
+		return nil
 	}
-	c.Err = lcfs.Errorf("read offsite copy", lcfs.Corrupt, "the file %q is no copy", f.Name)
+	at, err := time.Parse(timeInName, m[2])
+	if err != nil {
+		return nil
+	}
+	c := &Copy{Name: f.Name, Time: at.Local(), modified: f.Modified}
+	c.Number, _ = strconv.ParseUint(m[1], 10, 64)      // the pattern bounds it
+	c.Incarnation, _ = strconv.ParseUint(m[3], 16, 64) // 0 if it is absent
 	return c
-}
-
-// ListCopies returns all copies, the oldest first. Kind NotFound if d is no destination of lcfs.
-func ListCopies(ctx context.Context, d Destination) ([]Copy, error) {
-	copies, err := listCopies(ctx, d, true)
-	if err == nil && len(copies) == 0 {
-		_, err = readMarker(ctx, d)
-	}
-	return copies, err
 }
 
 // listCopies reads the heads of deleted copies only for a reader. If an intruder has flooded the
@@ -129,13 +139,15 @@ func ListCopies(ctx context.Context, d Destination) ([]Copy, error) {
 func listCopies(ctx context.Context, d Destination, forReader bool) (copies []Copy, err error) {
 	found, deleted := map[string]*Copy{}, false
 	add := func(f File) error {
-		c := copyOfFile(f)
-		// file managers and web consoles leave such names
-		isLitter := strings.HasPrefix(path.Base(f.Name), ".") || strings.HasSuffix(f.Name, "/")
-		if known := found[f.Name]; known == nil && (c.Err == nil || !deleted && !isLitter) {
-			found[f.Name], c.Deleted = c, deleted
-		} else if known != nil && f.Modified.Before(known.modified) {
-			known.modified = f.Modified
+		var isSpare bool
+		f.Name, isSpare = strings.CutPrefix(f.Name, spareFolder)
+		c := cmp.Or(found[f.Name], copyOfFile(f))
+		if c == nil {
+			return nil
+		}
+		found[f.Name], c.hasFile, c.hasSpare = c, c.hasFile || !deleted && !isSpare, c.hasSpare || isSpare
+		if c.Deleted = !c.hasFile; f.Modified.Before(c.modified) {
+			c.modified = f.Modified
 		}
 		if len(found) <= maxCopies {
 			return nil
@@ -150,15 +162,17 @@ func listCopies(ctx context.Context, d Destination, forReader bool) (copies []Co
 		}
 		return nil
 	}
-	if err := d.List(ctx, copiesFolder, add); err != nil {
-		return nil, err
+	for _, folder := range withSpare(copiesFolder) {
+		if err := d.List(ctx, folder, add); err != nil {
+			return nil, err
+		}
 	}
 	deleted = true
 	if err := d.ListVersions(ctx, copiesFolder, add); err != nil {
 		return nil, err
 	}
 	err = forEach(ctx, maps.Values(found), func(ctx context.Context, c *Copy) error {
-		if c.Err != nil || c.Deleted && !forReader {
+		if c.Deleted && !c.hasSpare && !forReader {
 			return nil
 		}
 		return c.readHead(ctx, d)
@@ -169,17 +183,21 @@ func listCopies(ctx context.Context, d Destination, forReader bool) (copies []Co
 	for _, c := range found {
 		copies = append(copies, *c)
 	}
+	sortCopies(copies)
+	return copies, nil
+}
+
+func sortCopies(copies []Copy) {
 	slices.SortFunc(copies, func(a, b Copy) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Name, b.Name))
 	})
-	return copies, nil
 }
 
 // readHead fills in c, or sets c.Err. It returns only the error of a failed request.
 func (c *Copy) readHead(ctx context.Context, d Destination) error {
-	c.Err = tryVersions(ctx, d, c.Name, func(version string) error {
+	c.Err = tryVersions(ctx, d, withSpare(c.Name), func(name, version string) error {
 		var head [headSize]byte
-		if err := readAt(ctx, d, c.Name, version, 0, head[:]); err != nil {
+		if err := readAt(ctx, d, name, version, 0, head[:]); err != nil {
 			return err
 		}
 		return c.parseHead(&head)
@@ -194,7 +212,7 @@ func (c *Copy) readHead(ctx context.Context, d Destination) error {
 type copyFile struct {
 	Copy
 	spool
-	hidden bool // the file is an earlier version
+	source string // the name of the file that was read; empty for an earlier version
 }
 
 // loadCopy fetches the file of a copy. The caller must reset it. Kinds: NotFound, Corrupt,
@@ -204,21 +222,34 @@ func loadCopy(ctx context.Context, d Destination, c Copy) (*copyFile, error) {
 		return nil, c.Err
 	}
 	f := &copyFile{Copy: c}
-	err := tryVersions(ctx, d, c.Name, func(version string) error {
-		f.reset()
-		f.hidden = version != ""
-		in, err := d.Get(ctx, c.Name, version, 0, maxCopySize)
-		if err != nil {
-			return err
+	err := tryVersions(ctx, d, withSpare(c.Name), func(name, version string) error {
+		if f.source = name; version != "" {
+			f.source = ""
 		}
-		defer in.Close()
-		return f.receive(io.LimitReader(in, maxCopySize))
+		return f.download(ctx, d, name, version)
 	})
 	if err != nil {
 		f.reset()
 		return nil, err
 	}
 	return f, nil
+}
+
+// verifyCopyFile reads one version of a copy's file, or of its spare.
+func verifyCopyFile(ctx context.Context, d Destination, c Copy, name, version string) error {
+	f := &copyFile{Copy: c}
+	defer f.reset()
+	return f.download(ctx, d, name, version)
+}
+
+func (f *copyFile) download(ctx context.Context, d Destination, name, version string) error {
+	f.reset()
+	in, err := d.Get(ctx, name, version, 0, maxCopySize)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return f.receive(io.LimitReader(in, maxCopySize))
 }
 
 func (f *copyFile) receive(in io.Reader) error {
@@ -262,18 +293,23 @@ func (f *copyFile) eachObject(visit func(entry)) error {
 
 // addObjectsOf adds the objects of a copy to a table, and sorts the table. It returns the copy with
 // its verified head. Kinds: as for loadCopy.
-func (t *table) addObjectsOf(ctx context.Context, d Destination, c Copy) (_ Copy, hidden bool, err error) {
+func (t *table) addObjectsOf(ctx context.Context, d Destination, c Copy) (Copy, error) {
 	f, err := loadCopy(ctx, d, c)
 	if err != nil {
-		return c, false, err
+		return c, err
 	}
 	defer f.reset()
-	err = f.eachObject(func(e entry) {
+	return f.Copy, f.addObjectsTo(t)
+}
+
+// addObjectsTo leaves the times of the objects that the table has already.
+func (f *copyFile) addObjectsTo(t *table) error {
+	err := f.eachObject(func(e entry) {
 		if !t.has(e.Ref) {
 			t.add(e.Ref, e.value)
 		}
 	})
-	return f.Copy, f.hidden, cmp.Or(t.sort(), err)
+	return cmp.Or(t.sort(), err)
 }
 
 // writeCopy writes the file of a copy to out. It sets the copy's name and sums.

@@ -279,14 +279,16 @@ func (d *directory) Lock(context.Context, string, time.Time) error {
 }
 
 // Sync syncs all folders of lcfs, because a process that has died may have changed any of them.
-func (d *directory) Sync(ctx context.Context) error {
-	err := d.readFolder(ctx, "objects", func(name string, info fs.FileInfo) error {
-		if !info.IsDir() {
-			return nil
-		}
-		return d.syncFolder(ctx, name)
-	})
-	return cmp.Or(err, d.syncFolder(ctx, "objects"), d.syncFolder(ctx, "copies"), d.syncFolder(ctx, "."))
+func (d *directory) Sync(ctx context.Context) (err error) {
+	for _, top := range []string{spareFolder, ""} {
+		err = cmp.Or(err, d.readFolder(ctx, top+"objects", func(name string, info fs.FileInfo) error {
+			if !info.IsDir() {
+				return nil
+			}
+			return d.syncFolder(ctx, name)
+		}), d.syncFolder(ctx, top+"objects"), d.syncFolder(ctx, top+"copies"), d.syncFolder(ctx, path.Clean(top)))
+	}
+	return err
 }
 
 func (d *directory) syncFolder(ctx context.Context, folder string) error {

@@ -5,10 +5,10 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"io"
 	"path"
 	"slices"
+	"strings"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
@@ -62,11 +62,12 @@ func refOfFile(f File) (r Ref, ok bool) {
 	return r, r.name() == f.Name
 }
 
-// listObjects fills a table with the destination's objects, and their times in Unix nanoseconds.
-func listObjects(ctx context.Context, d Destination, into *table, p *Progress) error {
+// listObjects fills a table with the objects in a folder, and their times in Unix nanoseconds.
+func listObjects(ctx context.Context, d Destination, folder string, into *table, p *Progress) error {
 	p.beginStep("listing the destination", 0)
 	into.reset()
-	err := d.List(ctx, objectsFolder, func(f File) error {
+	err := d.List(ctx, folder+objectsFolder, func(f File) error {
+		f.Name = strings.TrimPrefix(f.Name, folder)
 		if r, ok := refOfFile(f); ok {
 			into.add(r, uint64(f.Modified.UnixNano()))
 			p.addBytes(r.Length)
@@ -99,6 +100,9 @@ func isDamage(err error) bool {
 	return kind == lcfs.NotFound || kind == lcfs.Corrupt
 }
 
+// isLoss also accepts the error of a disk that cannot read a file. A refusal is no loss.
+func isLoss(err error) bool { return isDamage(err) || lcfs.KindOf(err) == lcfs.IO }
+
 // isWrongFile reports whether another file or version may be readable after an error. An intruder
 // can store a version that the bucket refuses to serve, so that holds for most errors.
 func isWrongFile(err error) bool {
@@ -119,43 +123,18 @@ func readAt(ctx context.Context, d Destination, name, version string, off int64,
 	return err
 }
 
-// tryVersions calls read for the present version of a file. While read finds a wrong file, it goes
-// on with the earlier versions. If none is right, it returns the first error.
-func tryVersions(ctx context.Context, d Destination, name string, read func(version string) error) error {
-	first := read("")
-	if !isWrongFile(first) {
-		return first
-	}
-	found := errors.New("found")
-	err := d.ListVersions(ctx, name, func(f File) error {
-		if f.Name != name {
-			return nil
-		}
-		switch err := read(f.Version); {
-		case err == nil:
-			return found
-		case !isWrongFile(err):
-			return err
-		}
-		return nil
-	})
-	switch {
-	case errors.Is(err, found):
-		return nil
-	case err != nil:
-		return err
-	}
-	return first
-}
-
 // ReadObject returns the verified bytes of an object, in buffer if they fit. Kinds: NotFound,
 // Corrupt, and those of the destination.
 func ReadObject(ctx context.Context, d Destination, r Ref, buffer []byte) ([]byte, error) {
+	return readObject(ctx, d, []string{r.name()}, r, buffer)
+}
+
+func readObject(ctx context.Context, d Destination, names []string, r Ref, buffer []byte) ([]byte, error) {
 	if !r.isValid() {
 		return nil, lcfs.Errorf("read offsite copy", lcfs.Corrupt, "no object has %d bytes", r.Length)
 	}
 	content := slices.Grow(buffer[:0], int(r.Length))[:r.Length]
-	err := ReadRange(ctx, d, r.Root, 0, content, func(b []byte) error {
+	err := readRange(ctx, d, names, 0, content, func(b []byte) error {
 		if is, _ := hashContent(b); is != r {
 			return lcfs.Corrupt
 		}
@@ -171,8 +150,12 @@ func ReadObject(ctx context.Context, d Destination, r Ref, buffer []byte) ([]byt
 // ReadObject.
 func ReadRange(ctx context.Context, d Destination, root lcfs.Hash, off uint32, dst []byte,
 	accept func([]byte) error) error {
-	name := Ref{Root: root}.name()
-	return tryVersions(ctx, d, name, func(version string) error {
+	return readRange(ctx, d, []string{Ref{Root: root}.name()}, off, dst, accept)
+}
+
+func readRange(ctx context.Context, d Destination, names []string, off uint32, dst []byte,
+	accept func([]byte) error) error {
+	return tryVersions(ctx, d, names, func(name, version string) error {
 		err := readAt(ctx, d, name, version, int64(off), dst)
 		if err == nil && accept(dst) != nil {
 			return damageError(name)
@@ -182,21 +165,21 @@ func ReadRange(ctx context.Context, d Destination, root lcfs.Hash, off uint32, d
 }
 
 // verifyObject reads a version of an object into a buffer of its size, and verifies every byte.
-func verifyObject(ctx context.Context, d Destination, r Ref, version string, buffer []byte) error {
-	if err := readAt(ctx, d, r.name(), version, 0, buffer); err != nil {
+func verifyObject(ctx context.Context, d Destination, name, version string, r Ref, buffer []byte) error {
+	if err := readAt(ctx, d, name, version, 0, buffer); err != nil {
 		return err
 	}
 	if is, hashes := hashContent(buffer[:r.Length]); is != r || !bytes.Equal(hashes, buffer[r.Length:]) {
-		return damageError(r.name())
+		return damageError(name)
 	}
 	return nil
 }
 
 // verifyLeaves verifies the hashes of a version of an object, and some of its leaves.
-func verifyLeaves(ctx context.Context, d Destination, r Ref, version string, leaves []int64) error {
+func verifyLeaves(ctx context.Context, d Destination, name, version string, r Ref, leaves []int64) error {
 	buffer := make([]byte, lcfs.LeafSize)
 	stored := buffer[:r.leafCount()*hashSize]
-	if err := readAt(ctx, d, r.name(), version, int64(r.Length), stored); err != nil {
+	if err := readAt(ctx, d, name, version, int64(r.Length), stored); err != nil {
 		return err
 	}
 	var hashes []lcfs.Hash
@@ -204,15 +187,15 @@ func verifyLeaves(ctx context.Context, d Destination, r Ref, version string, lea
 		hashes = append(hashes, lcfs.Hash(h))
 	}
 	if merkle.RootOf(tree, hashes) != r.Root {
-		return damageError(r.name())
+		return damageError(name)
 	}
 	for _, i := range leaves {
 		leaf := buffer[:min(lcfs.LeafSize, int64(r.Length)-i*lcfs.LeafSize)]
-		if err := readAt(ctx, d, r.name(), version, i*lcfs.LeafSize, leaf); err != nil {
+		if err := readAt(ctx, d, name, version, i*lcfs.LeafSize, leaf); err != nil {
 			return err
 		}
 		if merkle.LeafHash(tree, leaf) != hashes[i] {
-			return damageError(r.name())
+			return damageError(name)
 		}
 	}
 	return nil

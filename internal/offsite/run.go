@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +30,8 @@ type Cluster interface {
 	ReadChunk(ctx context.Context, id lcfs.ChunkID, dst []byte, accept func() bool) error
 	// ConfirmLock returns an error unless the run still has the lock.
 	ConfirmLock(ctx context.Context) error
+	// RememberCopies changes Memory.Copies for later runs. Older masters cannot, and return false.
+	RememberCopies(ctx context.Context, add, drop []uint64) (bool, error)
 }
 
 // Chunk names a chunk and its object.
@@ -45,25 +49,44 @@ type StatePart struct {
 	Chunks     []Chunk
 }
 
+// Memory says which copies a cluster has made. If its masters go back to an earlier state, so does
+// their memory, and the later copies stay: only these have the later files.
+type Memory struct {
+	Incarnation uint64 // see Copy
+	Copies      map[uint64]bool
+	Until       time.Time // of the last copy that is not in Copies, because 0.4 made or recorded it
+}
+
 // RunConfig configures a run.
 type RunConfig struct {
 	Destination Destination
 	Cluster     Cluster
-	Incarnation uint64 // of the cluster; see Copy
-	Claim       Claim
-	Lock        time.Duration // for which object lock protects the copy, at least; 0 = no lock
-	CheckAll    bool          // read back all objects, and not only a sample
-	Progress    *Progress
+	Memory
+	Claim    Claim
+	Lock     time.Duration // for which object lock protects the copy, at least; 0 = no lock
+	Progress *Progress
+
+	CheckAll     bool          // read back all objects, and not only a sample
+	ReadBack     time.Duration // in which the runs together read all objects; 0 = never
+	Every        time.Duration // the period of the schedule, or 0
+	IsScheduled  bool          // the schedule has started this run
+	AcceptLosses bool          // forget the lost copies, and report the damaged ones no more
 }
 
 // Result says what a run has done.
 type Result struct {
 	Copy                     Copy // its Number is 0 if the run has written none
+	IsRemembered             bool // the masters have the copy in their Memory
 	SentObjects, SentBytes   uint64
-	DamagedObjects           uint64 // that the destination had lost or changed
+	DamagedObjects           uint64 // files that the destination had lost or changed, also mended ones
 	FreedObjects, FreedBytes uint64
 	Copies, ExpiredCopies    int
 	Unreadable               error // why one of the missing chunks is missing
+
+	HasCounted    bool // the run has looked at all copies, and the fields below are set
+	HasReadAll    bool
+	DamagedCopies int // that remain damaged or lost
+	StayingCopies int
 }
 
 // run is one call of Run.
@@ -71,47 +94,61 @@ type run struct {
 	RunConfig
 	Result
 	verifier
+	catalog
 	began  time.Time
 	keep   retention.Rule
 	marker marker // as the destination should have it
+	arc    arc
 
-	copies   []Copy // at the beginning
-	previous Copy   // the newest of them, if it is intact
-
-	// The first three tables have the objects' times.
-	inherited table // the objects of previous
-	listed    table
-	trusted   table // of listed: unchanged since previous, or read back
-	sent      table
+	previous        Copy  // the newest copy at the beginning, if it is intact
+	inherited       table // its objects, with their times
+	objects, spares shelf
+	lostFiles       atomic.Uint64
+	obstacle        error // to the expiry
 }
 
 // Run makes a copy, and deletes the expired ones. It returns both a copy and an error if only the
 // expiry has failed. Kinds: as for ClaimDestination, and those of the cluster.
 func Run(ctx context.Context, c RunConfig) (Result, error) {
 	r := &run{RunConfig: c, verifier: verifier{from: c.Destination, buffers: newBuffers()}, began: time.Now()}
+	r.Memory.Copies = maps.Collect(maps.All(c.Copies))
+	r.objects.isUnchanged, r.spares.folder = r.inherited.hasEntry, spareFolder
+	r.spares.isUnchanged = func(e entry) bool { return e.value <= r.ledger.SpareTime }
 	err := r.runSteps(ctx)
 	if lcfs.KindOf(err) == lcfs.NoSpace && r.makeRoom(ctx) == nil && r.FreedObjects+uint64(r.ExpiredCopies) > 0 {
+		r.endAttempt()
 		err = r.runSteps(ctx)
 	}
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 	}
+	r.endAttempt()
 	return r.Result, err
 }
 
-func (r *run) runSteps(ctx context.Context) (err error) {
-	for _, step := range []func(context.Context) error{r.claimDestination, r.loadPrevious, r.verifyInherited,
-		r.sendClosedChunks, r.makeCopy, r.expireCopies} {
-		if err = step(ctx); err != nil {
-			break
+func (r *run) runSteps(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.beginLedger,
+		r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
+		if err := step(ctx); err != nil {
+			return err
 		}
 	}
-	r.SentObjects, r.SentBytes = r.SentObjects+r.sent.count(), r.SentBytes+r.sent.bytes
-	for _, t := range []*table{&r.inherited, &r.listed, &r.trusted, &r.sent} {
-		t.reset()
-	}
-	return err
+	return nil
 }
+
+// endAttempt adds the figures of the tables to the result, and frees the tables.
+func (r *run) endAttempt() {
+	r.DamagedObjects, r.HasReadAll = max(r.DamagedObjects, r.lostFiles.Swap(0)), r.HasCounted && r.CheckAll
+	r.inherited.reset()
+	for _, s := range r.shelves() {
+		r.SentObjects, r.SentBytes = r.SentObjects+s.sent.count(), r.SentBytes+s.sent.bytes
+		for _, t := range []*table{&s.listed, &s.trusted, &s.bad, &s.sent} {
+			t.reset()
+		}
+	}
+}
+
+func (r *run) shelves() []*shelf { return []*shelf{&r.objects, &r.spares} }
 
 func (r *run) claimDestination(ctx context.Context) error {
 	d := r.Destination
@@ -151,11 +188,33 @@ func (r *run) confirmMarker(ctx context.Context) error {
 	return nil
 }
 
+// knows reports whether the masters have a copy in their memory.
+func (r *run) knows(c Copy) bool { return r.Memory.Copies[c.id()] }
+
+func (r *run) loadCatalog(ctx context.Context) error {
+	k, err := readCatalog(ctx, r.Destination, marker{Owner: r.Claim.Owner, keep: r.keep}, r.knows)
+	if err != nil {
+		return err
+	}
+	r.catalog, r.obstacle = *k, nil
+	for i := range r.copies {
+		c := &r.copies[i]
+		// A copy without a readable head has only the word of the ledger.
+		isOurs := c.Owner == r.Claim.Owner || c.Owner == Owner{} && (c.inLedger && !c.Stays || r.knows(*c))
+		c.Stays = !isOurs || c.Incarnation != r.Incarnation || !r.knows(*c) && c.Time.After(r.Until)
+	}
+	return k.refusal
+}
+
 func (r *run) loadPrevious(ctx context.Context) (err error) {
-	r.copies, err = listCopies(ctx, r.Destination, false)
-	if newest := newestPresentCopy(r.copies); newest.Number != 0 {
-		if r.previous, _, err = r.inherited.addObjectsOf(ctx, r.Destination, newest); isDamage(err) {
-			r.previous, err = Copy{}, nil
+	r.lostFiles.Add(uint64(len(r.badLedgers)))
+	r.previous = Copy{}
+	for _, c := range slices.Backward(r.copies) {
+		if !c.Deleted {
+			if r.previous, err = r.inherited.addObjectsOf(ctx, r.Destination, c); isDamage(err) {
+				r.previous, err = Copy{}, nil
+			}
+			break
 		}
 	}
 	return err
@@ -168,53 +227,6 @@ func (r *run) lastNumber() uint64 {
 	}
 	return r.copies[len(r.copies)-1].Number
 }
-
-// verifyInherited lists the destination, and decides which objects of the previous copy to trust.
-func (r *run) verifyInherited(ctx context.Context) error {
-	if err := listObjects(ctx, r.Destination, &r.listed, r.Progress); err != nil {
-		return err
-	}
-	r.drawSample(&r.inherited, runSample)
-	rotten, err := r.readInheritedBack(ctx)
-	if err == nil && rotten { // a small sample finds only widespread damage
-		r.CheckAll = true
-		_, err = r.readInheritedBack(ctx)
-	}
-	if err == nil {
-		r.DamagedObjects = r.inherited.countWhere(func(e entry) bool { return !r.trusted.has(e.Ref) })
-	}
-	return err
-}
-
-// readInheritedBack fills trusted, and reports whether the sample has shown damage.
-func (r *run) readInheritedBack(ctx context.Context) (bool, error) {
-	r.Progress.beginStep("checking the last copy", r.inherited.bytes)
-	r.trusted.reset()
-	var rotten atomic.Bool
-	err := forEach(ctx, r.listed.all(), func(ctx context.Context, e entry) (err error) {
-		if !r.inherited.has(e.Ref) {
-			return nil
-		}
-		defer r.Progress.addBytes(e.Length)
-		whole := r.CheckAll || !r.inherited.hasEntry(e)
-		if whole || r.sample[e.Ref] != nil {
-			err = r.verify(ctx, e.Ref, "", whole)
-		}
-		switch {
-		case err == nil:
-			r.trusted.add(e.Ref, e.value)
-		case !isWrongFile(err):
-			return err
-		case !whole:
-			rotten.Store(true)
-		}
-		return nil
-	})
-	return rotten.Load(), cmp.Or(err, r.trusted.sort())
-}
-
-// isStored reports whether the destination has an object intact, as of the tables' last sort.
-func (r *run) isStored(o Ref) bool { return r.trusted.has(o) || r.sent.has(o) }
 
 // makeCopy scans the state, sends its objects, and writes the copy's file.
 func (r *run) makeCopy(ctx context.Context) error {
@@ -234,34 +246,41 @@ func (r *run) makeCopy(ctx context.Context) error {
 		}
 	}
 	c := Copy{Number: r.lastNumber() + 1, Time: s.time, Owner: r.Claim.Owner, Incarnation: r.Incarnation,
-		MissingChunks: s.objects.countWhere(func(e entry) bool { return !r.isStored(e.Ref) })}
-	objects, err := s.objects.filter(func(e entry) bool { return r.isStored(e.Ref) })
+		MissingChunks: s.objects.countWhere(func(e entry) bool { return !r.objects.isStored(e.Ref) })}
+	objects, err := s.objects.filter(func(e entry) bool { return r.objects.isStored(e.Ref) })
 	defer objects.reset()
-	if err == nil && r.Lock > 0 {
-		c.LockedUntil, err = r.extendLocks(ctx, objects)
+	segments, filterErr := s.objects.filter(func(e entry) bool { return e.value == 0 })
+	defer segments.reset()
+	if err = cmp.Or(err, filterErr); err == nil && r.Lock > 0 {
+		c.LockedUntil = r.lockEnd(time.Now())
+		if err = r.extendLocks(ctx, &r.objects, objects, &c.LockedUntil); err == nil {
+			err = r.extendLocks(ctx, &r.spares, segments, &c.LockedUntil)
+		}
 	}
 	if err != nil {
 		return err
 	}
-	return r.commitCopy(ctx, c, objects, &s.state)
+	return r.commitCopy(ctx, c, objects, segments, &s.state)
 }
 
 // commitCopy writes the copy's file once its objects are durable, and a new listing has them all.
-func (r *run) commitCopy(ctx context.Context, c Copy, objects *table, state *stateWriter) error {
+func (r *run) commitCopy(ctx context.Context, c Copy, objects, segments *table, state *stateWriter) error {
 	if err := r.Destination.Sync(ctx); err != nil {
 		return err
 	}
-	if err := listObjects(ctx, r.Destination, &r.listed, r.Progress); err != nil {
+	if err := r.listShelves(ctx); err != nil {
 		return err
 	}
-	found, err := r.listed.filter(func(e entry) bool {
-		return objects.has(e.Ref) && (r.trusted.hasEntry(e) || r.sent.has(e.Ref))
-	})
+	remains := func(s *shelf, wanted *table) func(entry) bool {
+		return func(e entry) bool { return wanted.has(e.Ref) && (s.trusted.hasEntry(e) || s.sent.has(e.Ref)) }
+	}
+	found, err := r.objects.listed.filter(remains(&r.objects, objects))
 	defer found.reset()
 	if err != nil {
 		return err
 	}
-	if lost := objects.count() - found.count(); lost > 0 {
+	c.segments = r.spares.listed.countWhere(remains(&r.spares, segments))
+	if lost := objects.count() - found.count() + segments.count() - c.segments; lost > 0 {
 		return lcfs.Errorf("write offsite copy", lcfs.IO, "the destination has lost or changed %s during the run",
 			units.Count(lost, "object")).WithRemedy("see that no other program or rule touches its files, and run this again")
 	}
@@ -277,33 +296,34 @@ func (r *run) lockEnd(from time.Time) time.Time {
 	return from.Add(2 * r.Lock).Truncate(time.Second)
 }
 
-// extendLocks makes the locks of the objects last long enough, and returns their earliest end.
-func (r *run) extendLocks(ctx context.Context, objects *table) (time.Time, error) {
+// extendLocks makes the locks of some files last long enough, and lowers earliest to their first
+// end.
+func (r *run) extendLocks(ctx context.Context, s *shelf, objects *table, earliest *time.Time) error {
 	now := time.Now()
-	earliest := r.lockEnd(now)
 	short, err := objects.filter(func(e entry) bool {
 		var end time.Time
-		if r.sent.has(e.Ref) {
+		if s.sent.has(e.Ref) {
 			end = r.lockEnd(r.began)
-		} else if stored, _ := r.trusted.find(e.Ref); r.inherited.hasEntry(stored) {
+		} else if stored, _ := s.trusted.find(e.Ref); r.inherited.has(e.Ref) && s.isUnchanged(stored) &&
+			(s == &r.objects || r.previous.inLedger) {
 			end = r.previous.LockedUntil
 		}
 		if end.Before(now.Add(r.Lock)) || end.After(r.lockEnd(now)) { // a later end may be forged
 			return true
 		}
-		if end.Before(earliest) {
-			earliest = end
+		if end.Before(*earliest) {
+			*earliest = end
 		}
 		return false
 	})
 	defer short.reset()
 	if err != nil {
-		return earliest, err
+		return err
 	}
 	r.Progress.beginStep("extending the object locks", short.bytes)
-	return earliest, forEach(ctx, short.all(), func(ctx context.Context, e entry) error {
+	return forEach(ctx, short.all(), func(ctx context.Context, e entry) error {
 		defer r.Progress.addBytes(e.Length)
-		return r.Destination.Lock(ctx, e.name(), r.lockEnd(now))
+		return r.Destination.Lock(ctx, s.folder+e.name(), r.lockEnd(now))
 	})
 }
 
@@ -313,22 +333,30 @@ func (r *run) putCopy(ctx context.Context, c Copy, objects *table, state *stateW
 	if err := writeCopy(&file, &c, objects, state); err != nil {
 		return err
 	}
+	isRemembered, err := r.Cluster.RememberCopies(ctx, []uint64{c.id()}, nil)
+	if err != nil {
+		return err
+	}
+	r.Memory.Copies[c.id()] = true
 	if err := r.confirmClaim(ctx); err != nil {
 		return err
 	}
 	d := r.Destination
-	if err := d.Put(ctx, c.Name, io.NewSectionReader(file.file, 0, file.size), r.lockEnd(time.Now())); err != nil {
-		return err
+	for _, name := range withSpare(c.Name) {
+		if err := d.Put(ctx, name, io.NewSectionReader(file.file, 0, file.size), r.lockEnd(time.Now())); err != nil {
+			return err
+		}
+		r.SentBytes += uint64(file.size)
 	}
-	r.SentBytes += uint64(file.size)
 	if err := d.Sync(ctx); err != nil {
 		return err
 	}
-	stored, err := loadCopy(ctx, d, c)
-	if err != nil {
-		return err
+	for _, name := range withSpare(c.Name) {
+		if err := verifyCopyFile(ctx, d, c, name, ""); err != nil {
+			return err
+		}
 	}
-	stored.reset()
-	r.Copy = c
+	c.Kept, c.hasFile, c.hasSpare = true, true, true
+	r.Copy, r.IsRemembered, r.copies = c, isRemembered, append(r.copies, c)
 	return nil
 }

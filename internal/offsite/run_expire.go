@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"lcfs/internal/retention"
@@ -18,113 +19,201 @@ const (
 	deleteWithin = time.Minute
 )
 
-// findExpired returns the names of the copies that the rule no longer keeps. Only complete copies
-// can make a complete one expire. The copies of an earlier cluster or incarnation stay: after the
-// restore of an old state, only they have the later files.
-func (r *run) findExpired(copies []Copy) map[string]bool {
+// findExpired returns the names of the kept copies that a rule lets go. Only whole copies can make
+// a whole one expire.
+func findExpired(keep retention.Rule, copies []Copy) map[string]bool {
 	copies = slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool {
-		return c.Err != nil || c.Owner != r.Claim.Owner || c.Incarnation != r.Incarnation
+		return !c.Kept || c.Stays || c.Err != nil && !c.Deleted
 	})
 	timeOf := func(c Copy) time.Time { return c.Time.UTC() } // the same on each master
-	complete := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.MissingChunks > 0 })
-	expired := namesOf(retention.ListExpired(r.keep, complete, timeOf))
-	for _, c := range retention.ListExpired(r.keep, copies, timeOf) {
-		if c.MissingChunks > 0 {
+	hasGaps := func(c Copy) bool { return c.MissingChunks+c.BadObjects > 0 }
+	expired := namesOf(retention.ListExpired(keep, slices.DeleteFunc(slices.Clone(copies), hasGaps), timeOf))
+	for _, c := range retention.ListExpired(keep, copies, timeOf) {
+		if hasGaps(c) {
 			expired[c.Name] = true
 		}
 	}
 	return expired
 }
 
+// expireCopies mends the copies that remain, and deletes the others.
 func (r *run) expireCopies(ctx context.Context) error {
 	var needed table
 	defer needed.reset()
-	return r.deleteUnneeded(ctx, append(r.copies, r.Copy), &needed)
-}
-
-// makeRoom applies the rule to a full destination, and frees the leftovers of failed runs. It
-// spares the chunks that the next copy will need.
-func (r *run) makeRoom(ctx context.Context) error {
-	var needed table
-	defer needed.reset()
-	defer r.listed.reset()
-	copies, err := listCopies(ctx, r.Destination, false)
-	if err == nil {
-		err = listObjects(ctx, r.Destination, &r.listed, r.Progress)
-	}
-	if err != nil {
+	r.Progress.beginStep("protecting the earlier copies", 0)
+	if err := r.confirmCopies(ctx); err != nil {
 		return err
 	}
-	for _, c := range slices.Backward(copies) {
-		if !c.Deleted && c.MissingChunks == 0 {
-			err = r.addRemainingCopy(ctx, c, &needed)
-			break
+	expired := findExpired(r.keep, r.copies)
+	for i := range slices.Backward(r.copies) {
+		c := &r.copies[i]
+		if c.Kept && expired[c.Name] && !c.hasFile && c.BadObjects != allObjects {
+			r.lostFiles.Add(1) // it was gone before its time
 		}
-	}
-	if err != nil || needed.countWhere(func(e entry) bool { return !r.listed.hasEntry(e) }) > 0 {
-		return err // an older copy may be the only whole one
-	}
-	err = r.Cluster.ListChunks(ctx, func(c Chunk) { needed.add(c.Ref, 0) })
-	if err = cmp.Or(err, needed.sort()); err != nil {
-		return err
-	}
-	return r.deleteUnneeded(ctx, copies, &needed)
-}
-
-// deleteUnneeded deletes the expired copies, and then the listed objects that neither a copy nor
-// needed has. A new listing must show the expected copies, because a missed one would be destroyed.
-func (r *run) deleteUnneeded(ctx context.Context, expected []Copy, needed *table) error {
-	r.Progress.beginStep("deleting expired copies", 0)
-	copies, err := listCopies(ctx, r.Destination, false)
-	if err != nil {
-		return err
-	}
-	isDeleted := func(c Copy) bool { return c.Deleted }
-	copies, expected = slices.DeleteFunc(copies, isDeleted), slices.DeleteFunc(expected, isDeleted)
-	if r.Copies = len(copies); !maps.Equal(namesOf(copies), namesOf(expected)) {
-		return lcfs.Errorf("expire copies", lcfs.Conflict, "the destination's list of copies has changed during the run").
-			WithRemedy("see 'lcfs offsite list'; this run has deleted nothing")
-	}
-	expired := r.findExpired(copies)
-	for _, c := range copies {
-		if !expired[c.Name] {
-			if err := r.addRemainingCopy(ctx, c, needed); err != nil {
-				return err
+		if !c.Kept || expired[c.Name] {
+			continue
+		}
+		bad := c.BadObjects
+		if err := r.mendCopy(ctx, c, &needed); err != nil {
+			return err
+		}
+		if c.BadObjects > bad || !c.Kept { // an older copy may take its place
+			again := findExpired(r.keep, r.copies)
+			for _, older := range r.copies[:i] {
+				expired[older.Name] = expired[older.Name] && again[older.Name]
 			}
 		}
 	}
-	if err := r.deleteFiles(ctx, maps.Keys(expired)); err != nil {
+	err := r.updateLedger(ctx, expired)
+	isFull := lcfs.KindOf(err) == lcfs.NoSpace
+	if err != nil && !isFull || r.obstacle != nil {
+		return cmp.Or(err, r.obstacle)
+	}
+	if err := r.deleteUnneeded(ctx, expired, &needed); err != nil || !isFull {
 		return err
 	}
-	r.Copies, r.ExpiredCopies = r.Copies-len(expired), r.ExpiredCopies+len(expired)
-	return r.freeObjects(ctx, needed)
+	return r.updateLedger(ctx, expired)
 }
 
-func (r *run) addRemainingCopy(ctx context.Context, c Copy, named *table) error {
-	c, _, err := named.addObjectsOf(ctx, r.Destination, c)
-	if isDamage(err) || err == nil && c.Volume != r.Claim.Volume {
-		return lcfs.Errorf("expire copies", lcfs.Corrupt, "no copy expires, because %q is no intact copy of this volume", c.Name).
-			WithRemedy("remove that file from the destination")
+// makeRoom applies the rule to a full destination, and frees the leftovers of failed runs. It
+// writes nothing, and spares the chunks that the next copy will need.
+func (r *run) makeRoom(ctx context.Context) error {
+	var needed table
+	defer needed.reset()
+	for _, step := range []func(context.Context) error{r.loadCatalog, r.listShelves, r.findWholeCopy, r.confirmCopies} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	expired := findExpired(r.keep, r.copies)
+	for _, c := range r.copies {
+		if !c.Kept || expired[c.Name] || c.IsLost() {
+			continue
+		}
+		if c, err := needed.addObjectsOf(ctx, r.Destination, c); err != nil || c.Volume != r.Claim.Volume {
+			return cmp.Or(err, obstacleError(c))
+		}
+	}
+	err := r.Cluster.ListChunks(ctx, func(c Chunk) { needed.add(c.Ref, 0) })
+	if err = cmp.Or(err, needed.sort()); err != nil {
+		return err
+	}
+	return r.deleteUnneeded(ctx, expired, &needed)
+}
+
+// findWholeCopy counts the bad objects of the copies, from the newest on, until one has none. It
+// fails if all complete ones have some: each of them may be the last with some file.
+func (r *run) findWholeCopy(ctx context.Context) (none error) {
+	for i, c := range slices.Backward(r.copies) {
+		if c.Deleted || c.Stays || c.MissingChunks+c.BadObjects > 0 {
+			if c.Kept && c.Deleted {
+				r.copies[i].BadObjects = allObjects
+			}
+			continue
+		}
+		bad, err := r.countBadObjects(ctx, c)
+		if r.copies[i].BadObjects = bad; err != nil || bad == 0 {
+			return err
+		}
+		none = damageError(c.Name)
+	}
+	return none
+}
+
+// countBadObjects reads the objects back whose times have changed.
+func (r *run) countBadObjects(ctx context.Context, c Copy) (uint64, error) {
+	var objects table
+	defer objects.reset()
+	if _, err := objects.addObjectsOf(ctx, r.Destination, c); err != nil {
+		return 0, err
+	}
+	var bad atomic.Uint64
+	s := &r.objects
+	err := forEach(ctx, objects.all(), func(ctx context.Context, e entry) error {
+		if now, _ := s.listed.find(e.Ref); s.trusted.hasEntry(now) || now == e && !s.bad.has(e.Ref) {
+			return nil
+		}
+		err := r.verify(ctx, e.name(), "", e.Ref, true)
+		if isLoss(err) {
+			bad.Add(1)
+			return nil
+		}
+		return err
+	})
+	return bad.Load(), err
+}
+
+// confirmCopies wants the same copies in a new listing, because a missed one would be destroyed.
+func (r *run) confirmCopies(ctx context.Context) error {
+	now := map[string]bool{}
+	err := r.Destination.List(ctx, copiesFolder, func(f File) error {
+		if copyOfFile(f) != nil && len(now) <= len(r.copies) {
+			now[f.Name] = true
+		}
+		return nil
+	})
+	r.Result.Copies = len(now)
+	before := namesOf(slices.DeleteFunc(slices.Clone(r.copies), func(c Copy) bool { return !c.hasFile }))
+	if err == nil && !maps.Equal(now, before) {
+		return lcfs.Errorf("expire copies", lcfs.Conflict, "the destination's list of copies has changed during the run").
+			WithRemedy("see 'lcfs offsite list'; this run has deleted nothing")
 	}
 	return err
 }
 
-func (r *run) freeObjects(ctx context.Context, named *table) error {
-	garbage, err := r.listed.filter(func(e entry) bool {
-		_, found := named.findPrefix(e, hashSize) // a cut object may still serve some files
-		return !found
-	})
-	defer garbage.reset()
-	if err == nil {
-		err = r.Destination.Sync(ctx) // no deleted copy may come back without its objects
+// deleteUnneeded deletes the expired copies, and then the listed objects that needed lacks.
+func (r *run) deleteUnneeded(ctx context.Context, expired map[string]bool, needed *table) error {
+	r.Progress.beginStep("deleting expired copies", 0)
+	var files, spares []string
+	var ids []uint64
+	remaining := 0
+	for _, c := range r.copies {
+		if c.Kept && !expired[c.Name] {
+			if c.BadObjects != allObjects {
+				remaining++
+			}
+			continue
+		}
+		if c.hasSpare {
+			spares = append(spares, spareFolder+c.Name)
+		}
+		if c.hasFile {
+			files = append(files, c.Name)
+		}
+		if r.knows(c) {
+			ids = append(ids, c.id())
+		}
 	}
+	for _, names := range [][]string{spares, files} {
+		if err := r.deleteFiles(ctx, slices.Values(names)); err != nil {
+			return err
+		}
+	}
+	r.Result.Copies, r.ExpiredCopies = remaining, r.ExpiredCopies+len(files)
+	if err := r.Destination.Sync(ctx); err != nil { // no deleted copy may come back without its objects
+		return err
+	}
+	for some := range slices.Chunk(ids, deleteBatch) {
+		if _, err := r.Cluster.RememberCopies(ctx, nil, some); err != nil {
+			return err
+		}
+	}
+	if err := r.freeObjects(ctx, &r.objects, needed); err != nil {
+		return err
+	}
+	return r.freeObjects(ctx, &r.spares, needed)
+}
+
+func (r *run) freeObjects(ctx context.Context, s *shelf, named *table) error {
+	garbage, err := s.listed.filter(func(e entry) bool { return !named.hasRoot(e.Ref) }) // a cut object may still serve
+	defer garbage.reset()
 	if err != nil {
 		return err
 	}
 	r.Progress.beginStep("freeing objects", garbage.bytes)
 	err = r.deleteFiles(ctx, func(yield func(string) bool) {
 		for e := range garbage.all() {
-			if r.Progress.addBytes(e.Length); !yield(e.name()) {
+			if r.Progress.addBytes(e.Length); !yield(s.folder + e.name()) {
 				return
 			}
 		}

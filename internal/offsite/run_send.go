@@ -25,7 +25,7 @@ type scan struct {
 	time     time.Time
 	state    stateWriter
 	objects  table // all of them; a chunk with its id, a segment with 0
-	segments table // that the destination lacks, with their offsets in unsent
+	segments table // of which the destination lacks a file, with their offsets in unsent
 	unsent   spool
 }
 
@@ -69,7 +69,7 @@ func (r *run) scanState(ctx context.Context, s *scan) error {
 			return err
 		}
 		r.Progress.addBytes(ref.Length)
-		if s.objects.add(ref, 0); !r.isStored(ref) {
+		if s.objects.add(ref, 0); !r.objects.isStored(ref) || !r.spares.isStored(ref) {
 			s.segments.add(ref, uint64(s.unsent.size))
 			_, err = s.unsent.Write(object)
 		}
@@ -94,17 +94,32 @@ func (r *run) sendScannedObjects(ctx context.Context, s *scan) (vanished bool, e
 	for _, r.Unreadable = range failures {
 		break
 	}
-	r.Progress.beginStep("sending metadata", s.segments.bytes)
-	err = forEach(ctx, s.segments.all(), func(ctx context.Context, e entry) error {
-		return r.putObject(ctx, e.Ref, io.NewSectionReader(s.unsent.file, int64(e.value), e.size()))
+	return failures[lcfs.NotFound] != nil, r.sendSegments(ctx, s)
+}
+
+func (r *run) sendSegments(ctx context.Context, s *scan) error {
+	r.Progress.beginStep("sending metadata", 2*s.segments.bytes)
+	err := forEach(ctx, s.segments.all(), func(ctx context.Context, e entry) error {
+		if r.previous.inLedger && r.inherited.has(e.Ref) && !r.spares.isStored(e.Ref) {
+			r.lostFiles.Add(1)
+		}
+		for _, to := range r.shelves() {
+			body := io.NewSectionReader(s.unsent.file, int64(e.value), e.size())
+			if to.isStored(e.Ref) {
+				r.Progress.addBytes(e.Length)
+			} else if err := r.putObject(ctx, to, e.Ref, body); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
-	return failures[lcfs.NotFound] != nil, cmp.Or(err, r.sent.sort())
+	return cmp.Or(err, r.objects.sent.sort(), r.spares.sent.sort())
 }
 
 // sendChunks sends those chunks of a table that the destination lacks. It skips the chunks that the
 // cluster cannot read, and returns one of their errors for each kind.
 func (r *run) sendChunks(ctx context.Context, objects *table) (failures map[lcfs.Kind]error, err error) {
-	absent, err := objects.filter(func(e entry) bool { return e.value != 0 && !r.isStored(e.Ref) })
+	absent, err := objects.filter(func(e entry) bool { return e.value != 0 && !r.objects.isStored(e.Ref) })
 	defer absent.reset()
 	if err != nil {
 		return nil, err
@@ -124,44 +139,44 @@ func (r *run) sendChunks(ctx context.Context, objects *table) (failures map[lcfs
 			return is == e.Ref
 		})
 		if err == nil {
-			return r.putObject(ctx, e.Ref, sectionOf(object))
+			return r.putObject(ctx, &r.objects, e.Ref, sectionOf(object))
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		failures[lcfs.KindOf(err)] = err
 		return nil
 	})
-	return failures, cmp.Or(err, r.sent.sort(), r.trusted.sort())
+	return failures, cmp.Or(err, r.objects.sent.sort(), r.objects.trusted.sort())
 }
 
 // adoptChunk trusts a listed chunk that the previous copy lacks, if it reads back right. Mostly a
 // killed run has sent the chunk, and one leaf must do: a first copy may be interrupted every day.
 func (r *run) adoptChunk(ctx context.Context, o Ref) (adopted bool, err error) {
-	e, listed := r.listed.find(o)
+	e, listed := r.objects.listed.find(o)
 	switch {
-	case !listed || r.inherited.has(o):
+	case !listed || r.inherited.has(o) || r.objects.bad.has(o):
 		return false, nil
 	case r.CheckAll || r.previous.MissingChunks > 0 || r.previous.Number != r.lastNumber(): // damage is known
-		err = r.verify(ctx, o, "", true)
+		err = r.verify(ctx, o.name(), "", o, true)
 	default:
-		err = verifyLeaves(ctx, r.Destination, o, "", []int64{rand.N(o.leafCount())})
+		err = verifyLeaves(ctx, r.Destination, o.name(), "", o, []int64{rand.N(o.leafCount())})
 	}
 	if err == nil {
-		r.trusted.add(o, e.value)
+		r.objects.trusted.add(o, e.value)
 		r.Progress.addBytes(o.Length)
-	} else if isWrongFile(err) {
+	} else if isLoss(err) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-func (r *run) putObject(ctx context.Context, o Ref, body *io.SectionReader) error {
+func (r *run) putObject(ctx context.Context, to *shelf, o Ref, body *io.SectionReader) error {
 	u := &upload{progress: r.Progress}
 	u.left.Store(int64(o.Length))
 	ctx = context.WithValue(ctx, uploadKey{}, u)
-	if err := r.Destination.Put(ctx, o.name(), body, r.lockEnd(time.Now())); err != nil {
+	if err := r.Destination.Put(ctx, to.folder+o.name(), body, r.lockEnd(time.Now())); err != nil {
 		return err
 	}
-	r.sent.add(o, 0)
+	to.sent.add(o, 0)
 	return nil
 }

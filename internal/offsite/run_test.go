@@ -22,10 +22,10 @@ func TestRunSendsOnlyChanges(t *testing.T) {
 	}
 	w.replaceLastChunk()
 	w.config.Claim.Keep = retention.Rule{} // the destination remembers the rule
-	if r := w.run(); r.SentObjects != 2 || r.FreedObjects != 0 || r.ExpiredCopies != 1 {
+	if r := w.run(); r.SentObjects != 3 || r.FreedObjects != 0 || r.ExpiredCopies != 1 {
 		t.Errorf("after a change: %+v", r)
 	}
-	if r := w.run(); r.FreedObjects != 2 {
+	if r := w.run(); r.FreedObjects != 3 {
 		t.Errorf("the last copy of a chunk expires: %+v", r)
 	}
 	w.wantCopies(3, 4)
@@ -53,12 +53,18 @@ func TestRunFailsAtEachRequest(t *testing.T) {
 			if w.bucket.before = nil; power {
 				w.bucket.cutPower()
 			}
+			if r := w.check(true); !r.IsIntact() {
+				t.Fatalf("request %d fails, and the check finds %+v", n, r)
+			}
 			if numbers := w.restoreAll(); len(numbers) < 2 {
 				t.Fatalf("request %d fails, and the copies %v are left", n, numbers)
 			}
 			w.replaceLastChunk()
-			w.run()
-			if r := w.check(false); !r.IsIntact() || len(w.bucket.files) != 1+2+int(r.Objects) {
+			if r := w.run(); r.DamagedObjects > 0 || r.DamagedCopies+r.StayingCopies > 0 {
+				t.Fatalf("request %d fails, and the next run finds %+v", n, r)
+			}
+			const others = 1 + 2 + 2*2 + 3 // the marker, the ledgers, two copies, the spare segments
+			if r := w.check(false); !r.IsIntact() || len(w.bucket.files) != others+int(r.Objects) {
 				t.Fatalf("the run after the failure of request %d leaves %d files: %+v", n, len(w.bucket.files), r)
 			}
 		}
@@ -82,25 +88,36 @@ func (b *memoryBucket) damageFile(name, how, other string) {
 	}
 }
 
+// TestDamagedObjects damages each file in turn. Only the loss of a chunk costs anything.
 func TestDamagedObjects(t *testing.T) {
 	for how := range damages {
 		w := newWorld(t)
+		w.config.Claim.Keep.Last = 1
+		w.config.ReadBack, w.config.Every, w.config.IsScheduled = time.Hour, time.Hour, true
 		c := w.run().Copy
-		names := slices.Sorted(maps.Keys(w.bucket.files))[2:]
-		for i, name := range names {
-			w.bucket.damageFile(name, how, names[(i+1)%len(names)])
-			if err := w.restore(c); !isDamage(err) {
-				t.Errorf("%s: the restore returns %v", how, err)
+		for i := range len(w.bucket.files) {
+			names := slices.Sorted(maps.Keys(w.bucket.files))
+			name := names[i]
+			if name == markerName {
+				continue
 			}
-			if r := w.check(false); r.IsIntact() || r.Copies[0].BadObjects != 1 ||
+			w.bucket.damageFile(name, how, markerName)
+			isChunk := name == w.chunk(1).name() || name == w.chunk(2).name()
+			if err := w.restore(w.listCopies()[0]); isChunk && !isDamage(err) || !isChunk && err != nil {
+				t.Errorf("%s is %s: the restore returns %v", name, how, err)
+			}
+			if r := w.check(false); r.IsIntact() || (r.Copies[0].BadObjects == 1) != isChunk || r.NewLosses != 1 ||
 				!slices.Equal(r.Examples, []string{name}) {
-				t.Errorf("%s: the check finds %+v", how, r)
+				t.Errorf("%s is %s: the check finds %+v", name, how, r)
 			}
+			w.config.Claim.Keep.Last = 2
 			r := w.run()
-			if c = r.Copy; r.DamagedObjects != 1 || r.SentObjects != 1 {
-				t.Errorf("%s: the next run gives %+v", how, r)
+			if r.DamagedObjects != 1 || r.DamagedCopies != 0 || r.SentObjects > 1 || !w.check(true).IsIntact() {
+				t.Errorf("%s is %s: the next run gives %+v", name, how, r)
 			}
-			w.restoreAll()
+			w.wantCopies(c.Number, r.Copy.Number)
+			w.config.Claim.Keep.Last = 1
+			c = w.run().Copy
 		}
 	}
 }
@@ -152,13 +169,17 @@ func TestDamagedCopyStopsExpiry(t *testing.T) {
 		first := w.run().Copy
 		w.replaceLastChunk()
 		second := w.run().Copy
+		w.bucket.damageFile(spareFolder+second.Name, how, first.Name)
 		if w.bucket.damageFile(second.Name, how, first.Name); !isDamage(w.restore(second)) ||
 			w.check(false).IsIntact() {
 			t.Errorf("%s: the copy counts as intact", how)
 		}
 		w.wantRunError(lcfs.Corrupt)
-		w.bucket.remove(second.Name)
-		w.wantCopies(1, 3)
+		w.removeCopy(second)
+		w.config.AcceptLosses = true
+		w.must(w.restore(first))
+		w.run()
+		w.wantCopies(3, 4)
 	}
 }
 
@@ -197,11 +218,11 @@ func TestVersionsOutlastIntruder(t *testing.T) {
 			w.bucket.damageFile(name, how, "ransom")
 		}
 		w.wantCopies(1)
-		if r := w.check(true); r.IsIntact() || r.BadObjects != 0 || r.HiddenObjects != 5 {
+		if r := w.check(true); r.IsIntact() || r.Copies[0].BadObjects != 0 || r.HiddenObjects < 5 {
 			t.Errorf("%s: the check finds %+v", how, r)
 		}
 		w.config.Claim.TakeOver = true
-		if r := w.run(); r.Copy.Number != 2 || r.SentObjects != 4 {
+		if r := w.run(); r.Copy.Number != 2 || r.SentObjects != 6 {
 			t.Errorf("%s: the next run gives %+v", how, r)
 		}
 	}
@@ -224,7 +245,7 @@ func TestLocksFollowCopies(t *testing.T) {
 			w.replaceLastChunk()
 			until := w.run().Copy.LockedUntil
 			for name, f := range w.bucket.files {
-				if time.Until(until) < w.config.Lock || name != markerName && f.lockedUntil.Before(until) {
+				if time.Until(until) < w.config.Lock || !strings.Contains(name, "lcfs-") && f.lockedUntil.Before(until) {
 					t.Fatalf("day %d: the copy is locked until %v, and %s until %v", day, until, name, f.lockedUntil)
 				}
 			}
@@ -315,11 +336,15 @@ func TestClaims(t *testing.T) {
 	w.wantCopies(1, 2)
 }
 
+// TestStricterRuleFreesFullDestination: the files have got new times, as on FAT in autumn.
 func TestStricterRuleFreesFullDestination(t *testing.T) {
 	w := newWorld(t)
 	for range 2 {
 		w.run()
 		w.replaceLastChunk()
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.bucket.files)) {
+		w.bucket.store(name, w.bucket.files[name].data, time.Time{})
 	}
 	room := len(w.bucket.files)
 	w.bucket.before = func(op, _ string) error {
@@ -340,14 +365,19 @@ func TestCheckBesideExpiry(t *testing.T) {
 	old, object := w.run().Copy, w.chunk(w.last).name()
 	w.replaceLastChunk()
 	w.run()
+	before := maps.Clone(w.bucket.files)
+	w.config.Claim.Keep.Last = 1
+	w.replaceLastChunk()
+	w.run()
+	after := w.bucket.files
+	w.bucket.files = before
 	w.bucket.before = func(_, name string) error {
 		if name == objectsFolder {
-			w.bucket.remove(old.Name)
-			w.bucket.remove(object)
+			w.bucket.files = after
 		}
 		return nil
 	}
-	if r := w.check(true); !r.IsIntact() || len(r.Copies) != 1 {
+	if r := w.check(true); !r.IsIntact() || after[old.Name].data != nil || after[object].data != nil {
 		t.Errorf("the check finds %+v", r)
 	}
 }

@@ -219,7 +219,7 @@ func (s *State) WriteRows(ctx context.Context, w io.Writer, p *Progress) error {
 }
 
 func (s *State) openSegment(ctx context.Context, seg segment, decoder *zstd.Decoder) ([]byte, error) {
-	b, err := ReadObject(ctx, s.from, seg.Ref, nil)
+	b, err := readObject(ctx, s.from, withSpare(seg.name()), seg.Ref, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func (s *spool) finish() error {
 
 func (s *spool) noteError(err error) error {
 	if err != nil && s.err == nil {
-		s.err = lcfs.Errorf("spool", lcfs.IO, "a temporary file in %s: %v", spoolDir(), cmp.Or(errors.Unwrap(err), err)).
+		s.err = lcfs.Errorf("spool", lcfs.Unavailable, "a temporary file in %s: %v", spoolDir(), cmp.Or(errors.Unwrap(err), err)).
 			WithRemedy("set TMPDIR to a writable directory with room")
 	}
 	return s.err
@@ -123,6 +123,12 @@ func (t *table) find(r Ref) (entry, bool) { return t.findPrefix(entry{Ref: r}, r
 
 func (t *table) has(r Ref) bool {
 	_, found := t.find(r)
+	return found
+}
+
+// hasRoot ignores the length, and so finds a cut file, too.
+func (t *table) hasRoot(r Ref) bool {
+	_, found := t.findPrefix(entry{Ref: r}, hashSize)
 	return found
 }
 

@@ -134,10 +134,10 @@ func (b *memoryBucket) Sync(context.Context) error {
 // objects stay.
 func (b *memoryBucket) cutPower() {
 	maps.DeleteFunc(b.files, func(name string, _ memoryFile) bool {
-		return strings.HasPrefix(name, objectsFolder) && b.synced[name].data == nil
+		return strings.Contains(name, objectsFolder) && b.synced[name].data == nil
 	})
 	for name, f := range b.synced {
-		if strings.HasPrefix(name, copiesFolder) {
+		if !strings.Contains(name, objectsFolder) && name != markerName {
 			b.files[name] = f
 		}
 	}
@@ -168,7 +168,7 @@ func newWorld(t testing.TB) *world {
 	w.must(err)
 	w.ring, err = keys.Format(w.owner, keys.DefaultParams())
 	w.must(err)
-	w.config = RunConfig{Destination: w.bucket, Cluster: w,
+	w.config = RunConfig{Destination: w.bucket, Cluster: w, Memory: Memory{Copies: map[uint64]bool{}},
 		Claim: Claim{Owner: Owner{w.ring.VID(), lcfs.ClusterID{1}}, Create: true, Keep: retention.Rule{Last: 2}}}
 	w.addChunk(100)
 	w.addChunk(100)
@@ -186,6 +186,7 @@ func (w *world) addChunk(length int) Ref {
 	w.last++
 	w.chunks[w.last] = make([]byte, length)
 	rand.NewChaCha8([32]byte{byte(w.last)}).Read(w.chunks[w.last])
+	copy(w.chunks[w.last], "LCFSCHNK\x01\x00\x00\x00\x00\x00\x00\x00")
 	return w.chunk(w.last).Ref
 }
 
@@ -229,6 +230,16 @@ func (w *world) ReadChunk(_ context.Context, id lcfs.ChunkID, dst []byte, accept
 }
 
 func (w *world) ConfirmLock(context.Context) error { return w.lockErr }
+
+func (w *world) RememberCopies(_ context.Context, add, drop []uint64) (bool, error) {
+	for _, id := range add {
+		w.config.Copies[id] = true
+	}
+	for _, id := range drop {
+		delete(w.config.Copies, id)
+	}
+	return true, w.lockErr
+}
 
 func (w *world) run() Result {
 	w.t.Helper()
@@ -280,12 +291,22 @@ func (w *world) restore(c Copy) error {
 	return nil
 }
 
+func (w *world) listCopies() []Copy {
+	w.t.Helper()
+	k, err := readCatalog(w.t.Context(), w.bucket, marker{Owner: w.config.Claim.Owner, keep: w.config.Claim.Keep}, nil)
+	w.must(err)
+	return k.copies
+}
+
+func (w *world) removeCopy(c Copy) {
+	w.bucket.remove(c.Name)
+	w.bucket.remove(spareFolder + c.Name)
+}
+
 // restoreAll restores each complete copy, and returns the numbers of all.
 func (w *world) restoreAll() (numbers []uint64) {
 	w.t.Helper()
-	copies, err := listCopies(w.t.Context(), w.bucket, true)
-	w.must(err)
-	for _, c := range copies {
+	for _, c := range w.listCopies() {
 		if numbers = append(numbers, c.Number); c.MissingChunks == 0 {
 			w.must(w.restore(c))
 		}

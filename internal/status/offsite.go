@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"time"
+
+	"lcfs/internal/units"
+)
 
 // MaxOffsiteAddress limits the bytes of an address. The name of an object in S3 has at most 1024.
 const MaxOffsiteAddress = 800
@@ -19,6 +23,22 @@ type Offsite struct {
 	LastRun       time.Time `json:"last_run,omitzero"` // its end
 	Error         string    `json:"error,omitempty"`   // of that run
 	MissingChunks uint64    `json:"missing_chunks"`    // of the newest copy
+
+	LostFiles     uint64 `json:"lost_files"`                // that the last run, or a check since, found missing or wrong
+	DamagedCopies uint32 `json:"damaged_copies"`            // that remain damaged or lost
+	HasRot        bool   `json:"has_rot,omitempty"`         // the next run has to read everything
+	LacksReadBack bool   `json:"lacks_read_back,omitempty"` // 0.4 has saved the bucket
+}
+
+// HasLosses reports whether the destination has lost something that needs attention.
+func (o *Offsite) HasLosses() bool { return o.LostFiles > 0 || o.DamagedCopies > 0 }
+
+// DescribeLosses returns the words that follow "the destination has".
+func (o *Offsite) DescribeLosses() string {
+	if o.DamagedCopies > 0 {
+		return units.Count(int(o.DamagedCopies), "damaged or lost offsite copy")
+	}
+	return "lost or changed " + units.Count(o.LostFiles, "file") + " of its offsite copies"
 }
 
 // Every returns the period of the schedule, or 0.

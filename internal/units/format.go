@@ -2,13 +2,14 @@ package units
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
 // Count formats a count with its noun, in the singular or the plural.
 func Count[N int | int64 | uint64](n N, noun string) string {
-	if n != 1 && noun == "copy" {
-		noun = "copies"
+	if words, ok := strings.CutSuffix(noun, "copy"); n != 1 && ok {
+		noun = words + "copies"
 	} else if n != 1 {
 		noun += "s"
 	}

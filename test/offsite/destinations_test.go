@@ -151,8 +151,11 @@ func TestDiskAsDestination(t *testing.T) {
 
 	o.Must(exec.Command("find", usb, "-size", "+2M", "-exec", "shred", "-xn1", "{}", "+").Run())
 	o.expect(4, "offsite check usb", "damaged in 1 object", "--check-all")
+	o.expect(3, "status", usb+" has lost or changed 1 file") // the check has told the master
 	o.expect(0, "offsite run --check-all", "lost or changed 1 object")
 	o.expect(0, "offsite check usb --json", `"intact": true`)
+	o.expect(0, "offsite run")
+	o.expect(0, "status")
 
 	complete := o.expectDestinations(1).Offsite[0].LastCopy
 	lossy := fetchRig{CheckedCluster: o.CheckedCluster}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
 
@@ -31,9 +32,6 @@ lcfs offsite run --take-over ./usb; lcfs umount mnt`
 // change. LCFS_TEST_STORE_COPY=NAME adds testdata/stored-NAME. stored-7ae0fbbb has a second copy,
 // from the cluster that was restored from the first; its name has an incarnation.
 func TestStoredCopies(t *testing.T) {
-	if _, err := os.Stat("/dev/fuse"); os.Getenv("CI") != "true" && (err != nil || os.Geteuid() != 0) {
-		t.Skip("mounting needs root and /dev/fuse")
-	}
 	if name := os.Getenv("LCFS_TEST_STORE_COPY"); name != "" {
 		runWithStoredCopy(t, "testdata/stored-"+name, storeCopy)
 	}
@@ -49,6 +47,9 @@ func TestStoredCopies(t *testing.T) {
 // runWithStoredCopy runs a script as on a new machine.
 func runWithStoredCopy(t *testing.T, stored, script string) {
 	t.Helper()
+	if _, err := os.Stat("/dev/fuse"); os.Getenv("CI") != "true" && (err != nil || os.Geteuid() != 0) {
+		t.Skip("mounting needs root and /dev/fuse")
+	}
 	dir, err := os.MkdirTemp("", "lcfs-stored-")
 	if err != nil {
 		t.Fatal(err)
@@ -60,4 +61,23 @@ export LCFS_CONFIG=$0/lcfs.toml LCFS_DATA_DIR=$0/data LCFS_STATE_DIR=$0/keys
 `+script, dir, stored)
 	cmd.Env = harness.EnvWithoutSettings()
 	harness.Output(t, cmd)
+}
+
+// TestOldImage goes back to an image of the machine from 0.4, and then to a later one. Each time
+// the newer copy stays, and the known ones expire. 0.4 still reads and writes the destination.
+func TestOldImage(t *testing.T) {
+	t.Parallel()
+	runWithStoredCopy(t, "", `old='`+cluster.Release(t, "7ae0fbbb")+`'
+run() { $1 offsite run ./usb --keep "last=$2"; }
+goBackAfterCopy() {
+	$1 umount mnt; cp -a data keys image; $1 mount mnt; run $1 9; $1 umount mnt
+	rm -r data keys; mv image/* .; lcfs mount mnt
+}
+expectCopies() { test "$(ls usb/copies | cut -c6 | xargs)" = "$1"; }
+mkdir image; $old mount mnt; run $old 9; sleep 1 # 0.4 knows its copies by their second
+goBackAfterCopy $old; run lcfs 1 2>&1 | grep 'spares 1 copy'; expectCopies "2 3"
+goBackAfterCopy lcfs; run lcfs 1; expectCopies "2 4 5"
+lcfs offsite list ./usb | grep '^4 .*stays until you delete'
+$old offsite check --all ./usb; run $old 9; run $old 4; lcfs offsite check --all ./usb
+run lcfs 1; lcfs offsite check --all ./usb; lcfs status; lcfs umount mnt`)
 }

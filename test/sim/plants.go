@@ -114,10 +114,10 @@ var plants = []plant{
 			return err
 		}
 		vanished, err := r.sendScannedObjects(ctx, &s)`},
-	{"offsite: freeing ignores a copy", "internal/offsite/run_expire.go",
-		"if !expired[c.Name] {", "if !expired[c.Name] && (!PLANTED || c.Name == r.Copy.Name) {"},
+	{"offsite: freeing ignores a copy", "internal/offsite/run_mend.go",
+		"if !needed.has(e.Ref) {", "if !needed.has(e.Ref) && (!PLANTED || c.Name == r.Copy.Name) {"},
 	{"offsite: expired copies may come back", "internal/offsite/run_expire.go",
-		"err = r.Destination.Sync(ctx)", "if !PLANTED { err = r.Destination.Sync(ctx) }"},
+		"if err := r.Destination.Sync(ctx); err != nil {", "if PLANTED {} else if err := r.Destination.Sync(ctx); err != nil {"},
 	{"chunkservers do not sync chunks", store + "replica.go",
 		"err = fdatasync(file)", "if !PLANTED { err = fdatasync(file) }"},
 	{"chunkservers give receipts before they sync", "chunkserver/data_chain.go",

@@ -152,6 +152,9 @@ var advice = []struct {
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},
 	{`notify test`, func(*rig, string) {}}, // for another machine: see callForHelp
+	{`offsite list DEST`, func(r *rig, _ string) { r.lcfs("offsite", "list", r.destination()) }},
+	{`offsite run DEST`, func(r *rig, _ string) { r.lcfs(r.offsiteRun()...) }},
+	{`offsite run --accept-losses DEST`, func(r *rig, _ string) { r.lcfs(append(r.offsiteRun(), "--accept-losses")...) }},
 	{`status`, func(*rig, string) {}},
 	{`cluster join`, func(*rig, string) {}}, // for another machine: see addServers
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -39,13 +40,16 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 	}
 	var all []status.Offsite
 	l.Term.View(func(v *state.View) { all = report.ListDestinations(v, now) })
+	if err := l.noteOwnCopies(q.Outcome); err != nil {
+		return nil, err
+	}
 	var old status.Offsite
 	i := slices.IndexFunc(all, func(o status.Offsite) bool { return o.Address == q.Address })
 	if i >= 0 {
 		old = all[i]
 	}
 	next := updateDestination(old, q, now)
-	reply := &wire.RecordOffsiteReply{Known: i >= 0, Due: next.IsDue(now)}
+	reply := &wire.RecordOffsiteReply{Known: i >= 0, Due: next.IsDue(now), HasRot: next.HasRot}
 	switch {
 	case q.Forget:
 		return reply, l.storeDestination(q.Address, nil)
@@ -59,11 +63,36 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 		}
 	}
 	next.Address, next.Overdue = "", false // ListDestinations fills them in
-	record, err := json.Marshal(next)
+	record, err := json.Marshal(report.DestinationRecord{Offsite: next, IsNoted: true})
 	if err != nil {
 		return nil, err
 	}
 	return reply, l.storeDestination(q.Address, record)
+}
+
+// noteOwnCopies keeps the time of the last copy of 0.4, before a record changes or goes.
+func (l *Leader) noteOwnCopies(run *wire.OffsiteOutcome) error {
+	var stored string
+	var until int64
+	l.Term.View(func(v *state.View) { stored, until = v.Option(state.OwnCopiesUntil), report.FindOwnCopiesUntil(v) })
+	if !run.GetIsRemembered() {
+		until = max(until, run.GetCopyTime())
+	}
+	if until == 0 || stored == fmt.Sprint(until) {
+		return nil
+	}
+	_, err := l.Term.Propose(&state.SetOption{Name: state.OwnCopiesUntil, Value: fmt.Sprint(until)})
+	return err
+}
+
+// addLosses lets only a run that has looked at all copies take losses back. If a check has found
+// rot, that run must have read everything.
+func addLosses(o *status.Offsite, found *wire.OffsiteLosses) {
+	if found.GetIsTotal() && (found.HasReadAll || !o.HasRot) {
+		o.LostFiles, o.DamagedCopies, o.HasRot = 0, 0, false
+	}
+	o.LostFiles, o.DamagedCopies = max(o.LostFiles, found.GetFiles()), max(o.DamagedCopies, found.GetDamagedCopies())
+	o.HasRot = o.HasRot || found.GetHasRot()
 }
 
 func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.Time) status.Offsite {
@@ -73,10 +102,12 @@ func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.
 	if o.EverySeconds == 0 || q.Adds {
 		o.EverySeconds = q.Every / int64(time.Second)
 	}
+	o.LacksReadBack = o.LacksReadBack && !q.Adds
 	run := q.Outcome
-	if run == nil {
+	if addLosses(&o, cmp.Or(q.Check, run.GetLosses())); run == nil {
 		return o
 	}
+	o.LacksReadBack = run.LacksReadBack
 	o.LastRun, o.Error = now, fmt.Sprintf("%.*s", maxRunError, run.Error)
 	if run.CopyTime != 0 {
 		o.Copies, o.MissingChunks = run.Copies, run.MissingChunks

@@ -1,14 +1,19 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"lcfs/internal/election"
 	"lcfs/internal/wait"
+	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -64,9 +69,9 @@ func (s *Service) LockOffsite(_ *wire.LockOffsiteRequest, stream grpc.ServerStre
 		return wire.ToStatus(err)
 	}
 	defer s.hasOffsiteRun.Store(false)
-	incarnation, err := s.identifyIncarnation(ctx, run)
+	lock, err := s.describeLock(ctx, run)
 	if err == nil {
-		err = stream.Send(&wire.OffsiteLock{Run: run, Incarnation: incarnation})
+		err = stream.Send(lock)
 	}
 	for err == nil && wait.Sleep(ctx, renewEvery) == nil {
 		_, err = s.holdPatiently(ctx, &wire.HoldOffsiteRequest{Run: run}, renewWithin)
@@ -75,20 +80,26 @@ func (s *Service) LockOffsite(_ *wire.LockOffsiteRequest, stream grpc.ServerStre
 	return wire.ToStatus(err)
 }
 
-// identifyIncarnation returns the offsite.Copy.Incarnation of a run. Two restores of one backup
-// give incarnations with the same number, but with different first terms.
-func (s *Service) identifyIncarnation(ctx context.Context, run uint64) (id uint64, err error) {
+// describeLock adds the offsite.Memory to the number of a run. Two restores of one backup give
+// incarnations with the same number, but with different first terms.
+func (s *Service) describeLock(ctx context.Context, run uint64) (*wire.OffsiteLock, error) {
 	ctx, cancel := context.WithTimeout(ctx, renewWithin)
 	defer cancel()
 	if err := s.awaitApplied(ctx, run); err != nil {
-		return 0, err
+		return nil, err
 	}
+	lock := &wire.OffsiteLock{Run: run, Remembers: true}
 	s.Self.State.View(func(v *state.View) {
 		if cluster, _ := v.Cluster(); v.IncarnationTerm() != 0 {
-			id = uint64(cluster.Incarnation)<<48 | v.IncarnationTerm()
+			lock.Incarnation = uint64(cluster.Incarnation)<<48 | v.IncarnationTerm()
+		}
+		lock.KnownUntil = report.FindOwnCopiesUntil(v)
+		for name := range v.Options(state.OwnCopyPrefix) {
+			id, _ := strconv.ParseUint(strings.TrimPrefix(name, state.OwnCopyPrefix), 16, 64) // see storeOwnCopies
+			lock.KnownCopies = append(lock.KnownCopies, id)
 		}
 	})
-	return id, nil
+	return lock, nil
 }
 
 // beginOffsiteRun sets hasOffsiteRun if it succeeds.
@@ -136,11 +147,26 @@ func (s *Service) HoldOffsite(ctx context.Context, q *wire.HoldOffsiteRequest) (
 		result, err := l.Term.Propose(&state.HoldOffsite{Number: q.Run,
 			Master: lcfs.ServerID(state.CleanText(q.Master)),
 			Below:  lcfs.ChunkID(q.Below)})
+		if err == nil {
+			err = cmp.Or(l.storeOwnCopies(q.Remember, "1"), l.storeOwnCopies(q.Forget, ""))
+		}
 		if err != nil {
 			return nil, err
 		}
-		return &wire.HoldOffsiteReply{Index: result.Index}, nil
+		return &wire.HoldOffsiteReply{Index: result.Index, Remembers: true}, nil
 	})
+}
+
+func (l *Leader) storeOwnCopies(ids []uint64, value string) (err error) {
+	var waits []func() error
+	for _, id := range ids {
+		name := fmt.Sprintf("%s%016x", state.OwnCopyPrefix, id)
+		waits = append(waits, l.Term.Submit(&state.SetOption{Name: name, Value: value}))
+	}
+	for _, wait := range waits {
+		err = cmp.Or(err, wait())
+	}
+	return err
 }
 
 // closeOpenChunks makes the roots of the written chunks final. If a chunk grew after a copy, the

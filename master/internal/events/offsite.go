@@ -23,7 +23,12 @@ func (f *facts) addOffsite() {
 			fact.event = newEvent("offsite-copied", "", o.Address, "%s has a complete offsite copy of %s", o.Address,
 				status.Size(o.Bytes))
 		}
-		f.list = append(f.list, fact)
+		f.list = append(f.list, fact, describeLosses(o))
+	}
+	for _, subject := range f.recordedSubjects("losses") {
+		if !slices.ContainsFunc(f.Offsite, func(o status.Offsite) bool { return "losses "+o.Address == subject }) {
+			f.list = append(f.list, fact{subject: subject})
+		}
 	}
 	for _, subject := range f.recordedSubjects("offsite") {
 		address := strings.TrimPrefix(subject, "offsite ")
@@ -32,4 +37,12 @@ func (f *facts) addOffsite() {
 				event: newEvent("offsite-removed", "", address, "%s is no longer a destination of offsite copies", address)})
 		}
 	}
+}
+
+func describeLosses(o status.Offsite) fact {
+	if !o.HasLosses() {
+		return fact{subject: "losses " + o.Address}
+	}
+	return fact{subject: "losses " + o.Address, value: o.DescribeLosses(),
+		event: newEvent("offsite-damaged", "", o.Address, "%s has %s", o.Address, o.DescribeLosses())}
 }

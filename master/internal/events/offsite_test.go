@@ -24,6 +24,9 @@ func TestOffsite(t *testing.T) {
 	expect(t, see(o), "the offsite copy in /usb is overdue")
 	o.Error = "it rains"
 	expect(t, see(o), "the offsite run to /usb has failed: it rains")
+	o.LostFiles = 2
+	expect(t, see(o), "/usb has lost or changed 2 files of its offsite copies")
+	expect(t, see(o))
 	expect(t, see(), "/usb is no longer a destination of offsite copies")
 	expect(t, see())
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +15,30 @@ import (
 	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 )
+
+// DestinationRecord is what the masters store of a destination.
+type DestinationRecord struct {
+	status.Offsite
+	IsNoted bool `json:"is_noted"` // state.OwnCopiesUntil covers it; a leader of 0.4 drops this
+}
+
+// FindOwnCopiesUntil returns the time of the last copy that the masters know only by its time, as
+// 0.4 has made or recorded it. The time is in Unix nanoseconds.
+func FindOwnCopiesUntil(v *state.View) int64 {
+	until, _ := strconv.ParseInt(v.Option(state.OwnCopiesUntil), 10, 64) // 0 if it is absent
+	for _, text := range v.Options(state.DestinationPrefix) {
+		var o DestinationRecord
+		if json.Unmarshal([]byte(text), &o) != nil || o.IsNoted {
+			continue
+		}
+		if o.MissingChunks > 0 {
+			until = max(until, o.LastRun.UnixNano())
+		} else if !o.LastCopy.IsZero() {
+			until = max(until, o.LastCopy.UnixNano())
+		}
+	}
+	return until
+}
 
 // ListDestinations returns the destinations of offsite copies, sorted by address.
 func ListDestinations(v *state.View, now time.Time) []status.Offsite {
@@ -28,7 +53,8 @@ func ListDestinations(v *state.View, now time.Time) []status.Offsite {
 	return all
 }
 
-// checkDestinations reports overdue copies. A failed run is only a hint, as the next may succeed.
+// checkDestinations reports overdue copies, and losses. A failed run is only a hint, as the next
+// may succeed.
 func (d *diagnosis) checkDestinations() (out []status.Reason) {
 	const remedy = "run 'lcfs offsite run' on the master that has this destination, and check its timer"
 	for _, o := range d.Offsite {
@@ -39,6 +65,20 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 			out = append(out, newReason("", status.Degraded, fmt.Sprintf("the offsite copy in %s is %s old",
 				o.Address, units.RoughDuration(time.Since(o.LastCopy))), remedy))
 		}
+		switch {
+		case o.DamagedCopies > 0:
+			out = append(out, newReason("", status.Degraded, o.Address+" has "+o.DescribeLosses(),
+				"find the cause, such as a failing disk or a rule of the bucket; 'lcfs offsite list DEST' shows the copies, "+
+					"and 'lcfs offsite run --accept-losses DEST' ends this message"))
+		case o.LostFiles > 0:
+			out = append(out, newReason("", status.Degraded, o.Address+" has "+o.DescribeLosses(),
+				"find the cause, such as a failing disk or a rule of the bucket; 'lcfs offsite run DEST' mends what it can, "+
+					"and this message ends with a run that finds no further loss"))
+		}
+		if o.LacksReadBack {
+			out = append(out, newReason("", status.Healthy, "no run reads the objects in "+o.Address+" back",
+				"'lcfs offsite add DEST --read-back 30d' finds damage within that time; if downloads cost too much, give --read-back off"))
+		}
 		if o.Error != "" { // the error ends with its remedy
 			out = append(out, newReason("", status.Healthy, "the last offsite run to "+o.Address+" has failed", o.Error))
 		}
@@ -47,7 +87,7 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 }
 
 // offsiteMetrics show status.Offsite.
-type offsiteMetrics struct{ time, bytes, missing, overdue, failed emitter }
+type offsiteMetrics struct{ time, bytes, missing, overdue, failed, losses emitter }
 
 func (c *clusterMetrics) describeOffsite() {
 	gauge := func(name, help string) emitter { return c.newGauge(name, help, "destination") }
@@ -57,6 +97,7 @@ func (c *clusterMetrics) describeOffsite() {
 		missing: gauge("lcfs_cluster_offsite_missing_chunks", "Chunks that the newest offsite copy lacks."),
 		overdue: gauge("lcfs_cluster_offsite_overdue", "1 if a schedule has made no complete copy for two periods."),
 		failed:  gauge("lcfs_cluster_offsite_failed", "1 if the last run has failed."),
+		losses:  gauge("lcfs_cluster_offsite_losses", "1 if the destination has lost files, or has damaged copies."),
 	}
 }
 
@@ -69,6 +110,7 @@ func (m *offsiteMetrics) collect(ch chan<- prometheus.Metric, all []status.Offsi
 		}
 		m.missing(ch, float64(o.MissingChunks), o.Address)
 		m.overdue(ch, oneIf[o.Overdue], o.Address)
+		m.losses(ch, oneIf[o.HasLosses()], o.Address)
 		m.failed(ch, oneIf[o.Error != ""], o.Address)
 	}
 }

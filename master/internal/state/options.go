@@ -12,13 +12,16 @@ import (
 // An option is a setting (package clustersetting), or a record about the machines, tokens and
 // destinations of one cluster. The name of a record begins with one of these prefixes.
 var (
-	PairPrefix        = defineRecord("pair/")                     // a master; see local.Master.AwaitsThird
-	ClientOfPrefix    = defineRecord("client/")                   // a server; see access.ClientOf
-	KeyOfPrefix       = defineRecord("key/")                      // a client; see access.RecordKey
-	UsesPrefix        = defineRecord("uses/")                     // a shared token's hash: its uses
-	SeatPrefix        = defineRecord("seat/")                     // a seat's hash: the seat, as JSON
-	DestinationPrefix = defineRecord("offsite/") + "destination/" // an address: a status.Offsite
-	hostPrefix        = defineRecord("host ")                     // a server: the name of its machine
+	PairPrefix        = defineRecord("pair/")          // a master; see local.Master.AwaitsThird
+	ClientOfPrefix    = defineRecord("client/")        // a server; see access.ClientOf
+	KeyOfPrefix       = defineRecord("key/")           // a client; see access.RecordKey
+	UsesPrefix        = defineRecord("uses/")          // a shared token's hash: its uses
+	SeatPrefix        = defineRecord("seat/")          // a seat's hash: the seat, as JSON
+	DestinationPrefix = offsitePrefix + "destination/" // an address: a report.DestinationRecord
+	OwnCopyPrefix     = offsitePrefix + "copy/"        // the id of an offsite copy, in hex: "1"
+	OwnCopiesUntil    = offsitePrefix + "until"        // no prefix; see report.FindOwnCopiesUntil
+	offsitePrefix     = defineRecord("offsite/")
+	hostPrefix        = defineRecord("host ") // a server: the name of its machine
 )
 
 // recordPrefixes has all those prefixes. MoveToCluster deletes the records, and keeps the settings.

@@ -61,7 +61,9 @@ func Choose(cmd *cobra.Command, arg, from string) (c *Choice, err error) {
 		return nil, cli.Fail(what, errors.New("no run has finished a copy there"), "give another destination")
 	}
 	for i, found := range slices.Backward(all) {
-		if found.Number > 0 && fits(found) { // a stray file has no number
+		if found.IsLost() && fits(found) {
+			c.warn("the destination has lost copy %d", found.Number)
+		} else if fits(found) {
 			c.Copy, c.later = found, all[i+1:]
 			return c, c.explain(found.Err)
 		}

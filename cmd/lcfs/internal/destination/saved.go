@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
+	"lcfs/internal/units"
 	"lcfs/pkg/disk"
 )
 
@@ -38,6 +39,23 @@ type Saved struct {
 	Every   Period `toml:"every"`
 	Lock    Period `toml:"lock"`
 	Limit   Rate   `toml:"limit"`
+	// ReadBack is absent in the files of 0.4.
+	ReadBack *Period `toml:"read-back,omitempty"`
+}
+
+// DefaultReadBack is the time in which the runs read all objects of a new destination.
+const DefaultReadBack = Period(30 * units.Day)
+
+// ChooseReadBack returns the setting, or its default. Downloads may cost money, so the owner of a
+// bucket that 0.4 has saved must decide.
+func (s Saved) ChooseReadBack() (_ Period, isDecided bool) {
+	switch {
+	case s.ReadBack != nil:
+		return *s.ReadBack, true
+	case s.Name != "" && s.IsDirectory():
+		return DefaultReadBack, true
+	}
+	return 0, s.Name == ""
 }
 
 // Dir returns the directory of the saved destinations, which lies beside the configuration file.

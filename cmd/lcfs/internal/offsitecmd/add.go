@@ -31,15 +31,14 @@ var validClass = regexp.MustCompile(`^[A-Z0-9_-]{0,64}$`)
 // addition is one call of 'lcfs offsite add'.
 type addition struct {
 	options
-	name  string
-	every destination.Period
-	class string
+	name, class     string
+	every, readBack destination.Period
 
 	versions bucket.Versions // as the test has found them
 }
 
 func addCommand() *cobra.Command {
-	a := &addition{every: destination.Period(units.Day)}
+	a := &addition{every: destination.Period(units.Day), readBack: destination.DefaultReadBack}
 	cmd := &cobra.Command{
 		Use: "add DEST", Short: "Save a destination, and send a copy there each day",
 		Long: `Tests a bucket or a directory, saves it with its credentials on this machine, and enables lcfs-offsite.timer. Run this
@@ -63,6 +62,7 @@ replace the saved ones.`,
 	}
 	a.declareWritingFlags(cmd)
 	cmd.Flags().Var(&a.every, "every", "time between two copies; off: only by 'lcfs offsite run'")
+	cmd.Flags().Var(&a.readBack, "read-back", "time in which the runs read every object once; off: if downloads cost money")
 	cmd.Flags().StringVar(&a.name, "name", "", "short name for DEST on this machine (default: the end of its address)")
 	cmd.Flags().StringVar(&a.class, "storage-class", "", "the bucket's storage class for new objects, such as STANDARD_IA")
 	cli.DeclareYes(cmd)
@@ -73,6 +73,9 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 	isNew := s.Name == ""
 	if isNew || a.cmd.Flags().Changed("every") {
 		s.Every = a.every
+	}
+	if isNew || a.cmd.Flags().Changed("read-back") {
+		s.ReadBack = &a.readBack
 	}
 	if err := s.ChooseName(a.name); err != nil {
 		return err

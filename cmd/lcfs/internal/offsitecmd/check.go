@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +12,7 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/internal/offsite"
 	"lcfs/internal/units"
+	"lcfs/pkg/wire"
 )
 
 type checkJSON struct {
@@ -25,22 +27,24 @@ type checkJSON struct {
 }
 
 func checkCommand() *cobra.Command {
-	var all, asJSON bool
+	var all bool
+	o := &options{}
 	cmd := &cobra.Command{
 		Use: "check [DEST]", Short: "Check the copies in a destination, without a key",
-		Long: `Checks that DEST, or each saved destination, has every object of its copies, and verifies a random sample of under 100 MB.
-The sample finds damage in 1 % of the data with a certainty of 99.9 %. This needs no cluster and no key, and changes nothing.
+		Long: `Checks that DEST, or each saved destination, has all its copies, and every object of them. Verifies the metadata of the
+newest copy, each object with a new time, and a random sample of under 100 MB. The sample finds damage in 1 % of the data with a
+certainty of 99.9 %. This needs no cluster and no key, and changes nothing in DEST. On a master, damage goes into the status.
 
 Exit status 4: a file is missing or damaged. Exit status 3: there is no copy, or the newest one is incomplete.`,
 		Example: "  lcfs offsite check s3://s3.example.com/bucket/team\n  lcfs offsite check /media/usb/lcfs --all",
 		Args:    cli.ArgsBetween(0, 1, "at most one DEST"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEachDestination(cmd, args, func(ctx context.Context, s destination.Saved) error {
-				found, err := checkDestination(ctx, cmd, s.Spec, all)
+				found, err := o.checkDestination(ctx, s, all)
 				if err != nil {
 					return cli.Fail("check "+s.Address, err, "")
 				}
-				if asJSON {
+				if o.asJSON {
 					return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), found), found.explainFindings())
 				}
 				if err = cmp.Or(printCopies(cmd.OutOrStdout(), s, found.Copies), found.explainFindings()); err == nil {
@@ -52,26 +56,40 @@ Exit status 4: a file is missing or damaged. Exit status 3: there is no copy, or
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "read and verify every byte")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	o.declareFlags(cmd)
 	return cmd
 }
 
-func checkDestination(ctx context.Context, cmd *cobra.Command, s destination.Spec, all bool) (*checkJSON, error) {
-	d, err := openForReading(ctx, s)
+func (o *options) checkDestination(ctx context.Context, s destination.Saved, all bool) (*checkJSON, error) {
+	d, err := openForReading(ctx, s.Spec)
 	if err != nil {
 		return nil, err
 	}
-	progress, end := showSteps(cmd)
-	defer end()
+	progress, end := showSteps(o.cmd)
 	r, err := offsite.Check(ctx, d, all, progress)
+	if end(); err == nil && r.NewLosses > 0 {
+		o.reportLosses(ctx, s, r)
+	}
 	found := &checkJSON{Address: s.Address, Intact: r.IsIntact(), Copies: make([]copyJSON, len(r.Copies)),
 		Objects: r.Objects, ReadBytes: r.ReadBytes, BadObjects: r.BadObjects, HiddenObjects: r.HiddenObjects,
 		Examples: append([]string{}, r.Examples...)}
 	for i, c := range r.Copies {
-		found.Copies[i] = describeCopy(c.Copy)
-		found.Copies[i].BadObjects = c.BadObjects
+		found.Copies[i] = describeCopy(c)
 	}
 	return found, err
+}
+
+// reportLosses tells the masters, if one runs on this machine. They ignore an unknown address.
+func (o *options) reportLosses(ctx context.Context, s destination.Saved, r offsite.Report) {
+	j, err := o.connect(s)
+	if err != nil {
+		return
+	}
+	defer j.close()
+	q := &wire.RecordOffsiteRequest{Check: &wire.OffsiteLosses{Files: r.NewLosses, HasRot: r.HasRot}}
+	if _, err := j.record(ctx, q); err != nil {
+		printWarning(o.cmd, "the status does not show this damage: %s", cli.Reason(err))
+	}
 }
 
 // explainFindings returns the worst finding as an error, or nil.
@@ -79,16 +97,19 @@ func (c *checkJSON) explainFindings() error {
 	f := &cli.Failure{What: "check " + c.Address, Status: cli.ExitDamaged,
 		Remedy: cli.QuoteCommand("lcfs offsite run --check-all", c.Address) + " on a master makes a whole copy"}
 	switch {
+	case c.HiddenObjects > 0:
+		f.Why = fmt.Sprintf("another program has deleted or overwritten %s, and the copies last only as long as "+
+			"the bucket's earlier versions", units.Count(c.HiddenObjects+c.BadObjects, "file"))
+		f.Remedy = "replace the credentials, and begin a new folder with 'lcfs offsite add'"
 	case c.BadObjects > 0:
 		f.Why = fmt.Sprintf("the destination has lost or changed %s, such as %s",
 			units.Count(c.BadObjects, "object"), c.Examples[0])
-	case c.HiddenObjects > 0:
-		f.Why = fmt.Sprintf("another program has deleted or overwritten %s, and the copies last only as long as "+
-			"the bucket's earlier versions", units.Count(c.HiddenObjects, "file"))
-		f.Remedy = "replace the credentials, and begin a new folder with 'lcfs offsite add'"
-	case !c.Intact:
+	case slices.ContainsFunc(c.Copies, func(k copyJSON) bool { return k.Error != "" && !k.Deleted }):
 		f.Why = "the file of a copy cannot be read"
-		f.Remedy = "unless a newer lcfs wrote it, remove that file from the destination, and make a new copy"
+		f.Remedy = "unless a newer lcfs wrote it, remove that file and its spare from the destination, and make a new copy"
+	case !c.Intact:
+		f.Why = "a copy that the rule keeps is lost or damaged"
+		f.Remedy = "find the cause; " + cli.QuoteCommand("lcfs offsite run --accept-losses", c.Address) + " forgets a lost copy"
 	case len(c.Copies) == 0:
 		f.Why, f.Status = "no run has finished a copy", cli.ExitDegraded
 		f.Remedy = cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master makes one"

@@ -141,7 +141,7 @@ func (j *job) prepareDirectory(ctx context.Context, create bool) error {
 // warnOfSameDisk warns of a directory on the master's filesystem: it may be a bare mount point.
 func (o *options) warnOfSameDisk(j *job) {
 	var here, there syscall.Stat_t
-	if !o.asJSON && syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil &&
+	if syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil &&
 		here.Dev == there.Dev {
 		printWarning(o.cmd, "%s is on the same disk as the master; if another disk belongs there, mount it", j.Address)
 	}

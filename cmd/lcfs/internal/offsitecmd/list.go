@@ -32,16 +32,17 @@ type copyJSON struct {
 	LockedUntil   time.Time `json:"locked_until,omitzero"`
 	Deleted       bool      `json:"deleted,omitempty"`
 	Error         string    `json:"error,omitempty"`
-	BadObjects    uint64    `json:"bad_objects,omitempty"` // only a check finds them
+	BadObjects    uint64    `json:"bad_objects,omitempty"`
+	Stays         bool      `json:"stays,omitempty"`
 }
 
 func describeCopy(c offsite.Copy) copyJSON {
 	j := copyJSON{Number: c.Number, File: c.Name, Time: c.Time, Objects: c.Objects, Bytes: c.Bytes,
-		MissingChunks: c.MissingChunks, LockedUntil: c.LockedUntil, Deleted: c.Deleted}
+		MissingChunks: c.MissingChunks, LockedUntil: c.LockedUntil, Deleted: c.Deleted, Stays: c.Stays}
 	if c.Err != nil {
 		j.Error = cli.Reason(c.Err)
 	} else {
-		j.Volume, j.Cluster = c.Volume.String(), c.Cluster.String()
+		j.Volume, j.Cluster, j.BadObjects = c.Volume.String(), c.Cluster.String(), min(c.BadObjects, c.Objects)
 	}
 	if c.Incarnation != 0 {
 		j.Incarnation = fmt.Sprintf("%016x", c.Incarnation)
@@ -87,16 +88,16 @@ func openForReading(ctx context.Context, s destination.Spec) (offsite.Destinatio
 	return s.Open()
 }
 
-// selectCopies always keeps the deleted copies behind the last present one, and warns of them.
+// selectCopies always keeps the deleted copies that no run has deleted.
 func selectCopies(cmd *cobra.Command, all []offsite.Copy, withDeleted bool) []copyJSON {
 	copies, seenPresent := []copyJSON{}, false
 	for _, c := range slices.Backward(all) {
-		if !c.Deleted || withDeleted || !seenPresent {
+		if !c.Deleted || withDeleted || c.Kept || !seenPresent {
 			copies = append(copies, describeCopy(c))
 		}
 		seenPresent = seenPresent || !c.Deleted
 	}
-	if len(copies) > 0 && copies[0].Deleted {
+	if len(copies) > 0 && copies[0].Deleted && copies[0].Error == "" {
 		printWarning(cmd, "the newest copy is deleted, which lcfs never does; the bucket's earlier versions still have it: "+
 			"replace the credentials, and suspend the rule that expires those versions")
 	}
@@ -127,6 +128,8 @@ func printCopies(w io.Writer, s destination.Saved, copies []copyJSON) error {
 			state += ", of an earlier cluster: stays until you delete " + c.File
 		case c.Incarnation != newest.Incarnation:
 			state += ", from before the masters went back: stays until you delete " + c.File
+		case c.Stays:
+			state += ", unknown to the masters, which may have gone back: stays until you delete " + c.File
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, state)
 	}

@@ -22,7 +22,7 @@ const aboutIncomplete = "mend the cluster as 'lcfs status' says, and make anothe
 // runner is one call of 'lcfs offsite run'.
 type runner struct {
 	options
-	onlyDue, checkAll bool
+	onlyDue, checkAll, acceptLosses bool
 }
 
 type runJSON struct {
@@ -31,6 +31,8 @@ type runJSON struct {
 	SentObjects    uint64   `json:"sent_objects"`
 	SentBytes      uint64   `json:"sent_bytes"`
 	DamagedObjects uint64   `json:"damaged_objects"`
+	DamagedCopies  int      `json:"damaged_copies"`
+	StayingCopies  int      `json:"staying_copies"`
 	Copies         int      `json:"copies"`
 	ExpiredCopies  int      `json:"expired_copies"`
 	FreedObjects   uint64   `json:"freed_objects"`
@@ -59,6 +61,7 @@ Exit status 3: the copy lacks chunks that the cluster cannot read.`,
 	}
 	r.declareWritingFlags(cmd)
 	cmd.Flags().BoolVar(&r.checkAll, "check-all", false, "read all objects back, and send the damaged ones again")
+	cmd.Flags().BoolVar(&r.acceptLosses, "accept-losses", false, "forget the lost copies, and stop reporting the damaged ones")
 	cmd.Flags().BoolVar(&r.onlyDue, "due", false, "make only the copies that a schedule wants now; for timers")
 	return cmd
 }
@@ -75,12 +78,15 @@ func (r *runner) runTo(ctx context.Context, s destination.Saved) error {
 		return err
 	}
 	defer j.close()
+	q := &wire.RecordOffsiteRequest{}
 	if r.onlyDue {
-		if reply, err := j.record(ctx, &wire.RecordOffsiteRequest{Every: int64(j.Every)}); !reply.GetDue() {
-			return cli.Fail(what, err, "")
-		}
+		q.Every = int64(j.Every)
 	}
-	result, err := r.makeCopy(ctx, j)
+	known, err := j.record(ctx, q)
+	if r.onlyDue && !known.GetDue() || j.Name == "" && err != nil {
+		return cli.Fail(what, err, "")
+	}
+	result, err := r.makeCopy(ctx, j, known)
 	isBusy := lcfs.KindOf(err) == lcfs.Busy
 	if isBusy && r.onlyDue {
 		return nil
@@ -98,13 +104,16 @@ func (r *runner) runTo(ctx context.Context, s destination.Saved) error {
 	return cmp.Or(failure, r.printResult(j, result))
 }
 
-func (r *runner) makeCopy(ctx context.Context, j *job) (_ offsite.Result, err error) {
-	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll}
-	c.Claim.Create = j.Name == "" // a saved destination that is empty has lost its disk
+func (r *runner) makeCopy(ctx context.Context, j *job, known *wire.RecordOffsiteReply) (_ offsite.Result, err error) {
+	readBack, _ := j.ChooseReadBack()
+	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll || known.GetHasRot(),
+		ReadBack: time.Duration(readBack), Every: time.Duration(j.Every), IsScheduled: r.onlyDue,
+		AcceptLosses: r.acceptLosses}
+	c.Claim.Create = j.Name == "" && !known.GetKnown() // a known destination that is empty has lost its disk
 	if c.Destination, err = j.open(ctx, c.Claim.Create); err != nil {
 		return offsite.Result{}, err
 	}
-	if c.Claim.Create {
+	if c.Claim.Create && !r.asJSON {
 		r.warnOfSameDisk(j)
 	}
 	if c.Claim.TakeOver {
@@ -130,7 +139,13 @@ func explainOutcome(what string, result offsite.Result, err error) error {
 }
 
 func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Result, failure error) {
-	o := &wire.OffsiteOutcome{}
+	_, isDecided := j.ChooseReadBack()
+	o := &wire.OffsiteOutcome{IsRemembered: result.IsRemembered, LacksReadBack: !isDecided,
+		Losses: &wire.OffsiteLosses{Files: result.DamagedObjects, DamagedCopies: uint32(result.DamagedCopies),
+			IsTotal: result.HasCounted, HasReadAll: result.HasReadAll}}
+	if r.acceptLosses && result.HasCounted {
+		o.Losses.Files = 0
+	}
 	if c := result.Copy; c.Number != 0 {
 		o.CopyTime, o.Bytes, o.MissingChunks = c.Time.UnixNano(), c.Bytes, c.MissingChunks
 		o.Copies = uint32(max(result.Copies, 1))
@@ -147,6 +162,7 @@ func (r *runner) printResult(j *job, x offsite.Result) error {
 	if r.asJSON {
 		return cli.PrintJSON(r.cmd.OutOrStdout(), runJSON{Address: j.Address, Copy: describeCopy(x.Copy),
 			SentObjects: x.SentObjects, SentBytes: x.SentBytes, DamagedObjects: x.DamagedObjects, Copies: x.Copies,
+			DamagedCopies: x.DamagedCopies, StayingCopies: x.StayingCopies,
 			ExpiredCopies: x.ExpiredCopies, FreedObjects: x.FreedObjects, FreedBytes: x.FreedBytes})
 	}
 	if r.claim.TakeOver {
@@ -156,10 +172,18 @@ func (r *runner) printResult(j *job, x offsite.Result) error {
 		printWarning(r.cmd, "the destination had lost or changed %s; %s shows which copies are whole",
 			units.Count(x.DamagedObjects, "object"), cli.QuoteCommand("lcfs offsite check --all", j.Address))
 	}
+	if x.DamagedCopies > 0 {
+		printWarning(r.cmd, "the destination has %s; %s shows them", units.Count(x.DamagedCopies, "damaged or lost copy"),
+			cli.QuoteCommand("lcfs offsite list", j.Address))
+	}
 	text := fmt.Sprintf("Copy %d is in %s: it has %s, and this run sent %s.", x.Copy.Number, j.Address,
 		cli.Size(x.Copy.Bytes), cli.Size(x.SentBytes))
 	if x.ExpiredCopies > 0 {
 		text += fmt.Sprintf(" The expiry of %s freed %s.", units.Count(x.ExpiredCopies, "copy"), cli.Size(x.FreedBytes))
+	}
+	if x.StayingCopies > 0 {
+		text += fmt.Sprintf(" The rule spares %s that this cluster does not know; see 'lcfs offsite list'.",
+			units.Count(x.StayingCopies, "copy"))
 	}
 	cli.PrintSuccess(r.cmd, "%s", text)
 	return nil

@@ -1,0 +1,188 @@
+package offsite
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"lcfs/internal/retention"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	ledgerName = "lcfs-ledger"
+	maxLedger  = 64 << 20 // bytes; enough for maxCopies
+)
+
+// ledger says which copies a destination must have. Without it, a lost file would look like an
+// expired one. A restore does not need it.
+type ledger struct {
+	Volume     string        `json:"volume"`
+	IsFirst    bool          `json:"is_first,omitempty"` // its spare may not exist yet
+	SpareTime  uint64        `json:"spare_time"`         // of the youngest spare that a run trusted
+	ReadBackAt uint64        `json:"read_back_at"`       // the first bytes of the next root to read
+	ReadBackOn time.Time     `json:"read_back_on,omitzero"`
+	Copies     []ledgerEntry `json:"copies"`
+}
+
+type ledgerEntry struct {
+	Name     string `json:"name"`
+	Stays    bool   `json:"stays,omitempty"`
+	Segments uint64 `json:"segments"`
+	Bad      uint64 `json:"bad,omitempty"`
+	Accepted uint64 `json:"accepted,omitempty"`
+}
+
+func formatLedgerHead(body []byte) string {
+	return fmt.Sprintf("lcfs ledger 1 %x", sha256.Sum256(body))
+}
+
+func (l ledger) write(ctx context.Context, d Destination, names ...string) error {
+	body, err := json.Marshal(l)
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = d.Put(ctx, names[i], sectionOf(fmt.Appendf(nil, "%s\n%s", formatLedgerHead(body), body)), time.Time{})
+	}
+	if err != nil {
+		return err
+	}
+	return d.Sync(ctx)
+}
+
+// readLedger reads one of the two files. Kinds: NotFound, Corrupt, and those of the destination.
+func readLedger(ctx context.Context, d Destination, name string) (l ledger, err error) {
+	in, err := d.Get(ctx, name, "", 0, maxLedger)
+	if err != nil {
+		return l, err
+	}
+	defer in.Close()
+	text, err := io.ReadAll(io.LimitReader(in, maxLedger))
+	if err != nil {
+		return l, err
+	}
+	head, body, _ := bytes.Cut(text, []byte("\n"))
+	if string(head) != formatLedgerHead(body) || json.Unmarshal(body, &l) != nil || len(l.Copies) > maxCopies {
+		return ledger{}, damageError(name)
+	}
+	return l, nil
+}
+
+// catalog compares the files of the copies with the ledger.
+type catalog struct {
+	copies     []Copy // also the lost ones; the oldest first
+	ledger     ledger // zero if neither file is readable
+	badLedgers []string
+	refusal    error // of a ledger; it stops no restore
+}
+
+// readCatalog reads the ledger first. So it takes no copy for lost that a run adds meanwhile.
+// isKnown accepts further copies that must exist, and is nil for a reader.
+func readCatalog(ctx context.Context, d Destination, m marker, isKnown func(Copy) bool) (*catalog, error) {
+	k := &catalog{}
+	for _, name := range withSpare(ledgerName) {
+		switch l, err := readLedger(ctx, d, name); {
+		case isLoss(err):
+			k.badLedgers = append(k.badLedgers, name)
+		case isWrongFile(err):
+			k.refusal = err
+		case err != nil:
+			return nil, err
+		case k.ledger.Volume == "" && (m == marker{} || l.Volume == m.Volume.String()):
+			k.ledger = l
+		}
+	}
+	var err error
+	if k.copies, err = listCopies(ctx, d, isKnown == nil); err != nil {
+		return nil, err
+	}
+	hasSpares := slices.ContainsFunc(k.copies, func(c Copy) bool { return c.hasSpare })
+	if k.ledger.IsFirst || k.ledger.Volume == "" && !hasSpares {
+		k.badLedgers = nil // no run has written them yet
+	}
+	k.addEntries()
+	k.markKept(m.keep, isKnown)
+	return k, nil
+}
+
+// addEntries gives the copies their entries of the ledger, and adds those without any file.
+func (k *catalog) addEntries() {
+	places := map[string]int{}
+	for i, c := range k.copies {
+		places[c.Name] = i
+	}
+	for _, e := range k.ledger.Copies {
+		i, found := places[e.Name]
+		if !found {
+			c := copyOfFile(File{Name: e.Name})
+			if c == nil {
+				continue
+			}
+			c.Deleted, c.Err = true, lcfs.Errorf("read offsite copy", lcfs.NotFound, "the file %s is missing", c.Name)
+			i, places[e.Name], k.copies = len(k.copies), len(k.copies), append(k.copies, *c)
+		}
+		c := &k.copies[i]
+		c.inLedger, c.Stays, c.segments, c.BadObjects, c.accepted = true, e.Stays, e.Segments, e.Bad, e.Accepted
+	}
+	sortCopies(k.copies)
+}
+
+// markKept decides which of the copies without their file must exist. A run of 0.4, or a run that
+// makes room, expires copies without a change of the ledger, so the rule has the last word.
+func (k *catalog) markKept(keep retention.Rule, isKnown func(Copy) bool) {
+	var newest uint64
+	for _, c := range k.copies {
+		if c.hasFile {
+			newest = c.Number
+		}
+	}
+	for i := range k.copies {
+		c := &k.copies[i]
+		c.Kept = c.hasFile || c.inLedger || c.hasSpare && k.ledger.Volume == "" || isKnown != nil && isKnown(*c) ||
+			c.Number > newest && c.Err == nil // no run deletes the newest copy
+	}
+	expired := findExpired(keep, k.copies)
+	// To delete a copy that stays, a user removes its file. That wish is in doubt if other files
+	// are gone, too.
+	isWish := !slices.ContainsFunc(k.copies, func(c Copy) bool {
+		return c.Kept && !c.hasFile && !c.Stays && !expired[c.Name] && c.BadObjects != allObjects
+	})
+	for i := range k.copies {
+		c := &k.copies[i]
+		c.Kept = c.hasFile || c.Kept && !expired[c.Name] && (!c.Stays || !isWish || c.BadObjects == allObjects)
+		c.Deleted = !c.hasFile && !(c.Kept && c.hasSpare)
+	}
+	k.copies = slices.DeleteFunc(k.copies, func(c Copy) bool { return c.IsLost() && !c.Kept })
+}
+
+// readCatalogAsReader needs no marker, but takes its rule.
+func readCatalogAsReader(ctx context.Context, d Destination) (_ *catalog, markerErr, err error) {
+	m, markerErr := readMarker(ctx, d)
+	if markerErr != nil && !isWrongFile(markerErr) {
+		return nil, nil, markerErr
+	}
+	k, err := readCatalog(ctx, d, m, nil)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(k.copies) == 0:
+		return k, nil, markerErr
+	}
+	if !slices.ContainsFunc(k.copies, func(c Copy) bool { return c.Err != nil || c.Volume == m.Volume }) {
+		markerErr = cmp.Or(markerErr, damageError(markerName))
+	}
+	return k, markerErr, nil
+}
+
+// ListCopies returns all copies, the oldest first. Kind NotFound if d is no destination of lcfs.
+func ListCopies(ctx context.Context, d Destination) ([]Copy, error) {
+	k, _, err := readCatalogAsReader(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	return k.copies, nil
+}

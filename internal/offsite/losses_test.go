@@ -1,0 +1,246 @@
+package offsite
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
+)
+
+// runWithChanges makes n copies, each with a chunk of its own.
+func (w *world) runWithChanges(n int) (r Result) {
+	w.t.Helper()
+	for range n {
+		w.replaceLastChunk()
+		r = w.run()
+	}
+	return r
+}
+
+// goBackToOldLayout leaves only the files and the memory that 0.4 has.
+func (w *world) goBackToOldLayout() {
+	maps.DeleteFunc(w.bucket.files, func(name string, _ memoryFile) bool {
+		return strings.HasPrefix(name, spareFolder) || name == ledgerName
+	})
+	w.config.Memory = Memory{Copies: map[uint64]bool{}, Until: time.Now()}
+}
+
+func TestOldCopiesGetSpares(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last = 3
+	w.runWithChanges(3)
+	w.goBackToOldLayout()
+	if r := w.check(true); !r.IsIntact() {
+		t.Errorf("before the run, the check finds %+v", r)
+	}
+	if r := w.runWithChanges(1); r.DamagedObjects > 0 || r.ExpiredCopies != 1 {
+		t.Errorf("the run gives %+v", r)
+	}
+	lost := 0
+	for name, f := range w.bucket.files {
+		if !strings.HasPrefix(name, spareFolder) && name != markerName && !strings.HasPrefix(string(f.data), "LCFSCHNK") {
+			w.bucket.remove(name)
+			lost++
+		}
+	}
+	w.wantCopies(2, 3, 4)
+	if r := w.run(); r.DamagedCopies > 0 || lost != 1+3+4 || !w.check(true).IsIntact() {
+		t.Errorf("after the loss of %d files, the run gives %+v", lost, r)
+	}
+}
+
+// TestCheckReadsMetadata has so much content that the sample seldom draws a small object.
+func TestCheckReadsMetadata(t *testing.T) {
+	w := newWorld(t)
+	w.addChunk(lcfs.MaxChunkSize)
+	w.addChunk(lcfs.MaxChunkSize)
+	w.run()
+	chunk := w.bucket.files[w.chunk(1).name()]
+	w.bucket.store(w.chunk(1).name(), make([]byte, len(chunk.data)), time.Time{})
+	want := []string{w.chunk(1).name()}
+	for name := range w.bucket.files {
+		if segment, ok := strings.CutPrefix(name, spareFolder); ok && strings.HasPrefix(segment, objectsFolder) {
+			w.bucket.damageFile(segment, "changed", "")
+			want = append(want, segment)
+		}
+	}
+	slices.Sort(want)
+	for range 2 {
+		if r := w.check(false); !slices.Equal(r.Examples, want) || !r.HasRot {
+			t.Errorf("the check finds %+v, want %v", r, want)
+		}
+		w.goBackToOldLayout()
+	}
+}
+
+func TestCopiesOutlastOldImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, isOld := range []bool{false, true} {
+			w := newWorld(t)
+			if w.runWithChanges(2); isOld {
+				w.goBackToOldLayout()
+			}
+			image := maps.Clone(w.config.Copies)
+			time.Sleep(time.Second)
+			later := w.runWithChanges(1).Copy
+			w.config.Copies = image
+			if r := w.runWithChanges(3); r.StayingCopies != 1 {
+				t.Errorf("the run gives %+v", r)
+			}
+			w.wantCopies(3, 5, 6)
+
+			w.bucket.remove(later.Name) // as the manual says
+			if r := w.run(); r.StayingCopies > 0 || r.DamagedObjects > 0 || !w.check(true).IsIntact() {
+				t.Errorf("after the user has deleted the copy, the run gives %+v", r)
+			}
+			w.wantCopies(6, 7)
+		}
+	})
+}
+
+func TestDeletedCopiesComeBack(t *testing.T) {
+	for _, folder := range []string{copiesFolder, ""} {
+		w := newWorld(t)
+		w.bucket.versions, w.config.Claim.Keep.Last = map[string][]memoryFile{}, 9
+		w.runWithChanges(1)
+		clear(w.config.Copies)
+		w.runWithChanges(2)
+		for _, c := range w.listCopies() {
+			if w.bucket.remove(c.Name); folder == "" {
+				w.removeCopy(c)
+			}
+		}
+		if r := w.check(false); r.IsIntact() || len(r.Copies) != 3 {
+			t.Errorf("the check finds %+v", r)
+		}
+		if r := w.run(); r.DamagedObjects < 3 || r.Copies != 4 || !w.check(true).IsIntact() {
+			t.Errorf("the run gives %+v", r)
+		}
+		w.wantCopies(1, 2, 3, 4)
+	}
+}
+
+// TestLossesStayKnown: a copy is lost, and another one has a rotten chunk that no later copy needs.
+func TestLossesStayKnown(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last = 9
+	lost := w.runWithChanges(1).Copy
+	w.runWithChanges(1)
+	rotten := w.chunk(w.last).name()
+	w.runWithChanges(1)
+	w.removeCopy(lost)
+	w.bucket.damageFile(rotten, "changed", "")
+	if r := w.check(true); r.NewLosses != 2 || !r.HasRot || !r.Copies[0].IsLost() {
+		t.Errorf("the check finds %+v", r)
+	}
+	for _, w.config.CheckAll = range []bool{true, false, false} {
+		if r := w.run(); r.DamagedCopies != 2 {
+			t.Errorf("the run gives %+v", r)
+		}
+	}
+	for _, w.config.AcceptLosses = range []bool{true, false} {
+		if r := w.run(); r.DamagedCopies != 0 || r.DamagedObjects != 0 {
+			t.Errorf("after the user has accepted that, the run gives %+v", r)
+		}
+	}
+	if r := w.check(true); r.IsIntact() || r.NewLosses != 0 || r.HasRot || r.Copies[0].BadObjects != 1 {
+		t.Errorf("then the check finds %+v", r)
+	}
+}
+
+func TestDamagedCopyDisplacesNoWholeOne(t *testing.T) {
+	w := newWorld(t)
+	w.runWithChanges(2)
+	w.bucket.remove(w.chunk(w.last).name())
+	if r := w.runWithChanges(1); r.DamagedCopies != 1 || r.ExpiredCopies != 0 {
+		t.Errorf("the run gives %+v", r)
+	}
+	w.must(w.restore(w.listCopies()[0]))
+	if r := w.runWithChanges(1); r.DamagedCopies != 0 {
+		t.Errorf("the next run gives %+v", r)
+	}
+	w.wantCopies(3, 4)
+}
+
+func TestForeignFiles(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	for _, folder := range []string{"", copiesFolder, objectsFolder, spareFolder + copiesFolder} {
+		w.bucket.store(folder+"Thumbs.db", []byte("pictures"), time.Time{})
+	}
+	if w.runWithChanges(2); !w.check(true).IsIntact() {
+		t.Error("the check takes them for damage")
+	}
+	w.wantCopies(2, 3)
+}
+
+func TestRefusalIsNoDamage(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	for refused := range maps.Clone(w.bucket.files) {
+		if strings.HasPrefix(refused, spareFolder) {
+			continue
+		}
+		w.bucket.before = func(op, name string) error {
+			if op == "get" && strings.HasSuffix(name, refused) {
+				return lcfs.AccessDenied
+			}
+			return nil
+		}
+		if _, err := Check(t.Context(), w.bucket, true, nil); lcfs.KindOf(err) != lcfs.AccessDenied {
+			t.Errorf("%s is refused, and the check returns %v", refused, err)
+		}
+		if r := w.wantRunError(lcfs.AccessDenied); r.SentBytes+r.DamagedObjects > 0 {
+			t.Errorf("%s is refused, and the run gives %+v", refused, r)
+		}
+	}
+}
+
+func TestRunsReadEverythingBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for range 100 {
+			w.addChunk(100)
+		}
+		w.config.ReadBack, w.config.Every, w.config.IsScheduled = 10*units.Day, units.Day, true
+		w.run()
+		read := map[string]int{} // no sample reads a spare
+		w.bucket.before = func(op, name string) error {
+			if op == "get" && strings.HasPrefix(name, spareFolder+objectsFolder) {
+				read[name]++
+			}
+			return nil
+		}
+		for day := range 10 {
+			time.Sleep(units.Day)
+			if w.run(); day == 0 && len(read) > 50 {
+				t.Errorf("one run reads %d of 102 spares", len(read))
+			}
+		}
+		if len(read) != 102 || slices.Max(slices.Collect(maps.Values(read))) > 2 {
+			t.Errorf("ten runs read %v", read)
+		}
+	})
+}
+
+func FuzzLedger(f *testing.F) {
+	w := newWorld(f)
+	w.runWithChanges(2)
+	_, body, _ := strings.Cut(string(w.bucket.files[ledgerName].data), "\n")
+	f.Add([]byte(body))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		w.t = t
+		w.bucket.store(ledgerName, append([]byte(formatLedgerHead(body)+"\n"), body...), time.Time{})
+		w.check(false)
+		for _, c := range w.listCopies() {
+			if c.id(); c.hasFile {
+				w.must(w.restore(c))
+			}
+		}
+	})
+}
