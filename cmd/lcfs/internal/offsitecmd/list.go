@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/internal/offsite"
 	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
 )
 
 const minuteFormat = "2006-01-02 15:04"
@@ -70,9 +71,16 @@ their objects, so together they take less room than the sum of their sizes.`,
 				}
 				copies := selectCopies(cmd, all, withDeleted)
 				if asJSON {
-					return cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"name": s.Name, "address": s.Address, "copies": copies})
+					err = cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"name": s.Name, "address": s.Address, "copies": copies})
+				} else {
+					err = printCopies(cmd.OutOrStdout(), s, copies)
 				}
-				return printCopies(cmd.OutOrStdout(), s, copies)
+				for _, c := range all {
+					if err == nil && c.Kept && lcfs.KindOf(c.Err) == lcfs.AccessDenied {
+						err = cli.Fail("list "+s.Address, c.Err, "")
+					}
+				}
+				return err
 			})
 		},
 	}
