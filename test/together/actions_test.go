@@ -81,6 +81,7 @@ var actions = []action{
 	{"restore the masters", 1, false, (*rig).restoreMasters},
 
 	{"send an offsite copy", 3, false, inAnyVolume((*rig).sendCopy)},
+	{"damage the offsite destination", 3, false, (*rig).damageDestination},
 	{"restore an offsite copy", 1, false, (*rig).restoreCopy},
 	{"lose too many disks", 1, true, (*rig).loseDisks},
 }

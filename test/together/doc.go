@@ -28,7 +28,8 @@
 //   - Bytes have their wanted copies on the disks when fsync returns, if enough servers run
 //     (copies_test.go).
 //   - The status says HEALTHY only if all servers run and the chunks have their copies. Each
-//     command that it advises succeeds (status_test.go).
+//     command that it advises succeeds (status_test.go). It reports a damaged file of the offsite
+//     destination after the next run and check.
 //   - The disks are empty after everything is deleted (together_test.go).
 //
 // A machine that stalls makes the leader doubt healthy servers. The test notes each stall, and

@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/test/harness"
 )
 
@@ -50,6 +52,61 @@ func (r *rig) sendCopy() {
 		r.lcfs(r.offsiteRun()...)
 	}
 	r.lcfs("offsite", "check", "--all", r.destination())
+}
+
+// damageDestination deletes, cuts or flips one file of the destination. After the next run and
+// check, the status has to name the destination, until the administrator has followed its advice.
+func (r *rig) damageDestination() {
+	dest := r.destination()
+	r.lcfs(r.offsiteRun()...) // it frees what a killed run has left
+	pattern := chooseOne(r, "lcfs-ledger", "copies/*", "objects/*/*", "objects/*/*")
+	files, _ := filepath.Glob(filepath.Join(dest, chooseOne(r, "", "", "spare"), pattern)) // a valid pattern
+	file, harm := chooseOne(r, files...), chooseOne(r, "deleted", "cut", "flipped")
+	intact, err := os.ReadFile(file)
+	info, statErr := os.Stat(file)
+	r.Must(errors.Join(err, statErr))
+	at, rotten := r.Rand.IntN(len(intact)), bytes.Clone(intact)
+	r.note("  %s is %s, at %d of %d", file, harm, at, len(intact))
+	switch rotten[at] ^= 1; harm {
+	case "deleted":
+		r.Must(os.Remove(file))
+	case "cut":
+		r.Must(os.Truncate(file, int64(at)))
+	default:
+		r.Must(errors.Join(os.WriteFile(file, rotten, 0o600), os.Chtimes(file, info.ModTime(), info.ModTime())))
+	}
+	r.lcfs("offsite", "run", dest, "--keep", "last=9") // no copy expires with the damage
+	r.isDestinationIntact()
+
+	for round := 0; ; round++ {
+		s := r.awaitLeader()
+		i := slices.IndexFunc(s.Reasons, func(k status.Reason) bool {
+			return k.Health == status.Degraded && strings.Contains(k.What, dest)
+		})
+		if i < 0 && round > 0 {
+			break
+		} else if i < 0 || s.Health == status.Healthy || round == 4 {
+			r.Fatalf("after %d rounds of advice, the status is %s: %+v", round, s.Health, s.Reasons)
+		}
+		r.note("  the status says: %s; %s", s.Reasons[i].What, s.Reasons[i].Remedy)
+		for _, match := range quoted.FindAllStringSubmatch(s.Reasons[i].Remedy, -1) {
+			r.follow(match[1])
+		}
+	}
+	if !r.isDestinationIntact() { // a copy that stays has the file; the other actions want no damage
+		r.Must(os.WriteFile(file, intact, 0o600))
+		r.lcfs(append(r.offsiteRun(), "--check-all")...)
+		r.lcfs("offsite", "check", "--all", dest)
+	}
+	r.sampleHealth()
+}
+
+func (r *rig) isDestinationIntact() bool {
+	_, err := r.run("offsite", "check", "--all", r.destination())
+	if r.note("  the check ends with %v", err); err != nil && exitStatus(err) != 4 {
+		r.Fatal(err)
+	}
+	return err == nil
 }
 
 // sendKnownCopy makes a copy that matches the model. The programs have to be settled.
