@@ -81,7 +81,7 @@ fails Input/output cmp numbers new/scratch/numbers
 find usb/objects -size +1M -delete
 fails Input/output cmp numbers new/.snapshots/before/deleted
 lcfs umount old; lcfs umount new
-find usb/objects -type f -delete
+find usb/objects usb/spare/objects -type f -delete
 fails --from lcfs mount --offsite ./usb new
 none find tmp -name 'lcfs-mounted*'
 lcfs umount real`)
@@ -150,8 +150,8 @@ for wrong in usb numbers private absent; do fails 'give --key with' restore --ke
 fails 'chmod 600' restore --key public
 fails 'no copy fits' restore --from 3
 fails 'no copy fits' restore --from 7d
-mv usb/objects aside; fails --from restore; mv aside usb/objects
-truncate -s -1 $(ls usb/copies/* | tail -1); fails --from restore
+mv usb/objects aside; mv usb/spare spare; fails --from restore; mv aside usb/objects; mv spare usb
+truncate -s -1 usb/{,spare/}copies/$(ls usb/copies | tail -1); fails --from restore
 fails 'remove that file' lcfs offsite check ./usb
 none ls small
 if LCFS_FAULT=state.restore=kill restore --from 1; then false; fi
