@@ -25,8 +25,11 @@ type Report struct {
 	HiddenObjects uint64   // files of which only an earlier version is right, until it expires
 	Examples      []string // names of bad or hidden files
 
-	NewLosses uint64 // bad or hidden files, without those of copies whose damage the user has accepted
-	HasRot    bool   // a run finds some of them only if it reads everything
+	Mark          Mark
+	HasBadMarker  bool
+	NewLosses     uint64 // bad or hidden files, without those of copies whose damage the user has accepted
+	hasSeenExpiry bool
+	HasRot        bool // a run finds some of them only if it reads everything
 }
 
 // IsIntact reports whether the check has found every file as it was written.
@@ -84,15 +87,27 @@ type checker struct {
 // Check compares the listing of a destination with its ledger, and with the lists of its copies. It
 // reads the metadata of the newest copy, the files with new times, and a sample of the objects, or
 // all. It may run beside a run. Kinds: as for ListCopies.
-func Check(ctx context.Context, d Destination, all bool, p *Progress) (_ Report, err error) {
+func Check(ctx context.Context, d Destination, all bool, p *Progress) (Report, error) {
+	for {
+		r, err := checkOnce(ctx, d, all, p)
+		if err != nil || len(r.Copies) > 0 || !r.hasSeenExpiry { // else a run has replaced all copies
+			return r, err
+		}
+	}
+}
+
+func checkOnce(ctx context.Context, d Destination, all bool, p *Progress) (_ Report, err error) {
 	c := &checker{verifier: verifier{from: d, buffers: newBuffers(), progress: p}, all: all,
 		wrongFiles: map[string]verdict{}}
 	c.spares.folder = spareFolder
 	shelves := []*checkedShelf{&c.objects, &c.spares}
 	defer c.metadata.reset()
 	var markerErr error
-	if c.catalog, markerErr, err = readCatalogAsReader(ctx, d); err == nil && !isLoss(markerErr) {
+	if c.catalog, markerErr, err = readCatalogAsReader(ctx, d); err == nil && !isDamage(markerErr) {
 		err = cmp.Or(markerErr, c.refusal)
+	}
+	if err == nil {
+		c.Mark = Mark{c.ledger.ID, c.lastNumber()}
 	}
 	for _, s := range shelves {
 		for _, t := range []*table{&s.named, &s.listed, &s.wrong} {
@@ -127,7 +142,7 @@ func (c *checker) judgeFile(ctx context.Context, name string, read func(name, ve
 		}
 		return read(name, version)
 	})
-	if isLoss(err) {
+	if isDamage(err) {
 		return isBad, nil
 	}
 	return v, err
@@ -139,15 +154,13 @@ func (c *checker) addCopies(ctx context.Context) error {
 		if !k.Kept {
 			continue
 		}
-		if c.all || k.BadObjects == allObjects {
-			k.BadObjects = 0 // otherwise a run may have seen more than the sample shows
-		}
+		k.BadObjects = 0
 		f, err := loadCopy(ctx, c.from, k)
 		if err == nil {
 			k, err = f.Copy, c.addCopy(ctx, f)
 			f.reset()
 		}
-		if k.Err = err; err != nil && !isLoss(err) && lcfs.KindOf(err) != lcfs.VersionMismatch {
+		if k.Err = err; err != nil && !isDamage(err) && lcfs.KindOf(err) != lcfs.VersionMismatch {
 			return err
 		}
 		c.Copies = append(c.Copies, k)
@@ -206,7 +219,7 @@ func (c *checker) verifyShelf(ctx context.Context, s *checkedShelf) error {
 	err := forEach(ctx, s.named.all(), func(ctx context.Context, e entry) error {
 		now, listed := s.listed.find(e.Ref)
 		unchanged := now == e || s == &c.spares && now.value <= c.ledger.SpareTime
-		whole := c.all || c.metadata.has(e.Ref) || listed && !unchanged
+		whole := c.all || c.metadata.has(e.Ref) || listed && (!unchanged || c.ledger.isRotten(now))
 		if listed && !whole && (s == &c.spares || c.sample[e.Ref] == nil) {
 			return nil
 		}
@@ -234,6 +247,7 @@ func (c *checker) countDamage(ctx context.Context) error {
 	}
 	remains := namesOf(slices.DeleteFunc(now.copies, func(k Copy) bool { return !k.Kept }))
 	c.Copies = slices.DeleteFunc(c.Copies, func(k Copy) bool { return !remains[k.Name] })
+	c.hasSeenExpiry = len(c.Copies) == 0 && len(remains) > 0
 	var needed, news table // the wrong objects of all copies, and of those with new damage
 	defer needed.reset()
 	defer news.reset()
@@ -254,7 +268,7 @@ func (c *checker) countDamage(ctx context.Context) error {
 			c.noteFile(name, isBad, true)
 		}
 	}
-	if isLoss(markerErr) {
+	if c.HasBadMarker = isDamage(markerErr); c.HasBadMarker {
 		c.noteFile(markerName, isBad, true)
 	}
 	c.HasRot = c.hasRot.Load() && c.NewLosses > 0
@@ -268,7 +282,7 @@ func (c *checker) isLost(o Ref) bool {
 
 func (c *checker) countDamageOf(ctx context.Context, k *Copy, needed, news *table) error {
 	if k.Err != nil {
-		if isLoss(k.Err) {
+		if isDamage(k.Err) {
 			c.NewLosses++
 		}
 		return nil
@@ -297,7 +311,7 @@ func (c *checker) countDamageOf(ctx context.Context, k *Copy, needed, news *tabl
 			}
 		}
 	})
-	if k.BadObjects = max(k.BadObjects, bad); err != nil || lost <= k.accepted {
+	if k.BadObjects = bad; err != nil || lost <= k.accepted {
 		return err
 	}
 	return f.eachObject(func(e entry) {

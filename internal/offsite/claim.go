@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,9 +35,10 @@ type Owner struct {
 // Claim is the wish of a cluster to write to a destination.
 type Claim struct {
 	Owner
-	Create   bool           // may begin a new destination
-	TakeOver bool           // may lock out another cluster with the same volume
-	Keep     retention.Rule // zero: the destination's rule stays
+	Create    bool           // may begin a new destination
+	TakeOver  bool           // may lock out another cluster with the same volume
+	Keep      retention.Rule // zero: the destination's rule stays
+	FirstKeep retention.Rule // for a new destination, if Keep is zero; zero: DefaultKeep
 }
 
 // marker is the file lcfs-offsite. It has the rule, so that a run without options deletes no copy
@@ -46,10 +49,13 @@ type marker struct {
 	keep retention.Rule
 }
 
-func (m marker) write(ctx context.Context, d Destination) error {
-	text := fmt.Appendf(nil, "lcfs offsite %d\nvolume %s\ncluster %s\nrun %016x\nkeep %s\n", formatVersion, m.Volume,
+func (m marker) String() string {
+	return fmt.Sprintf("lcfs offsite %d\nvolume %s\ncluster %s\nrun %016x\nkeep %s\n", formatVersion, m.Volume,
 		m.Cluster, m.run, m.keep)
-	if err := d.Put(ctx, markerName, sectionOf(text), time.Time{}); err != nil {
+}
+
+func (m marker) write(ctx context.Context, d Destination) error {
+	if err := d.Put(ctx, markerName, sectionOf([]byte(m.String())), time.Time{}); err != nil {
 		return err
 	}
 	return d.Sync(ctx)
@@ -80,7 +86,18 @@ func parseMarker(text string) (m marker, err error) {
 	return marker{Owner{volume, cluster}, run, keep}, nil
 }
 
-func readMarker(ctx context.Context, d Destination) (marker, error) {
+// differInOneBit tells rot from a command, which also changes the number of the run.
+func differInOneBit(a, b string) bool {
+	n := 0
+	for i := range min(len(a), len(b)) {
+		n += bits.OnesCount8(a[i] ^ b[i])
+	}
+	return n == 1 && len(a) == len(b)
+}
+
+// readMarker compares the file with the text that the ledger has of it, as 0.4 accepts no checksum
+// there.
+func readMarker(ctx context.Context, d Destination, inLedger string) (marker, error) {
 	in, err := d.Get(ctx, markerName, "", 0, maxMarker)
 	if lcfs.KindOf(err) == lcfs.NotFound {
 		return marker{}, lcfs.Errorf(opClaim, lcfs.NotFound, "the destination has no file %s", markerName).
@@ -94,25 +111,54 @@ func readMarker(ctx context.Context, d Destination) (marker, error) {
 	if err != nil {
 		return marker{}, err
 	}
+	if differInOneBit(string(text), inLedger) {
+		return marker{}, damageError(markerName)
+	}
 	return parseMarker(string(text))
 }
 
-// ClaimDestination makes a cluster the writer of a destination. It always writes, and so tests the
-// destination. Kinds: NotFound without Create; Exist if the destination has another volume;
+// ClaimDestination makes a cluster the writer of a destination, and returns its rule. It always
+// writes, and so tests the destination.
+// Kinds: NotFound without Create; Exist if the destination has another volume;
 // Conflict if it needs TakeOver; VersionMismatch; those of the destination.
-func ClaimDestination(ctx context.Context, d Destination, c Claim) error {
-	_, next, err := c.check(ctx, d)
+func ClaimDestination(ctx context.Context, d Destination, c Claim) (isNew bool, _ retention.Rule, err error) {
+	old, next, err := c.check(ctx, d)
 	if err != nil {
-		return err
+		return false, next.keep, err
 	}
-	return next.write(ctx, d)
+	if next != old {
+		next.run = rand.Uint64()
+	}
+	if old == (marker{}) {
+		copies, err := listCopies(ctx, d, false)
+		if isNew = len(copies) == 0; err != nil {
+			return false, next.keep, err
+		}
+	}
+	if err := next.write(ctx, d); err != nil || next == old {
+		return isNew, next.keep, err
+	}
+	var k catalog
+	if err = k.readLedgers(ctx, d); err == nil && k.ledger.Volume == c.Volume.String() && !k.ledger.IsFirst {
+		k.ledger.Marker = next.String()
+		err = k.ledger.write(ctx, d, withSpare(ledgerName)...)
+	}
+	return isNew, next.keep, err
 }
 
 // check returns the destination's marker, which may be zero, and the marker that c asks for.
 func (c Claim) check(ctx context.Context, d Destination) (old, next marker, err error) {
-	switch old, err = readMarker(ctx, d); {
+	var k catalog
+	if err := k.readLedgers(ctx, d); err != nil {
+		return old, next, err
+	}
+	if old, err = readMarker(ctx, d, k.ledger.Marker); old.Cluster == c.Cluster && old.Volume != c.Volume {
+		old, err = marker{}, damageError(markerName) // a cluster keeps its volume
+	}
+	switch {
 	case isDamage(err):
-		err = c.checkWithoutMarker(ctx, d, err)
+		last, _ := parseMarker(k.ledger.Marker) // zero without a ledger
+		err = c.checkWithoutMarker(ctx, d, err, cmp.Or(last.keep, DefaultKeep))
 	case err != nil:
 	case old.Volume != c.Volume:
 		err = errOtherVolume
@@ -120,14 +166,14 @@ func (c Claim) check(ctx context.Context, d Destination) (old, next marker, err 
 		err = lcfs.Errorf(opClaim, lcfs.Conflict, "another cluster with this volume writes to the destination").
 			WithRemedy("if this cluster replaces that one, run 'lcfs offsite add --take-over' with this destination; the old cluster's copies stay")
 	}
-	return old, marker{c.Owner, old.run, cmp.Or(c.Keep, old.keep, DefaultKeep)}, err
+	return old, marker{c.Owner, old.run, cmp.Or(c.Keep, old.keep, c.FirstKeep, DefaultKeep)}, err
 }
 
 var errOtherVolume = lcfs.Errorf(opClaim, lcfs.Exist, "the destination belongs to another volume").
 	WithRemedy("give each cluster a folder of its own")
 
 // checkWithoutMarker decides by the other files. why is the error of readMarker.
-func (c Claim) checkWithoutMarker(ctx context.Context, d Destination, why error) error {
+func (c Claim) checkWithoutMarker(ctx context.Context, d Destination, why error, keep retention.Rule) error {
 	copies, err := listCopies(ctx, d, true)
 	if err != nil {
 		return err
@@ -136,12 +182,12 @@ func (c Claim) checkWithoutMarker(ctx context.Context, d Destination, why error)
 	switch {
 	case slices.ContainsFunc(copies, func(k Copy) bool { return k.Err == nil && k.Volume != c.Volume }):
 		return errOtherVolume
-	case len(copies) > 0 || lcfs.KindOf(why) == lcfs.Corrupt:
+	case len(copies) > 0 || lcfs.KindOf(why) != lcfs.NotFound:
 		if c.TakeOver && c.Keep != (retention.Rule{}) {
 			return nil
 		}
 		return lcfs.Errorf(opClaim, lcfs.Conflict, "the destination's file %s is missing or damaged", markerName).
-			WithRemedy("run 'lcfs offsite check', and then add --take-over --keep %s, or your own rule", DefaultKeep)
+			WithRemedy("run 'lcfs offsite check', and then add --take-over --keep %s, or your own rule", keep)
 	case !c.Create:
 		return why
 	}

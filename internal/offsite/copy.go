@@ -55,6 +55,7 @@ type Copy struct {
 
 	modified                    time.Time // of the file's first version, by the destination's clock
 	hasFile, hasSpare, inLedger bool
+	isRemembered                bool   // masters have had the copy in Memory.Copies
 	segments, accepted          uint64 // objects with a spare; bad objects that the user knows of
 }
 
@@ -163,8 +164,11 @@ func listCopies(ctx context.Context, d Destination, forReader bool) (copies []Co
 		return nil
 	}
 	for _, folder := range withSpare(copiesFolder) {
-		if err := d.List(ctx, folder, add); err != nil {
-			return nil, err
+		// A reader gets by with one of the folders.
+		if failure := d.List(ctx, folder, add); failure != nil && (!forReader || !isDamage(failure) || err != nil) {
+			return nil, failure
+		} else if failure != nil {
+			err = failure
 		}
 	}
 	deleted = true

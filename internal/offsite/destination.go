@@ -42,6 +42,14 @@ type Destination interface {
 // PartialFolder is where a Destination may keep files during Put. Each run empties it.
 const PartialFolder = "lcfs-partial/"
 
+// ChooseOtherFile returns a small file that a destination has, to see whether it works at all.
+func ChooseOtherFile(name string) string {
+	if name == markerName {
+		return ledgerName
+	}
+	return markerName
+}
+
 // File is an entry of a listing.
 type File struct {
 	Name     string // with its folder

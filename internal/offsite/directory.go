@@ -206,11 +206,11 @@ func (r *fileRange) Read(p []byte) (int, error) {
 }
 
 func (d *directory) List(ctx context.Context, folder string, f func(File) error) error {
-	return d.readFolder(ctx, path.Clean(folder), func(name string, info fs.FileInfo) error {
+	return d.readFolder(ctx, path.Clean(folder), func(name string, info *unix.Stat_t) error {
 		switch {
-		case info.Mode().IsRegular():
-			return f(File{Name: name, Size: info.Size(), Modified: info.ModTime()})
-		case info.IsDir() && strings.Count(name, "/") < maxFolderDepth:
+		case info.Mode&unix.S_IFMT == unix.S_IFREG:
+			return f(File{Name: name, Size: info.Size, Modified: time.Unix(info.Mtim.Unix())})
+		case info.Mode&unix.S_IFMT == unix.S_IFDIR && strings.Count(name, "/") < maxFolderDepth:
 			return d.List(ctx, name, f)
 		}
 		return nil
@@ -233,22 +233,37 @@ func (d *directory) openFolder(ctx context.Context, folder string) (dir *os.File
 	return dir, d.explainError(err)
 }
 
-// readFolder calls f for each entry of a folder.
-func (d *directory) readFolder(ctx context.Context, folder string, f func(string, fs.FileInfo) error) error {
+// readFolder calls f for each entry of a folder. An entry whose inode is damaged counts as an empty
+// file, so that it hides no other.
+func (d *directory) readFolder(ctx context.Context, folder string, f func(string, *unix.Stat_t) error) error {
 	dir, err := d.openFolder(ctx, folder)
 	if dir == nil {
 		return err
 	}
 	defer dir.Close()
 	for ctx.Err() == nil {
-		entries, err := dir.Readdir(256)
+		names, err := dir.Readdirnames(256)
 		if err == io.EOF {
 			return nil
 		} else if err != nil {
 			return d.explainError(err)
 		}
-		for _, info := range entries {
-			if err := f(path.Join(folder, info.Name()), info); err != nil {
+		for _, name := range names {
+			var info unix.Stat_t
+			err := error(unix.EINTR)
+			for errors.Is(err, unix.EINTR) {
+				err = unix.Fstatat(int(dir.Fd()), name, &info, unix.AT_SYMLINK_NOFOLLOW)
+			}
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err = d.explainError(err); isDamage(err) {
+				info, err = unix.Stat_t{Mode: unix.S_IFREG}, nil
+			}
+			if err == nil {
+				err = f(path.Join(folder, name), &info)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -281,8 +296,8 @@ func (d *directory) Lock(context.Context, string, time.Time) error {
 // Sync syncs all folders of lcfs, because a process that has died may have changed any of them.
 func (d *directory) Sync(ctx context.Context) (err error) {
 	for _, top := range []string{spareFolder, ""} {
-		err = cmp.Or(err, d.readFolder(ctx, top+"objects", func(name string, info fs.FileInfo) error {
-			if !info.IsDir() {
+		err = cmp.Or(err, d.readFolder(ctx, top+"objects", func(name string, info *unix.Stat_t) error {
+			if info.Mode&unix.S_IFMT != unix.S_IFDIR {
 				return nil
 			}
 			return d.syncFolder(ctx, name)

@@ -79,7 +79,7 @@ func FuzzMarker(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		if m, err := parseMarker(text); err == nil {
 			_ = m.write(t.Context(), w.bucket)
-			if again, err := readMarker(t.Context(), w.bucket); again != m {
+			if again, err := readMarker(t.Context(), w.bucket, ""); again != m {
 				t.Errorf("%v becomes %v: %v", m, again, err)
 			}
 		}

@@ -18,25 +18,37 @@ import (
 const (
 	ledgerName = "lcfs-ledger"
 	maxLedger  = 64 << 20 // bytes; enough for maxCopies
+	maxRotten  = 100_000
 )
 
 // ledger says which copies a destination must have. Without it, a lost file would look like an
 // expired one. A restore does not need it.
 type ledger struct {
 	Volume     string        `json:"volume"`
+	ID         uint32        `json:"id"`                 // tells disks at one path apart
+	Marker     string        `json:"marker"`             // as it was written last
 	IsFirst    bool          `json:"is_first,omitempty"` // its spare may not exist yet
 	SpareTime  uint64        `json:"spare_time"`         // of the youngest spare that a run trusted
 	ReadBackAt uint64        `json:"read_back_at"`       // the first bytes of the next root to read
 	ReadBackOn time.Time     `json:"read_back_on,omitzero"`
 	Copies     []ledgerEntry `json:"copies"`
+	// Rotten has the times of the objects that a run has read and found wrong, by Ref.prefix.
+	Rotten map[uint64]uint64 `json:"rotten,omitempty"`
 }
 
 type ledgerEntry struct {
-	Name     string `json:"name"`
-	Stays    bool   `json:"stays,omitempty"`
-	Segments uint64 `json:"segments"`
-	Bad      uint64 `json:"bad,omitempty"`
-	Accepted uint64 `json:"accepted,omitempty"`
+	Name         string `json:"name"`
+	Stays        bool   `json:"stays,omitempty"`
+	IsRemembered bool   `json:"is_remembered,omitempty"`
+	Segments     uint64 `json:"segments"`
+	Bad          uint64 `json:"bad,omitempty"`
+	Accepted     uint64 `json:"accepted,omitempty"`
+}
+
+// isRotten takes a listed object.
+func (l *ledger) isRotten(e entry) bool {
+	at, found := l.Rotten[e.prefix()]
+	return found && at == e.value
 }
 
 func formatLedgerHead(body []byte) string {
@@ -80,25 +92,31 @@ type catalog struct {
 	refusal    error // of a ledger; it stops no restore
 }
 
-// readCatalog reads the ledger first. So it takes no copy for lost that a run adds meanwhile.
-// isKnown accepts further copies that must exist, and is nil for a reader.
-func readCatalog(ctx context.Context, d Destination, m marker, isKnown func(Copy) bool) (*catalog, error) {
-	k := &catalog{}
+func (k *catalog) readLedgers(ctx context.Context, d Destination) error {
 	for _, name := range withSpare(ledgerName) {
 		switch l, err := readLedger(ctx, d, name); {
-		case isLoss(err):
+		case isDamage(err):
 			k.badLedgers = append(k.badLedgers, name)
 		case isWrongFile(err):
 			k.refusal = err
 		case err != nil:
-			return nil, err
-		case k.ledger.Volume == "" && (m == marker{} || l.Volume == m.Volume.String()):
+			return err
+		case k.ledger.Volume == "":
 			k.ledger = l
 		}
 	}
+	return nil
+}
+
+// compareCopies follows readLedgers. So it takes no copy for lost that a run adds meanwhile.
+// isKnown accepts further copies that must exist, and is nil for a reader.
+func (k *catalog) compareCopies(ctx context.Context, d Destination, m marker, isKnown func(Copy) bool) error {
+	if m != (marker{}) && k.ledger.Volume != m.Volume.String() { // a leftover
+		k.ledger = ledger{}
+	}
 	var err error
 	if k.copies, err = listCopies(ctx, d, isKnown == nil); err != nil {
-		return nil, err
+		return err
 	}
 	hasSpares := slices.ContainsFunc(k.copies, func(c Copy) bool { return c.hasSpare })
 	if k.ledger.IsFirst || k.ledger.Volume == "" && !hasSpares {
@@ -106,7 +124,27 @@ func readCatalog(ctx context.Context, d Destination, m marker, isKnown func(Copy
 	}
 	k.addEntries()
 	k.markKept(m.keep, isKnown)
-	return k, nil
+	return nil
+}
+
+// lastNumber returns the highest number of a copy, or 0.
+func (k *catalog) lastNumber() uint64 {
+	if len(k.copies) == 0 {
+		return 0
+	}
+	return k.copies[len(k.copies)-1].Number
+}
+
+// Mark says how far a destination had come. The masters keep it, because a destination that goes
+// back to an earlier state takes its ledger along.
+type Mark struct {
+	ID     uint32 // of the ledger; 0: any
+	Number uint64 // of the newest copy
+}
+
+// IsBehind reports whether a destination has lost the newest copies of an earlier mark.
+func (m Mark) IsBehind(earlier Mark) bool {
+	return m.Number < earlier.Number && (earlier.ID == 0 || earlier.ID == m.ID)
 }
 
 // addEntries gives the copies their entries of the ledger, and adds those without any file.
@@ -127,6 +165,7 @@ func (k *catalog) addEntries() {
 		}
 		c := &k.copies[i]
 		c.inLedger, c.Stays, c.segments, c.BadObjects, c.accepted = true, e.Stays, e.Segments, e.Bad, e.Accepted
+		c.isRemembered = e.IsRemembered
 	}
 	sortCopies(k.copies)
 }
@@ -161,11 +200,15 @@ func (k *catalog) markKept(keep retention.Rule, isKnown func(Copy) bool) {
 
 // readCatalogAsReader needs no marker, but takes its rule.
 func readCatalogAsReader(ctx context.Context, d Destination) (_ *catalog, markerErr, err error) {
-	m, markerErr := readMarker(ctx, d)
+	k := &catalog{}
+	if err := k.readLedgers(ctx, d); err != nil {
+		return nil, nil, err
+	}
+	m, markerErr := readMarker(ctx, d, k.ledger.Marker)
 	if markerErr != nil && !isWrongFile(markerErr) {
 		return nil, nil, markerErr
 	}
-	k, err := readCatalog(ctx, d, m, nil)
+	err = k.compareCopies(ctx, d, m, nil)
 	switch {
 	case err != nil:
 		return nil, nil, err

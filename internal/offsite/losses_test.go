@@ -244,3 +244,101 @@ func FuzzLedger(f *testing.F) {
 		}
 	})
 }
+
+func TestRottenMarker(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last = 9
+	w.runWithChanges(2)
+	w.config.Claim.Keep.Last = 0
+	text := w.bucket.files[markerName].data
+	for bit := range 8 * len(text) {
+		text[bit/8] ^= 1 << (bit % 8)
+		_, _, err := ClaimDestination(t.Context(), w.bucket, w.config.Claim)
+		if !strings.Contains(lcfs.RemedyOf(err), "--keep last=9") {
+			t.Fatalf("%q gives %v", text, err)
+		}
+		if bit%50 == 0 && !w.check(false).HasBadMarker {
+			t.Errorf("the check accepts %q", text)
+		}
+		text[bit/8] ^= 1 << (bit % 8)
+	}
+	w.config.Claim.Keep.Last = 1 // a command may change one bit
+	_, _, err := ClaimDestination(t.Context(), w.bucket, w.config.Claim)
+	w.must(err)
+	w.wantCopies(w.run().Copy.Number)
+}
+
+// TestLaterOldRunSparesCopies: after the masters have gone back, 0.4 makes a copy elsewhere.
+func TestLaterOldRunSparesCopies(t *testing.T) {
+	w := newWorld(t)
+	w.run()
+	w.config.Memory = Memory{Copies: map[uint64]bool{}, Until: time.Now()}
+	w.runWithChanges(3)
+	w.wantCopies(1, 3, 4)
+}
+
+// TestRotOfOldCopies has two chunks that only an old copy needs.
+func TestRotOfOldCopies(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last = 99
+	w.addChunk(100)
+	first, second := w.chunk(2), w.chunk(3).name()
+	w.run()
+	delete(w.chunks, 2)
+	w.runWithChanges(1)
+	good := maps.Clone(w.bucket.files)
+	reports := 0
+	w.config.ReportRot = func(uint32) { reports++ }
+	w.config.ReadBack, w.config.Every, w.config.IsScheduled = time.Hour, time.Hour, true
+	w.bucket.damageFile(first.name(), "changed", "")
+	if r := w.run(); reports != 1 || !r.HasReadAll || r.DamagedCopies != 1 {
+		t.Errorf("after %d reports, the run gives %+v", reports, r)
+	}
+	w.config.AcceptLosses = true
+	if w.run(); reports != 1 {
+		t.Error("known rot makes a run read everything")
+	}
+	w.config.AcceptLosses, w.config.ReadBack = false, 0
+	if w.bucket.remove(second); w.run().DamagedCopies != 1 {
+		t.Error("the accepted loss hides a new one")
+	}
+	w.bucket.store(first.name(), good[first.name()].data, time.Time{})
+	w.bucket.store(second, good[second].data, time.Time{})
+	if r := w.run(); r.DamagedCopies != 0 || !w.check(false).IsIntact() {
+		t.Errorf("both chunks are back, and the run gives %+v", r)
+	}
+
+	w.config.ReadBack = time.Hour
+	w.bucket.before = func(op, name string) error {
+		if op == "get" && name == second {
+			return lcfs.AccessDenied
+		}
+		return nil
+	}
+	if r := w.wantRunError(lcfs.AccessDenied); r.Copy.Number == 0 || r.DamagedCopies != 0 {
+		t.Errorf("the read-back is refused, and the run gives %+v", r)
+	}
+}
+
+// TestLedgerFollowsFullDestination: the masters have gone back, and no run finds room.
+func TestLedgerFollowsFullDestination(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last = 9
+	w.runWithChanges(2)
+	image := maps.Clone(w.config.Copies)
+	later := w.runWithChanges(1).Copy
+	w.config.Copies, w.config.Claim.Keep.Last = image, 1
+	w.replaceLastChunk()
+	w.bucket.before = func(op, name string) error {
+		if op == "put" && strings.Contains(name, objectsFolder) {
+			return lcfs.NoSpace
+		}
+		return nil
+	}
+	w.wantRunError(lcfs.NoSpace)
+	w.bucket.remove(later.Name)
+	w.bucket.before, w.config.Claim.Keep.Last = nil, 9
+	if r := w.run(); r.DamagedObjects > 0 || r.DamagedCopies > 0 || r.Copies != 2 {
+		t.Errorf("the run gives %+v", r)
+	}
+}

@@ -38,6 +38,8 @@ func (r Ref) appendTo(b []byte) []byte { return be.AppendUint32(append(b, r.Root
 
 func parseRef(b []byte) Ref { return Ref{lcfs.Hash(b), be.Uint32(b[hashSize:])} }
 
+func (r Ref) prefix() uint64 { return be.Uint64(r.Root[:]) }
+
 func (r Ref) isValid() bool { return r.Length > 0 && r.Length <= lcfs.MaxChunkSize }
 
 func (r Ref) leafCount() int64 { return merkle.LeafCount(int64(r.Length)) }
@@ -94,14 +96,11 @@ func damageError(name string) error {
 	return lcfs.Errorf("read offsite copy", lcfs.Corrupt, "the file %s is damaged", name)
 }
 
-// isDamage reports whether an error shows a missing or wrong file, and no failed request.
+// isDamage reports whether an error shows a missing, wrong or unreadable file, and no refusal.
 func isDamage(err error) bool {
 	kind := lcfs.KindOf(err)
-	return kind == lcfs.NotFound || kind == lcfs.Corrupt
+	return kind == lcfs.NotFound || kind == lcfs.Corrupt || kind == lcfs.IO
 }
-
-// isLoss also accepts the error of a disk that cannot read a file. A refusal is no loss.
-func isLoss(err error) bool { return isDamage(err) || lcfs.KindOf(err) == lcfs.IO }
 
 // isWrongFile reports whether another file or version may be readable after an error. An intruder
 // can store a version that the bucket refuses to serve, so that holds for most errors.

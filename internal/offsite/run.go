@@ -71,6 +71,10 @@ type RunConfig struct {
 	Every        time.Duration // the period of the schedule, or 0
 	IsScheduled  bool          // the schedule has started this run
 	AcceptLosses bool          // forget the lost copies, and report the damaged ones no more
+
+	Expected  Mark            // from the last run
+	RotIn     []uint32        // the run reads everything if the ledger has one of these ids
+	ReportRot func(id uint32) // called at once, so that the next run knows it if this one dies
 }
 
 // Result says what a run has done.
@@ -82,6 +86,11 @@ type Result struct {
 	FreedObjects, FreedBytes uint64
 	Copies, ExpiredCopies    int
 	Unreadable               error // why one of the missing chunks is missing
+
+	Mark        Mark // Number is 0 without a copy
+	Keep        retention.Rule
+	IsEmpty     bool // the destination has no marker and no copy, and the run may not begin it
+	HasGoneBack bool // the destination is behind RunConfig.Expected
 
 	HasCounted    bool // the run has looked at all copies, and the fields below are set
 	HasReadAll    bool
@@ -96,7 +105,6 @@ type run struct {
 	verifier
 	catalog
 	began  time.Time
-	keep   retention.Rule
 	marker marker // as the destination should have it
 	arc    arc
 
@@ -104,11 +112,13 @@ type run struct {
 	inherited       table // its objects, with their times
 	objects, spares shelf
 	lostFiles       atomic.Uint64
-	obstacle        error // to the expiry
+	unread          atomic.Pointer[error] // a refusal in the read-back
+	obstacle        error                 // to the expiry
 }
 
 // Run makes a copy, and deletes the expired ones. It returns both a copy and an error if only the
-// expiry has failed. Kinds: as for ClaimDestination, and those of the cluster.
+// expiry or the read-back has failed.
+// Kinds: as for ClaimDestination, and those of the cluster.
 func Run(ctx context.Context, c RunConfig) (Result, error) {
 	r := &run{RunConfig: c, verifier: verifier{from: c.Destination, buffers: newBuffers()}, began: time.Now()}
 	r.Memory.Copies = maps.Collect(maps.All(c.Copies))
@@ -127,11 +137,14 @@ func Run(ctx context.Context, c RunConfig) (Result, error) {
 }
 
 func (r *run) runSteps(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.beginLedger,
+	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.prepareLedger,
 		r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
 		if err := step(ctx); err != nil {
 			return err
 		}
+	}
+	if refusal := r.unread.Load(); refusal != nil {
+		return *refusal
 	}
 	return nil
 }
@@ -153,10 +166,10 @@ func (r *run) shelves() []*shelf { return []*shelf{&r.objects, &r.spares} }
 func (r *run) claimDestination(ctx context.Context) error {
 	d := r.Destination
 	old, next, err := r.Claim.check(ctx, d)
-	if err != nil {
+	if r.IsEmpty = lcfs.KindOf(err) == lcfs.NotFound; err != nil {
 		return err
 	}
-	r.marker, r.keep, next.run = old, next.keep, rand.Uint64()
+	r.marker, r.Keep, next.run = old, next.keep, rand.Uint64()
 	err = d.List(ctx, PartialFolder, func(f File) error { return d.Delete(ctx, f.Name) })
 	if err == nil {
 		err = next.write(ctx, d)
@@ -177,9 +190,15 @@ func (r *run) confirmClaim(ctx context.Context) error {
 
 // confirmMarker is the part of confirmClaim that notices other clusters.
 func (r *run) confirmMarker(ctx context.Context) error {
-	now, _, err := Claim{Owner: r.Claim.Owner}.check(ctx, r.Destination)
-	if err != nil {
+	now, err := readMarker(ctx, r.Destination, "")
+	if err != nil && !isDamage(err) {
 		return err
+	}
+	if now.Owner != r.marker.Owner && err == nil {
+		_, _, err = Claim{Owner: r.Claim.Owner}.check(ctx, r.Destination) // explains a take-over
+		if err != nil {
+			return err
+		}
 	}
 	if now != r.marker {
 		return lcfs.Errorf(opClaim, lcfs.Conflict, "another command has claimed the destination during this run").
@@ -192,18 +211,24 @@ func (r *run) confirmMarker(ctx context.Context) error {
 func (r *run) knows(c Copy) bool { return r.Memory.Copies[c.id()] }
 
 func (r *run) loadCatalog(ctx context.Context) error {
-	k, err := readCatalog(ctx, r.Destination, marker{Owner: r.Claim.Owner, keep: r.keep}, r.knows)
-	if err != nil {
+	r.catalog, r.obstacle = catalog{}, nil
+	if err := r.readLedgers(ctx, r.Destination); err != nil || r.refusal != nil {
+		return cmp.Or(err, r.refusal)
+	}
+	if err := r.compareCopies(ctx, r.Destination, marker{Owner: r.Claim.Owner, keep: r.Keep}, r.knows); err != nil {
 		return err
 	}
-	r.catalog, r.obstacle = *k, nil
 	for i := range r.copies {
 		c := &r.copies[i]
 		// A copy without a readable head has only the word of the ledger.
-		isOurs := c.Owner == r.Claim.Owner || c.Owner == Owner{} && (c.inLedger && !c.Stays || r.knows(*c))
-		c.Stays = !isOurs || c.Incarnation != r.Incarnation || !r.knows(*c) && c.Time.After(r.Until)
+		isOurs := c.Owner == r.Claim.Owner || c.Owner == Owner{} && (c.inLedger || r.knows(*c))
+		isOldOwn := !c.Stays && !c.isRemembered && !c.Time.After(r.Until)
+		c.Stays = !isOurs || c.Incarnation != r.Incarnation || !r.knows(*c) && !isOldOwn
+		if r.AcceptLosses && !c.hasFile && (c.Stays || !c.hasSpare) {
+			c.Kept, c.Deleted = false, true
+		}
 	}
-	return k.refusal
+	return nil
 }
 
 func (r *run) loadPrevious(ctx context.Context) (err error) {
@@ -218,14 +243,6 @@ func (r *run) loadPrevious(ctx context.Context) (err error) {
 		}
 	}
 	return err
-}
-
-// lastNumber returns the highest number that a copy had before this run, or 0.
-func (r *run) lastNumber() uint64 {
-	if len(r.copies) == 0 {
-		return 0
-	}
-	return r.copies[len(r.copies)-1].Number
 }
 
 // makeCopy scans the state, sends its objects, and writes the copy's file.
@@ -356,7 +373,8 @@ func (r *run) putCopy(ctx context.Context, c Copy, objects *table, state *stateW
 			return err
 		}
 	}
-	c.Kept, c.hasFile, c.hasSpare = true, true, true
+	c.Kept, c.hasFile, c.hasSpare, c.isRemembered = true, true, true, isRemembered
+	r.Mark.Number = c.Number
 	r.Copy, r.IsRemembered, r.copies = c, isRemembered, append(r.copies, c)
 	return nil
 }

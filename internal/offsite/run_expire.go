@@ -44,7 +44,7 @@ func (r *run) expireCopies(ctx context.Context) error {
 	if err := r.confirmCopies(ctx); err != nil {
 		return err
 	}
-	expired := findExpired(r.keep, r.copies)
+	expired := findExpired(r.Keep, r.copies)
 	for i := range slices.Backward(r.copies) {
 		c := &r.copies[i]
 		if c.Kept && expired[c.Name] && !c.hasFile && c.BadObjects != allObjects {
@@ -58,7 +58,7 @@ func (r *run) expireCopies(ctx context.Context) error {
 			return err
 		}
 		if c.BadObjects > bad || !c.Kept { // an older copy may take its place
-			again := findExpired(r.keep, r.copies)
+			again := findExpired(r.Keep, r.copies)
 			for _, older := range r.copies[:i] {
 				expired[older.Name] = expired[older.Name] && again[older.Name]
 			}
@@ -76,7 +76,7 @@ func (r *run) expireCopies(ctx context.Context) error {
 }
 
 // makeRoom applies the rule to a full destination, and frees the leftovers of failed runs. It
-// writes nothing, and spares the chunks that the next copy will need.
+// needs no room itself, and spares the chunks that the next copy will need.
 func (r *run) makeRoom(ctx context.Context) error {
 	var needed table
 	defer needed.reset()
@@ -85,7 +85,7 @@ func (r *run) makeRoom(ctx context.Context) error {
 			return err
 		}
 	}
-	expired := findExpired(r.keep, r.copies)
+	expired := findExpired(r.Keep, r.copies)
 	for _, c := range r.copies {
 		if !c.Kept || expired[c.Name] || c.IsLost() {
 			continue
@@ -98,7 +98,10 @@ func (r *run) makeRoom(ctx context.Context) error {
 	if err = cmp.Or(err, needed.sort()); err != nil {
 		return err
 	}
-	return r.deleteUnneeded(ctx, expired, &needed)
+	if err := r.deleteUnneeded(ctx, expired, &needed); err != nil {
+		return err
+	}
+	return r.amendLedger(ctx, expired)
 }
 
 // findWholeCopy counts the bad objects of the copies, from the newest on, until one has none. It
@@ -134,7 +137,7 @@ func (r *run) countBadObjects(ctx context.Context, c Copy) (uint64, error) {
 			return nil
 		}
 		err := r.verify(ctx, e.name(), "", e.Ref, true)
-		if isLoss(err) {
+		if isDamage(err) {
 			bad.Add(1)
 			return nil
 		}

@@ -18,23 +18,21 @@ func (r *run) mendCopy(ctx context.Context, c *Copy, needed *table) error {
 		defer f.reset()
 	}
 	switch isForeign := err == nil && f.Volume != r.Claim.Volume; {
-	case c.Deleted && (isForeign || isDamage(err) && !c.inLedger && !r.knows(*c)):
+	case c.Deleted && (isForeign || isDamage(err) && !c.inLedger && !r.knows(*c)),
+		isDamage(err) && r.AcceptLosses && c.BadObjects == allObjects:
 		c.Kept = false
 		return nil
 	case c.Deleted && isDamage(err):
 		if c.BadObjects != allObjects {
 			r.lostFiles.Add(1)
 		}
-		c.BadObjects, c.Kept = allObjects, !r.AcceptLosses
+		c.BadObjects = allObjects
 		return nil
 	case isForeign || isDamage(err):
 		c.BadObjects, r.obstacle = allObjects, obstacleError(*c)
 		return nil
 	case err != nil:
 		return err
-	}
-	if c.BadObjects == allObjects || r.CheckAll {
-		c.BadObjects = 0 // otherwise an earlier run may have seen more than a listing shows
 	}
 	if c.Name != r.Copy.Name {
 		if err = r.mendFilesOf(ctx, f); err == nil {
@@ -53,7 +51,7 @@ func (r *run) mendCopy(ctx context.Context, c *Copy, needed *table) error {
 			needed.add(e.Ref, 0)
 		}
 	})
-	c.BadObjects = max(c.BadObjects, bad)
+	c.BadObjects = bad
 	if c.accepted = min(c.accepted, c.BadObjects); r.AcceptLosses {
 		c.accepted = c.BadObjects
 	}
@@ -78,7 +76,7 @@ func (r *run) mendFilesOf(ctx context.Context, f *copyFile) error {
 			}
 			if err := verifyCopyFile(ctx, r.Destination, f.Copy, name, ""); err == nil {
 				continue
-			} else if !isLoss(err) {
+			} else if !isDamage(err) {
 				return err
 			}
 		}
@@ -116,7 +114,7 @@ func (r *run) mendSegmentsOf(ctx context.Context, f *copyFile, seen *table) (uin
 		}
 		object, release := r.buffers.take(e.Ref)
 		defer release()
-		if err := verifyObject(ctx, r.Destination, from.folder+e.name(), "", e.Ref, object); isLoss(err) {
+		if err := verifyObject(ctx, r.Destination, from.folder+e.name(), "", e.Ref, object); isDamage(err) {
 			from.bad.add(e.Ref, 0)
 			return nil
 		} else if err != nil {
@@ -131,50 +129,4 @@ func (r *run) mendSegmentsOf(ctx context.Context, f *copyFile, seen *table) (uin
 		err = cmp.Or(err, s.sent.sort(), s.bad.sort())
 	}
 	return segments.countWhere(func(e entry) bool { return r.spares.seemsWhole(e.Ref) }), err
-}
-
-// beginLedger writes the first ledger, before any copy has a spare. A crash between its two files
-// must not look like a loss.
-func (r *run) beginLedger(ctx context.Context) error {
-	if r.ledger.Volume != "" && !r.ledger.IsFirst || len(r.badLedgers) > 0 {
-		return nil
-	}
-	r.ledger = ledger{Volume: r.Claim.Volume.String(), IsFirst: true}
-	if err := r.ledger.write(ctx, r.Destination, ledgerName); err != nil {
-		return err
-	}
-	r.ledger.IsFirst = false
-	return r.ledger.write(ctx, r.Destination, spareFolder+ledgerName)
-}
-
-// updateLedger lists the copies that remain. Their files become durable first.
-func (r *run) updateLedger(ctx context.Context, expired map[string]bool) error {
-	l := ledger{Volume: r.Claim.Volume.String(), ReadBackAt: r.arc.from + r.arc.length,
-		ReadBackOn: r.ledger.ReadBackOn}
-	if r.ReadBack > 0 {
-		l.ReadBackOn = r.began
-	}
-	for e := range r.spares.listed.all() {
-		if r.spares.trusted.hasEntry(e) || r.spares.sent.has(e.Ref) {
-			l.SpareTime = max(l.SpareTime, e.value)
-		}
-	}
-	r.DamagedCopies, r.StayingCopies = 0, 0
-	for _, c := range r.copies {
-		if !c.Kept || expired[c.Name] {
-			continue
-		}
-		l.Copies = append(l.Copies, ledgerEntry{c.Name, c.Stays, c.segments, c.BadObjects, c.accepted})
-		if c.BadObjects > c.accepted {
-			r.DamagedCopies++
-		}
-		if c.Stays {
-			r.StayingCopies++
-		}
-	}
-	r.HasCounted = true
-	if err := cmp.Or(r.Destination.Sync(ctx), r.confirmClaim(ctx)); err != nil {
-		return err
-	}
-	return l.write(ctx, r.Destination, withSpare(ledgerName)...)
 }

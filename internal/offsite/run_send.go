@@ -164,7 +164,7 @@ func (r *run) adoptChunk(ctx context.Context, o Ref) (adopted bool, err error) {
 	if err == nil {
 		r.objects.trusted.add(o, e.value)
 		r.Progress.addBytes(o.Length)
-	} else if isLoss(err) {
+	} else if isDamage(err) {
 		return false, nil
 	}
 	return err == nil, err

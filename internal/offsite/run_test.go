@@ -377,7 +377,8 @@ func TestCheckBesideExpiry(t *testing.T) {
 		}
 		return nil
 	}
-	if r := w.check(true); !r.IsIntact() || after[old.Name].data != nil || after[object].data != nil {
+	if r := w.check(true); !r.IsIntact() || len(r.Copies) != 1 ||
+		after[old.Name].data != nil || after[object].data != nil {
 		t.Errorf("the check finds %+v", r)
 	}
 }

@@ -36,7 +36,7 @@ func (r *run) listShelves(ctx context.Context) error {
 // arc is a part of the circle of all roots. As roots are random, it has that part of the objects.
 type arc struct{ from, length uint64 }
 
-func (a arc) has(o Ref) bool { return a.length > 0 && be.Uint64(o.Root[:])-a.from <= a.length }
+func (a arc) has(o Ref) bool { return a.length > 0 && o.prefix()-a.from <= a.length }
 
 // chooseArc returns the roots that this run reads back. A turn takes one period less than
 // ReadBack, because a root may have to wait that long for its run.
@@ -66,7 +66,10 @@ func (r *run) verifyInherited(ctx context.Context) error {
 	r.drawSample(&r.inherited, runSample)
 	r.arc = r.chooseArc()
 	rotten, err := r.readShelvesBack(ctx)
-	if err == nil && rotten { // where one file rots, others do
+	if rotten && r.ReportRot != nil {
+		r.ReportRot(r.ledger.ID)
+	}
+	if err == nil && rotten && !r.CheckAll { // where one file rots, others do
 		r.CheckAll = true
 		_, err = r.readShelvesBack(ctx)
 	}
@@ -86,7 +89,13 @@ func (r *run) readShelvesBack(ctx context.Context) (bool, error) {
 		err := forEach(ctx, s.listed.all(), func(ctx context.Context, e entry) error {
 			defer r.Progress.addBytes(e.Length)
 			isUsed, unchanged := s == &r.spares || r.inherited.has(e.Ref), s.isUnchanged(e)
-			whole := r.CheckAll || r.arc.has(e.Ref) || isUsed && !unchanged
+			isDue := r.CheckAll || isUsed && !unchanged ||
+				r.ledger.Rotten[e.prefix()] != 0 && !r.ledger.isRotten(e)
+			whole, isKnown := isDue || r.arc.has(e.Ref), s == &r.objects && r.ledger.isRotten(e)
+			if isKnown && !isDue {
+				s.bad.add(e.Ref, 0)
+				return nil
+			}
 			if !e.isValid() || !isUsed && !whole {
 				return nil
 			}
@@ -94,17 +103,24 @@ func (r *run) readShelvesBack(ctx context.Context) (bool, error) {
 			if whole || s == &r.objects && r.sample[e.Ref] != nil {
 				err = r.verify(ctx, s.folder+e.name(), "", e.Ref, whole)
 			}
-			if err == nil {
-				s.trusted.add(e.Ref, e.value)
-			} else if !isLoss(err) {
+			switch {
+			case isDamage(err):
+				s.bad.add(e.Ref, 0)
+				rotten.CompareAndSwap(false, unchanged || !isUsed && !isKnown)
+			case err != nil && (isDue || !whole || !isWrongFile(err)):
 				return err
-			} else if s.bad.add(e.Ref, 0); unchanged && !r.CheckAll {
-				rotten.Store(true)
+			case err != nil: // the read-back must not keep the copy from being made
+				r.unread.Store(&err)
+				fallthrough
+			default:
+				if err == nil || isUsed {
+					s.trusted.add(e.Ref, e.value)
+				}
 			}
 			return nil
 		})
 		if err = cmp.Or(err, s.trusted.sort(), s.bad.sort()); err != nil {
-			return false, err
+			return rotten.Load(), err
 		}
 	}
 	return rotten.Load(), nil

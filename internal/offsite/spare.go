@@ -24,7 +24,7 @@ func tryVersions(ctx context.Context, d Destination, names []string, read func(n
 		switch err := read(name, version); {
 		case !isWrongFile(err):
 			return cmp.Or(err, found)
-		case isLoss(err):
+		case isDamage(err):
 			damage = cmp.Or(damage, err)
 		default:
 			refusal = cmp.Or(refusal, err)
@@ -72,7 +72,7 @@ func (f *copyFile) findSegments(ctx context.Context, d Destination, want uint64,
 	}
 	err = forEach(ctx, others.all(), func(ctx context.Context, e entry) error {
 		header := make([]byte, min(e.Length, lcfs.ChunkHeaderSize))
-		if err := readAt(ctx, d, e.name(), "", 0, header); isLoss(err) {
+		if err := readAt(ctx, d, e.name(), "", 0, header); isDamage(err) {
 			segments.add(e.Ref, 0) // it may be one, and so it is read
 		} else if err != nil {
 			return err

@@ -293,9 +293,9 @@ func (w *world) restore(c Copy) error {
 
 func (w *world) listCopies() []Copy {
 	w.t.Helper()
-	k, err := readCatalog(w.t.Context(), w.bucket, marker{Owner: w.config.Claim.Owner, keep: w.config.Claim.Keep}, nil)
+	copies, err := ListCopies(w.t.Context(), w.bucket)
 	w.must(err)
-	return k.copies
+	return copies
 }
 
 func (w *world) removeCopy(c Copy) {

@@ -9918,6 +9918,8 @@ type RecordOffsiteRequest struct {
 	Forget        bool                   `protobuf:"varint,4,opt,name=forget,proto3" json:"forget,omitempty"`
 	Outcome       *OffsiteOutcome        `protobuf:"bytes,5,opt,name=outcome,proto3" json:"outcome,omitempty"` // of a run that has just ended
 	Check         *OffsiteLosses         `protobuf:"bytes,6,opt,name=check,proto3" json:"check,omitempty"`     // what a check has found
+	Keep          string                 `protobuf:"bytes,7,opt,name=keep,proto3" json:"keep,omitempty"`       // the destination's rule, if the caller knows it
+	Begins        bool                   `protobuf:"varint,8,opt,name=begins,proto3" json:"begins,omitempty"`  // with adds: the destination is new
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9994,6 +9996,20 @@ func (x *RecordOffsiteRequest) GetCheck() *OffsiteLosses {
 	return nil
 }
 
+func (x *RecordOffsiteRequest) GetKeep() string {
+	if x != nil {
+		return x.Keep
+	}
+	return ""
+}
+
+func (x *RecordOffsiteRequest) GetBegins() bool {
+	if x != nil {
+		return x.Begins
+	}
+	return false
+}
+
 // copy_time is in Unix nanoseconds, and 0 if the run has made no copy.
 type OffsiteOutcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10005,6 +10021,7 @@ type OffsiteOutcome struct {
 	Losses        *OffsiteLosses         `protobuf:"bytes,6,opt,name=losses,proto3" json:"losses,omitempty"`
 	IsRemembered  bool                   `protobuf:"varint,7,opt,name=is_remembered,json=isRemembered,proto3" json:"is_remembered,omitempty"`      // HoldOffsite has taken the copy
 	LacksReadBack bool                   `protobuf:"varint,8,opt,name=lacks_read_back,json=lacksReadBack,proto3" json:"lacks_read_back,omitempty"` // the settings do not say whether runs read the objects back
+	Number        uint64                 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`                                      // of the copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10095,14 +10112,24 @@ func (x *OffsiteOutcome) GetLacksReadBack() bool {
 	return false
 }
 
-// OffsiteLosses has the fields of status.Offsite. is_total: a run has looked at all copies.
+func (x *OffsiteOutcome) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// OffsiteLosses has the fields of status.Offsite.
 type OffsiteLosses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Files         uint64                 `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
 	DamagedCopies uint32                 `protobuf:"varint,2,opt,name=damaged_copies,json=damagedCopies,proto3" json:"damaged_copies,omitempty"`
 	HasRot        bool                   `protobuf:"varint,3,opt,name=has_rot,json=hasRot,proto3" json:"has_rot,omitempty"`
-	IsTotal       bool                   `protobuf:"varint,4,opt,name=is_total,json=isTotal,proto3" json:"is_total,omitempty"`
+	IsTotal       bool                   `protobuf:"varint,4,opt,name=is_total,json=isTotal,proto3" json:"is_total,omitempty"` // a run has looked at all copies
 	HasReadAll    bool                   `protobuf:"varint,5,opt,name=has_read_all,json=hasReadAll,proto3" json:"has_read_all,omitempty"`
+	Ledger        uint32                 `protobuf:"varint,6,opt,name=ledger,proto3" json:"ledger,omitempty"` // the id of the destination's ledger; 0: none
+	IsAccepted    bool                   `protobuf:"varint,7,opt,name=is_accepted,json=isAccepted,proto3" json:"is_accepted,omitempty"`
+	IsEmpty       bool                   `protobuf:"varint,8,opt,name=is_empty,json=isEmpty,proto3" json:"is_empty,omitempty"` // all copies are lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10172,12 +10199,37 @@ func (x *OffsiteLosses) GetHasReadAll() bool {
 	return false
 }
 
+func (x *OffsiteLosses) GetLedger() uint32 {
+	if x != nil {
+		return x.Ledger
+	}
+	return 0
+}
+
+func (x *OffsiteLosses) GetIsAccepted() bool {
+	if x != nil {
+		return x.IsAccepted
+	}
+	return false
+}
+
+func (x *OffsiteLosses) GetIsEmpty() bool {
+	if x != nil {
+		return x.IsEmpty
+	}
+	return false
+}
+
 // known: the masters had a record. due: the schedule wants a run now.
 type RecordOffsiteReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Known         bool                   `protobuf:"varint,1,opt,name=known,proto3" json:"known,omitempty"`
 	Due           bool                   `protobuf:"varint,2,opt,name=due,proto3" json:"due,omitempty"`
-	HasRot        bool                   `protobuf:"varint,3,opt,name=has_rot,json=hasRot,proto3" json:"has_rot,omitempty"`
+	RotIn         []uint32               `protobuf:"varint,3,rep,packed,name=rot_in,json=rotIn,proto3" json:"rot_in,omitempty"` // this and the next two: see offsite.RunConfig
+	Ledger        uint32                 `protobuf:"varint,4,opt,name=ledger,proto3" json:"ledger,omitempty"`
+	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	Keep          string                 `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`
+	Copies        uint32                 `protobuf:"varint,7,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10226,11 +10278,39 @@ func (x *RecordOffsiteReply) GetDue() bool {
 	return false
 }
 
-func (x *RecordOffsiteReply) GetHasRot() bool {
+func (x *RecordOffsiteReply) GetRotIn() []uint32 {
 	if x != nil {
-		return x.HasRot
+		return x.RotIn
 	}
-	return false
+	return nil
+}
+
+func (x *RecordOffsiteReply) GetLedger() uint32 {
+	if x != nil {
+		return x.Ledger
+	}
+	return 0
+}
+
+func (x *RecordOffsiteReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *RecordOffsiteReply) GetKeep() string {
+	if x != nil {
+		return x.Keep
+	}
+	return ""
+}
+
+func (x *RecordOffsiteReply) GetCopies() uint32 {
+	if x != nil {
+		return x.Copies
+	}
+	return 0
 }
 
 type UnderstandsRequest struct {
@@ -14846,14 +14926,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x18\n" +
-	"\x16ScheduleSnapshotsReply\"\xd3\x01\n" +
+	"\x16ScheduleSnapshotsReply\"\xff\x01\n" +
 	"\x14RecordOffsiteRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05every\x18\x02 \x01(\x03R\x05every\x12\x12\n" +
 	"\x04adds\x18\x03 \x01(\bR\x04adds\x12\x16\n" +
 	"\x06forget\x18\x04 \x01(\bR\x06forget\x121\n" +
 	"\aoutcome\x18\x05 \x01(\v2\x17.lcfs.v1.OffsiteOutcomeR\aoutcome\x12,\n" +
-	"\x05check\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x05check\"\x95\x02\n" +
+	"\x05check\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x05check\x12\x12\n" +
+	"\x04keep\x18\a \x01(\tR\x04keep\x12\x16\n" +
+	"\x06begins\x18\b \x01(\bR\x06begins\"\xad\x02\n" +
 	"\x0eOffsiteOutcome\x12\x1b\n" +
 	"\tcopy_time\x18\x01 \x01(\x03R\bcopyTime\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12%\n" +
@@ -14862,18 +14944,27 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12.\n" +
 	"\x06losses\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x06losses\x12#\n" +
 	"\ris_remembered\x18\a \x01(\bR\fisRemembered\x12&\n" +
-	"\x0flacks_read_back\x18\b \x01(\bR\rlacksReadBack\"\xa2\x01\n" +
+	"\x0flacks_read_back\x18\b \x01(\bR\rlacksReadBack\x12\x16\n" +
+	"\x06number\x18\t \x01(\x04R\x06number\"\xf6\x01\n" +
 	"\rOffsiteLosses\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12%\n" +
 	"\x0edamaged_copies\x18\x02 \x01(\rR\rdamagedCopies\x12\x17\n" +
 	"\ahas_rot\x18\x03 \x01(\bR\x06hasRot\x12\x19\n" +
 	"\bis_total\x18\x04 \x01(\bR\aisTotal\x12 \n" +
 	"\fhas_read_all\x18\x05 \x01(\bR\n" +
-	"hasReadAll\"U\n" +
+	"hasReadAll\x12\x16\n" +
+	"\x06ledger\x18\x06 \x01(\rR\x06ledger\x12\x1f\n" +
+	"\vis_accepted\x18\a \x01(\bR\n" +
+	"isAccepted\x12\x19\n" +
+	"\bis_empty\x18\b \x01(\bR\aisEmpty\"\xaf\x01\n" +
 	"\x12RecordOffsiteReply\x12\x14\n" +
 	"\x05known\x18\x01 \x01(\bR\x05known\x12\x10\n" +
-	"\x03due\x18\x02 \x01(\bR\x03due\x12\x17\n" +
-	"\ahas_rot\x18\x03 \x01(\bR\x06hasRot\"0\n" +
+	"\x03due\x18\x02 \x01(\bR\x03due\x12\x15\n" +
+	"\x06rot_in\x18\x03 \x03(\rR\x05rotIn\x12\x16\n" +
+	"\x06ledger\x18\x04 \x01(\rR\x06ledger\x12\x16\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
+	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
 	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xb9\x02\n" +
 	"\x10UnderstandsReply\x12\x16\n" +

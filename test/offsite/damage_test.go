@@ -195,9 +195,6 @@ func TestEachFileDamaged(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range (laptop{T: t}).listFiles(d.dir) {
 		harms, kind := []string{"delete", "cut", "flip"}, d.kindOf(name)
-		if name == "lcfs-offsite" { // it has no checksum
-			harms = harms[:2]
-		}
 		random.Shuffle(len(harms), func(i, j int) { harms[i], harms[j] = harms[j], harms[i] })
 		for _, harm := range harms {
 			at, first := 0.9*random.Float64(), !seen[kind]

@@ -44,7 +44,8 @@ func TestLossesShow(t *testing.T) {
 	o.expect(0, "status")
 }
 
-func TestOldBucketHasNoReadBack(t *testing.T) {
+// TestOldBucket lacks the setting for the read-back, and in the end loses all its files.
+func TestOldBucket(t *testing.T) {
 	t.Parallel()
 	server := s3.Start(t)
 	o := newOperator(t, 1).with(server.Env()...)
@@ -61,4 +62,41 @@ func TestOldBucketHasNoReadBack(t *testing.T) {
 	if strings.Contains(o.expect(0, "status"), "read-back") {
 		t.Error("the status still asks")
 	}
+
+	harness.Output(t, exec.Command("sh", "-c", `rm -r "$0"/team/*`, server.Dir))
+	o.expect(1, "offsite run")
+	o.expect(3, "status", "2 damaged or lost offsite copies")
+}
+
+// TestDisksTakeTurns has two disks at one path. One rots, and then goes back to an earlier state.
+func TestDisksTakeTurns(t *testing.T) {
+	t.Parallel()
+	o, dir := newOperator(t, 1), t.TempDir()
+	shell := func(script string) { harness.Output(t, exec.Command("sh", "-ec", `cd "$0"; `+script, dir)) }
+	const swap = "mv usb next; mv away usb; mv next away"
+	o.expect(0, "offsite add --keep last=30 "+dir+"/usb")
+	o.expect(0, "offsite run")
+	shell("mv usb away")
+	o.expect(0, "offsite add "+dir+"/usb", "is empty, but it had 1 copy", "last=30")
+	o.expect(0, "status", "no complete copy yet")
+	o.expect(0, "offsite run --due", "Copy 1")
+
+	shell(`f=$(find usb/objects -size +500k); cp -p $f good; printf rot | dd of=$f seek=999 bs=1 conv=notrunc; touch -r good $f`)
+	o.expect(4, "offsite check --all")
+	shell(swap)
+	o.expect(0, "offsite run", "Copy 2")
+	o.expect(3, "status", "lost or changed 1 file")
+	shell(swap)
+	o.expect(0, "offsite run", "lost or changed 1 object")
+	shell("cp -a usb earlier")
+	o.expect(0, "offsite run")
+	o.expect(0, "status")
+
+	shell("rm -r usb; mv earlier usb")
+	o.expect(4, "offsite check", "gone back")
+	o.expect(3, "status")
+	o.expect(0, "offsite run", "gone back")
+	o.expect(3, "status")
+	o.expect(0, "offsite run")
+	o.expect(0, "status")
 }

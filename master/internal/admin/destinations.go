@@ -18,7 +18,8 @@ import (
 const (
 	opRecord        = "record the destination"
 	maxDestinations = 16
-	maxRunError     = 600 // characters; with JSON's longest escapes, a record still fits an option
+	maxRule         = 80  // bytes
+	maxRunError     = 540 // characters; with JSON's longest escapes, a record still fits an option
 )
 
 // RecordOffsite keeps the schedule of a destination and the outcome of its last run for the status.
@@ -31,7 +32,7 @@ func (s *Service) RecordOffsite(ctx context.Context, q *wire.RecordOffsiteReques
 // recordDestination takes no lock. Of two changes at the same moment one may be lost, which the
 // next run mends.
 func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) (*wire.RecordOffsiteReply, error) {
-	if q.Address == "" || len(q.Address) > status.MaxOffsiteAddress || q.Every < 0 {
+	if q.Address == "" || len(q.Address) > status.MaxOffsiteAddress || q.Every < 0 || len(q.Keep) > maxRule {
 		return nil, lcfs.Errorf(opRecord, lcfs.Invalid, "the address or the schedule is not valid")
 	}
 	if !l.Term.ClusterReaches(state.WithSnapshots) {
@@ -39,17 +40,21 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 			l.Term.OlderMaster())
 	}
 	var all []status.Offsite
-	l.Term.View(func(v *state.View) { all = report.ListDestinations(v, now) })
+	var old report.DestinationRecord
+	var known bool
+	l.Term.View(func(v *state.View) {
+		all = report.ListDestinations(v, now)
+		old, known = report.FindDestination(v, q.Address)
+	})
 	if err := l.noteOwnCopies(q.Outcome); err != nil {
 		return nil, err
 	}
-	var old status.Offsite
-	i := slices.IndexFunc(all, func(o status.Offsite) bool { return o.Address == q.Address })
-	if i >= 0 {
-		old = all[i]
-	}
 	next := updateDestination(old, q, now)
-	reply := &wire.RecordOffsiteReply{Known: i >= 0, Due: next.IsDue(now), HasRot: next.HasRot}
+	reply := &wire.RecordOffsiteReply{Known: known, Due: next.IsDue(now), Ledger: old.Ledger, Number: old.Number,
+		Keep: old.Keep, Copies: old.Copies}
+	if old.HasRot {
+		reply.RotIn = []uint32{old.LossIn}
+	}
 	switch {
 	case q.Forget:
 		return reply, l.storeDestination(q.Address, nil)
@@ -62,8 +67,8 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 			return nil, err
 		}
 	}
-	next.Address, next.Overdue = "", false // ListDestinations fills them in
-	record, err := json.Marshal(report.DestinationRecord{Offsite: next, IsNoted: true})
+	next.IsNoted = true
+	record, err := json.Marshal(next)
 	if err != nil {
 		return nil, err
 	}
@@ -85,17 +90,29 @@ func (l *Leader) noteOwnCopies(run *wire.OffsiteOutcome) error {
 	return err
 }
 
-// addLosses lets only a run that has looked at all copies take losses back. If a check has found
-// rot, that run must have read everything.
-func addLosses(o *status.Offsite, found *wire.OffsiteLosses) {
-	if found.GetIsTotal() && (found.HasReadAll || !o.HasRot) {
-		o.LostFiles, o.DamagedCopies, o.HasRot = 0, 0, false
+// addLosses lets only a run that has looked at all copies take losses back, and only those of its
+// own disk. If rot was found, that run must have read everything.
+func addLosses(o *report.DestinationRecord, found *wire.OffsiteLosses) {
+	if found == nil {
+		return
 	}
-	o.LostFiles, o.DamagedCopies = max(o.LostFiles, found.GetFiles()), max(o.DamagedCopies, found.GetDamagedCopies())
-	o.HasRot = o.HasRot || found.GetHasRot()
+	isSame := o.LossIn == 0 || o.LossIn == found.Ledger
+	if found.IsAccepted || found.IsTotal && isSame && (found.HasReadAll || !o.HasRot) {
+		o.LostFiles, o.DamagedCopies, o.HasRot, o.LossIn = 0, 0, false, 0
+	}
+	copies := found.DamagedCopies
+	if found.IsEmpty {
+		copies = o.Copies
+	}
+	if found.HasRot || (found.Files > 0 || copies > 0) && !o.HasRot {
+		o.LossIn = found.Ledger
+	}
+	o.LostFiles, o.DamagedCopies = max(o.LostFiles, found.Files), max(o.DamagedCopies, copies)
+	o.HasRot = o.HasRot || found.HasRot
 }
 
-func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.Time) status.Offsite {
+func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
+	now time.Time) report.DestinationRecord {
 	if o.EverySeconds == 0 && q.Every > 0 {
 		o.Since = now.Truncate(time.Second) // like the time of a copy
 	}
@@ -104,13 +121,21 @@ func updateDestination(o status.Offsite, q *wire.RecordOffsiteRequest, now time.
 	}
 	o.LacksReadBack = o.LacksReadBack && !q.Adds
 	run := q.Outcome
-	if addLosses(&o, cmp.Or(q.Check, run.GetLosses())); run == nil {
+	addLosses(&o, cmp.Or(q.Check, run.GetLosses()))
+	if o.Keep = cmp.Or(q.Keep, o.Keep); q.Begins && o.Copies > 0 { // a copy is due at once
+		o.LastCopy, o.Bytes, o.Copies, o.MissingChunks, o.Number = time.Time{}, 0, 0, 0, 0
+		if o.EverySeconds > 0 {
+			o.Since = now.Truncate(time.Second)
+		}
+	}
+	if run == nil {
 		return o
 	}
 	o.LacksReadBack = run.LacksReadBack
 	o.LastRun, o.Error = now, fmt.Sprintf("%.*s", maxRunError, run.Error)
 	if run.CopyTime != 0 {
 		o.Copies, o.MissingChunks = run.Copies, run.MissingChunks
+		o.Ledger, o.Number = run.Losses.GetLedger(), run.Number
 		if run.MissingChunks == 0 {
 			o.LastCopy, o.Bytes = time.Unix(0, run.CopyTime), run.Bytes
 		}

@@ -20,6 +20,17 @@ import (
 type DestinationRecord struct {
 	status.Offsite
 	IsNoted bool `json:"is_noted"` // state.OwnCopiesUntil covers it; a leader of 0.4 drops this
+
+	Keep   string `json:"keep,omitempty"`    // the rule for expiry, for a further disk
+	Ledger uint32 `json:"ledger,omitempty"`  // the id of the last run's destination
+	Number uint64 `json:"number,omitempty"`  // of that run's copy
+	LossIn uint32 `json:"loss_in,omitempty"` // the id of the destination with the losses; 0: any
+}
+
+// FindDestination returns the record for an address.
+func FindDestination(v *state.View, address string) (o DestinationRecord, found bool) {
+	found = json.Unmarshal([]byte(v.Option(state.DestinationPrefix+address)), &o) == nil
+	return o, found
 }
 
 // FindOwnCopiesUntil returns the time of the last copy that the masters know only by its time, as
@@ -73,7 +84,7 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 		case o.LostFiles > 0:
 			out = append(out, newReason("", status.Degraded, o.Address+" has "+o.DescribeLosses(),
 				"find the cause, such as a failing disk or a rule of the bucket; 'lcfs offsite run DEST' mends what it can, "+
-					"and this message ends with a run that finds no further loss"))
+					"and this message ends when a run to the same disk or bucket finds no further loss"))
 		}
 		if o.LacksReadBack {
 			out = append(out, newReason("", status.Healthy, "no run reads the objects in "+o.Address+" back",

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -34,13 +35,46 @@ type download struct {
 func (b *bucket) Get(ctx context.Context, name, version string, off, length int64) (io.ReadCloser, error) {
 	d := &download{ctx: ctx, bucket: b, name: name, version: version,
 		off: off, end: off + min(length, math.MaxInt64-off)}
-	if err := b.retry(ctx, "read "+name, d.connect); err != nil {
+	if err := d.retry(d.connect); err != nil {
 		return nil, err
 	}
 	if length <= offsite.MaxObjectSize { // only a list has more, whose reader may open further files
 		d.slowAt = time.Now().Add(offsite.LineTime)
 	}
 	return d, nil
+}
+
+// retry is bucket.retry, but notices a rotten file. Servers with checksums send no wrong bytes:
+// they fail, or end the answer early, while they serve other files. That must last for about 25 s.
+func (d *download) retry(try func() error) error {
+	const firstProbe, lastProbe = 6, 9
+	b, faults := d.bucket, 0
+	return b.retry(d.ctx, "read "+d.name, func() error {
+		err := try()
+		a := answerIn(err)
+		if faults++; !errors.Is(err, io.ErrUnexpectedEOF) && a.StatusCode != http.StatusInternalServerError &&
+			(a.StatusCode != http.StatusServiceUnavailable || a.Code == "SlowDown") {
+			faults = 0
+		}
+		if faults >= firstProbe && !d.readsOtherFile() {
+			faults = 0
+		}
+		if faults < lastProbe {
+			return err
+		}
+		return lcfs.Errorf(op, lcfs.IO, "%s serves other files, but cannot read %s", b.Host, d.name).
+			WithRemedy("check the server's disks, and see its log")
+	})
+}
+
+func (d *download) readsOtherFile() bool {
+	other := &download{ctx: d.ctx, bucket: d.bucket, name: offsite.ChooseOtherFile(d.name), end: 1}
+	defer other.disconnect()
+	err := other.connect()
+	if err == nil {
+		_, err = io.ReadFull(other.body, make([]byte, 1))
+	}
+	return err == nil
 }
 
 // awaitTurn lets slow downloads finish one after another, so that an interruption loses only one.
@@ -102,7 +136,7 @@ func (d *download) Read(p []byte) (n int, err error) {
 		return 0, err
 	}
 	p = p[:min(int64(len(p)), d.end-d.off)]
-	err = d.bucket.retry(d.ctx, "read "+d.name, func() (err error) {
+	err = d.retry(func() (err error) {
 		if d.body == nil {
 			if err := d.connect(); err != nil {
 				return err

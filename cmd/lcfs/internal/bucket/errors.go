@@ -200,6 +200,8 @@ func (b *bucket) explainAnswer(a minio.ErrorResponse) (kind lcfs.Kind, why, reme
 	switch {
 	case isFull(a):
 		return lcfs.NoSpace, "the bucket is full", "raise its quota, or make room on its server"
+	case a.StatusCode == http.StatusRequestEntityTooLarge:
+		return lcfs.Unsupported, "the request is too large", "let the server and its proxy accept requests of 6 MiB"
 	case mentions(a, "virtual host"), mentions(a, "virtual-host"), mentions(a, "pathstyle"):
 		return lcfs.Unsupported, why, "set AWS_S3_ADDRESSING_STYLE to virtual"
 	case mentions(a, "cap exceeded"), mentions(a, "cap is exceeded"):

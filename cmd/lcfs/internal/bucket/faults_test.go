@@ -213,6 +213,7 @@ func TestForeignEncryption(t *testing.T) {
 
 // TestDownloadResumes gets two bytes over each connection.
 func TestDownloadResumes(t *testing.T) {
+	var isDown atomic.Bool
 	withScript(t, func(n int, w http.ResponseWriter, q *http.Request) {
 		var off int
 		fmt.Sscanf(q.Header.Get("Range"), "bytes=%d", &off)
@@ -224,7 +225,11 @@ func TestDownloadResumes(t *testing.T) {
 			w.Header().Set("ETag", fmt.Sprint(n))
 		case q.URL.Path == "/team/rangeless":
 			w.Header().Del("Content-Range")
-		case q.URL.Path == "/team/broken" && off > 0:
+		case q.URL.Path == "/team/failing":
+			w.WriteHeader(http.StatusInternalServerError)
+			fmt.Fprint(w, "<Error><Code>InternalError</Code></Error>")
+			return
+		case q.URL.Path == "/team/broken" && off > 0, q.URL.Path == "/team/lcfs-offsite" && isDown.Load():
 			breakAfter(w, "")
 		}
 		breakAfter(w, "0123456789"[off:off+2])
@@ -234,6 +239,11 @@ func TestDownloadResumes(t *testing.T) {
 		}
 		_, err := b.getText("replaced", "", 0, 10)
 		wantError(t, err, lcfs.Unavailable, "was replaced")
+		for _, rotten := range []string{"broken", "failing"} {
+			_, err = b.getText(rotten, "", 0, 10)
+			wantError(t, err, lcfs.IO, "serves other files")
+		}
+		isDown.Store(true)
 		_, err = b.getText("broken", "", 0, 10)
 		wantError(t, err, lcfs.Unavailable, "EOF")
 		_, err = b.getText("rangeless", "", 2, 10)
@@ -269,4 +279,27 @@ func TestListingIsWholeOrFails(t *testing.T) {
 			t.Error("a cancelled listing succeeds")
 		}
 	})
+}
+
+func TestProxyWithoutServer(t *testing.T) {
+	withScript(t, reply(404, "404 page not found"), func(t *testing.T, b *bucket) {
+		wantError(t, b.Delete(t.Context(), "a"), lcfs.Unavailable, "like an S3 server")
+	})
+}
+
+// TestVersionFromBeforeVersioning has the listing of SeaweedFS.
+func TestVersionFromBeforeVersioning(t *testing.T) {
+	const old = "<VersionId>null</VersionId><IsLatest>true</IsLatest></Version>"
+	withScript(t, reply(200, "<ListVersionsResult><Version><Key>a</Key>"+old+"<Version><Key>b</Key>"+old+
+		"<DeleteMarker><Key>b</Key><VersionId>1</VersionId><IsLatest>true</IsLatest></DeleteMarker></ListVersionsResult>"),
+		func(t *testing.T, b *bucket) {
+			var got string
+			must(t, b.ListVersions(t.Context(), "", func(f offsite.File) error {
+				got += f.Name + " " + f.Version
+				return nil
+			}))
+			if got != "b null" {
+				t.Errorf("the earlier versions are %q", got)
+			}
+		})
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,10 +22,10 @@ import (
 // page is a page of a listing. minio-go cannot read it: that library refuses unknown elements, and
 // follows a marker that repeats.
 type page struct {
-	XMLName           xml.Name
-	EncodingType      string
-	IsTruncated       bool
-	Contents, Version []pageEntry
+	XMLName                         xml.Name
+	EncodingType                    string
+	IsTruncated                     bool
+	Contents, Version, DeleteMarker []pageEntry
 
 	NextContinuationToken            string
 	NextKeyMarker                    string
@@ -137,6 +138,11 @@ func (b *bucket) visitPage(p *page, prefix string, versions bool, f func(offsite
 	if versions {
 		entries = p.Version
 	}
+	// SeaweedFS calls a file from before the versioning the latest, also behind a newer version.
+	isReplaced := map[string]bool{}
+	for _, e := range slices.Concat(p.Version, p.DeleteMarker) {
+		isReplaced[e.Key] = isReplaced[e.Key] || e.IsLatest && e.VersionID != "null"
+	}
 	for _, e := range entries {
 		b.hasFiles.Store(true)
 		key := p.decode(e.Key)
@@ -144,7 +150,8 @@ func (b *bucket) visitPage(p *page, prefix string, versions bool, f func(offsite
 			key = e.Key // the server has announced an encoding, and has not used it
 		}
 		// Web consoles show an empty object with a slash at its end as a folder.
-		if !strings.HasPrefix(key, b.Prefix+prefix) || strings.HasSuffix(key, "/") || versions && e.IsLatest {
+		if !strings.HasPrefix(key, b.Prefix+prefix) || strings.HasSuffix(key, "/") ||
+			versions && e.IsLatest && (e.VersionID != "null" || !isReplaced[e.Key]) {
 			continue
 		}
 		file := offsite.File{Name: key[len(b.Prefix):], Size: e.Size,

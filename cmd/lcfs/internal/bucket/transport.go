@@ -109,7 +109,8 @@ func (t *transport) send(q *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	// minio-go takes a web server's 404 for a missing object, and its page for an empty listing.
-	needsXML := q.Method == http.MethodGet && r.StatusCode <= http.StatusNotFound
+	needsXML := q.Method == http.MethodGet && r.StatusCode <= http.StatusNotFound ||
+		q.Method != http.MethodHead && r.StatusCode == http.StatusNotFound
 	if len(document) == maxDocument || needsXML && !isXML(document) {
 		return nil, errNotS3
 	}

@@ -114,6 +114,12 @@ func (u *upload) advance(ctx context.Context) error {
 // refuses parts gets whole files; if it has another reason, that request reports it.
 func (u *upload) beginAnew(ctx context.Context, fault error) bool {
 	switch a := answerIn(fault); {
+	case a.StatusCode == http.StatusRequestEntityTooLarge && u.partSize > u.choosePartSize(0) && !u.wasCut &&
+		!u.refusesParts.Load(): // a proxy limits the size
+		u.isSlow.Store(true)
+		u.wasCut = true
+		u.abort(ctx)
+		return true
 	case u.partSize >= u.body.Size() || a.Code == "" || isFull(a) || hasType[*cutError](fault):
 		return false
 	case u.id == "" || u.wasRefused:

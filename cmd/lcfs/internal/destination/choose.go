@@ -109,6 +109,10 @@ func (c *Choice) warnOfDoubts() {
 		c.warn("%s is incomplete: it lacks %s, so some files cannot be read; you can %s", c,
 			units.Count(int(n), "chunk"), c.adviseOther())
 	}
+	if n := c.Copy.BadObjects; n > 0 && n <= c.Copy.Objects {
+		c.warn("%s is damaged in %s, so some files cannot be read; you can %s", c, units.Count(n, "object"),
+			c.adviseOther())
+	}
 	if c.Copy.Deleted {
 		c.warn("%s has expired, or an intruder has deleted it; only the bucket's earlier versions have it, "+
 			"and those may expire soon", c)

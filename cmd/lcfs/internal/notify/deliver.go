@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -44,6 +45,10 @@ func runCommand(ctx context.Context, command string, m message, output io.Writer
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", `eval "$LCFS_COMMAND"`) // ps shows arguments to all users
 	cmd.Env = append(os.Environ(), "LCFS_COMMAND="+command, "LCFS_SUBJECT="+m.subject(), "LCFS_KIND="+m.kind,
 		"LCFS_HEALTH="+m.health)
+	locale := cmp.Or(os.Getenv("LC_ALL"), os.Getenv("LC_CTYPE"), os.Getenv("LANG"), "C")
+	if locale == "C" || locale == "POSIX" { // s-nail would refuse the text, which is UTF-8
+		cmd.Env = append(cmd.Env, "LC_ALL=C.UTF-8")
+	}
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = "/", strings.NewReader(m.text()), output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

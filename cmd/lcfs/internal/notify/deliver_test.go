@@ -44,7 +44,8 @@ func TestTextStaysText(t *testing.T) {
 		}
 	}
 	var got struct{ Text, Content, Message string }
-	if err := json.Unmarshal(m.encode(), &got); err != nil || got.Text != got.Content || got.Message != m.text() {
+	if err := json.Unmarshal(m.encode(), &got); err != nil || got.Text != got.Content || len(got.Message) > 4096 ||
+		!strings.HasPrefix(m.text(), got.Message[:3990]) {
 		t.Fatalf("%v: %s", err, m.encode())
 	}
 	if strings.Count(got.Text, "`") != 6 || strings.ContainsAny(got.Text, "<>@") || len(got.Text) > 2000 {

@@ -3,7 +3,6 @@ package notify
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lcfs/internal/status"
@@ -38,10 +37,8 @@ func listFindings(s *sight) (keys []string) {
 	for _, o := range c.Offsite {
 		add(o.Error != "", "the offsite run to %s", o.Address)
 		add(o.Overdue, "the schedule of %s", o.Address)
-		about := len(slices.DeleteFunc(slices.Clone(faults), func(r status.Reason) bool {
-			return !strings.Contains(r.What, o.Address)
-		}))
-		add(about > 1 || about == 1 && !o.Overdue, "the offsite copies in %s", o.Address)
+		add(o.HasLosses(), "the offsite copies in %s", o.Address)
+		add(o.DamagedCopies > 0, unnamed+"damaged copies in %s", o.Address)
 	}
 	add(c.Chunks.Damaged > 0, "damaged chunks")
 	add(len(c.Chunks.ByReplicas) > 0 && c.Chunks.ByReplicas[0] > 0, "unreadable chunks")

@@ -17,6 +17,7 @@ const (
 	maxLines   = 20
 	maxSubject = 200  // bytes
 	maxLine    = 900  // bytes; mail allows 998
+	maxPush    = 4000 // bytes; ntfy allows 4096
 	maxChat    = 1900 // bytes; Discord allows 2000 characters
 )
 
@@ -121,7 +122,7 @@ func (m *message) encode() []byte {
 	chat := "lcfs: " + m.kind + ", " + m.health + "\n```\n" + cut(withoutMarkup.Replace(m.text()), maxChat) + "\n```"
 	b, _ := json.Marshal(map[string]any{ // strings always encode
 		"kind": m.kind, "health": m.health, "host": m.host,
-		"title": m.subject(), "message": m.text(), // ntfy, Gotify
+		"title": m.subject(), "message": cut(m.text(), maxPush), // ntfy, Gotify
 		"text":    chat,                                                       // Slack, Mattermost
 		"content": chat, "allowed_mentions": map[string][]string{"parse": {}}, // Discord
 	})
@@ -132,5 +133,5 @@ func cut(text string, limit int) string {
 	if text = strings.TrimSuffix(text, "\n"); len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
+	return strings.ToValidUTF8(text[:limit], "") + "..."
 }

@@ -251,7 +251,12 @@ func TestOffsiteAndLosses(t *testing.T) {
 		s.Health, s.Offsite[0].Overdue = status.Degraded, true
 		s.Reasons = []status.Reason{{Health: status.Degraded, What: "the offsite copy in /usb is old"}}
 		w.want(time.Hour, "0 trouble DEGRADED")
-		s.Reasons = append(s.Reasons, status.Reason{Health: status.Degraded, What: "/usb has lost files"})
+		s.Reasons = append(s.Reasons, status.Reason{Health: status.Degraded, What: "/usb2 has lost files"})
+		s.Offsite = append(s.Offsite, status.Offsite{Address: "/usb2", LostFiles: 1})
+		w.want(time.Hour, "0 trouble DEGRADED")
+		s.Offsite[0].LostFiles = 1
+		w.want(time.Hour, "0 trouble DEGRADED")
+		s.Offsite[0].DamagedCopies = 1
 		w.want(time.Hour, "0 trouble DEGRADED")
 		s.Chunks.Damaged = 1
 		w.want(time.Hour, "0 trouble DEGRADED")

@@ -18,6 +18,7 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/internal/offsite"
+	"lcfs/internal/retention"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -35,6 +36,8 @@ type addition struct {
 	every, readBack destination.Period
 
 	versions bucket.Versions // as the test has found them
+	keep     retention.Rule
+	begins   bool // the destination was empty
 }
 
 func addCommand() *cobra.Command {
@@ -94,12 +97,23 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 	if err := a.askQuestions(ctx, isNew, j.Lock > s.Lock); err != nil {
 		return err
 	}
+	known, err := j.record(ctx, &wire.RecordOffsiteRequest{})
+	if err != nil {
+		return err
+	}
+	a.claim.FirstKeep, _ = retention.Parse(known.Keep) // zero if the masters know none
 	if err := cmp.Or(settings.MakeAbsolute(&j.DataDir), a.claimDestination(ctx, j)); err != nil {
 		return err
 	}
 	// The masters come first: they report a schedule that no machine has saved, not the reverse.
-	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Adds: true, Every: int64(j.Every)}); err != nil {
+	q := &wire.RecordOffsiteRequest{Adds: true, Every: int64(j.Every), Keep: a.keep.String(), Begins: a.begins,
+		Check: &wire.OffsiteLosses{IsEmpty: a.begins && !j.IsDirectory()}}
+	if _, err := j.record(ctx, q); err != nil {
 		return err
+	}
+	if a.begins && known.Copies > 0 {
+		printWarning(a.cmd, "%s is empty, but it had %s; unless this is a further disk, they are lost, "+
+			"or their disk is not mounted", j.Address, units.Count(int(known.Copies), "copy"))
 	}
 	if err := j.Save(); err != nil {
 		return err
@@ -139,7 +153,7 @@ func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = offsite.ClaimDestination(ctx, d, a.claim); lcfs.KindOf(err) == lcfs.NotFound {
+	if a.begins, a.keep, err = offsite.ClaimDestination(ctx, d, a.claim); lcfs.KindOf(err) == lcfs.NotFound {
 		return lcfs.WithRemedy(errors.New("the destination is empty"), "check that its disk is mounted, or begin anew with %s",
 			cli.QuoteCommand("lcfs offsite add", j.Address))
 	}
@@ -179,6 +193,7 @@ func (a *addition) printResult(j *job, isNew, hasTimer bool) error {
 	a.warnOfSameDisk(j)
 	cli.PrintSuccess(a.cmd, "%s works, and is saved in %s.", j.Address, j.Path())
 	a.printVersions(j)
+	cli.PrintSuccess(a.cmd, "Its rule for expiry is %s.", a.keep)
 	switch {
 	case j.Every == 0:
 		cli.PrintSuccess(a.cmd, "It has no schedule; --every 1d would give it one.")

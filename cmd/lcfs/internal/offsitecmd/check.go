@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,7 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/internal/offsite"
 	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -24,6 +26,8 @@ type checkJSON struct {
 	BadObjects    uint64     `json:"bad_objects"`
 	HiddenObjects uint64     `json:"hidden_objects"`
 	Examples      []string   `json:"examples"`
+
+	hasBadMarker, hasGoneBack, isAccepted bool
 }
 
 func checkCommand() *cobra.Command {
@@ -65,29 +69,52 @@ func (o *options) checkDestination(ctx context.Context, s destination.Saved, all
 	if err != nil {
 		return nil, err
 	}
+	j, known := o.askMaster(ctx, s) // first, as a run may add a copy meanwhile
 	progress, end := showSteps(o.cmd)
 	r, err := offsite.Check(ctx, d, all, progress)
-	if end(); err == nil && r.NewLosses > 0 {
-		o.reportLosses(ctx, s, r)
+	end()
+	hasGoneBack := j != nil && err == nil && r.Mark.IsBehind(j.expect(known))
+	losses := &wire.OffsiteLosses{Files: r.NewLosses, HasRot: r.HasRot, Ledger: r.Mark.ID,
+		IsEmpty: lcfs.KindOf(err) == lcfs.NotFound && r.Mark.Number == 0 && !s.IsDirectory()}
+	if hasGoneBack {
+		losses.Files, losses.Ledger = losses.Files+1, 0 // the next run gives the ledger a new id
 	}
-	found := &checkJSON{Address: s.Address, Intact: r.IsIntact(), Copies: make([]copyJSON, len(r.Copies)),
+	if j != nil {
+		defer j.close()
+		if losses.Files > 0 || losses.IsEmpty {
+			o.reportLosses(ctx, j, losses)
+		}
+	}
+	found := &checkJSON{Address: s.Address, Intact: r.IsIntact() && !hasGoneBack,
+		Copies:  make([]copyJSON, len(r.Copies)),
 		Objects: r.Objects, ReadBytes: r.ReadBytes, BadObjects: r.BadObjects, HiddenObjects: r.HiddenObjects,
-		Examples: append([]string{}, r.Examples...)}
+		Examples: append([]string{}, r.Examples...), hasBadMarker: r.HasBadMarker, hasGoneBack: hasGoneBack,
+		isAccepted: r.NewLosses == 0}
 	for i, c := range r.Copies {
 		found.Copies[i] = describeCopy(c)
 	}
 	return found, err
 }
 
-// reportLosses tells the masters, if one runs on this machine. They ignore an unknown address.
-func (o *options) reportLosses(ctx context.Context, s destination.Saved, r offsite.Report) {
+// askMaster returns nil unless a master runs on this machine, and knows the destination. A check
+// must work while the cluster is down, so it waits only briefly.
+func (o *options) askMaster(ctx context.Context, s destination.Saved) (*job, *wire.RecordOffsiteReply) {
 	j, err := o.connect(s)
 	if err != nil {
-		return
+		return nil, nil
 	}
-	defer j.close()
-	q := &wire.RecordOffsiteRequest{Check: &wire.OffsiteLosses{Files: r.NewLosses, HasRot: r.HasRot}}
-	if _, err := j.record(ctx, q); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	known, err := j.admin.RecordOffsite(ctx, &wire.RecordOffsiteRequest{Address: j.Address})
+	if err == nil && !known.Known {
+		j.close()
+		return nil, nil
+	}
+	return j, known
+}
+
+func (o *options) reportLosses(ctx context.Context, j *job, losses *wire.OffsiteLosses) {
+	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Check: losses}); err != nil {
 		printWarning(o.cmd, "the status does not show this damage: %s", cli.Reason(err))
 	}
 }
@@ -101,9 +128,18 @@ func (c *checkJSON) explainFindings() error {
 		f.Why = fmt.Sprintf("another program has deleted or overwritten %s, and the copies last only as long as "+
 			"the bucket's earlier versions", units.Count(c.HiddenObjects+c.BadObjects, "file"))
 		f.Remedy = "replace the credentials, and begin a new folder with 'lcfs offsite add'"
+	case c.hasBadMarker:
+		f.Why = "the file lcfs-offsite is missing or damaged, so no run can write here"
+		f.Remedy = cli.QuoteCommand("lcfs offsite run", c.Address) + " on a master says how to write it again"
+	case c.hasGoneBack:
+		f.Why = "the destination has gone back to an earlier state, and lacks the newest copy that the masters know"
+		f.Remedy = "find the cause; " + cli.QuoteCommand("lcfs offsite run", c.Address) + " makes a new copy"
 	case c.BadObjects > 0:
 		f.Why = fmt.Sprintf("the destination has lost or changed %s, such as %s",
 			units.Count(c.BadObjects, "object"), c.Examples[0])
+		if c.isAccepted {
+			f.Remedy = "--accept-losses has accepted that, and the damaged copies stay until they expire or you delete them"
+		}
 	case slices.ContainsFunc(c.Copies, func(k copyJSON) bool { return k.Error != "" && !k.Deleted }):
 		f.Why = "the file of a copy cannot be read"
 		f.Remedy = "unless a newer lcfs wrote it, remove that file and its spare from the destination, and make a new copy"

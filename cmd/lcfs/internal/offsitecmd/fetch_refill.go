@@ -38,6 +38,7 @@ type fetcher struct {
 	chunks, bytes uint64           // fetched
 	left          uint64           // bytes
 	unfetchable   map[uint64]error // by chunk: the error of its object
+	refusal       error            // of the destination
 	advanced      time.Time        // when a call last succeeded
 	obstacle      error            // of a call that has failed since
 }
@@ -84,6 +85,8 @@ func (f *fetcher) fetchAll(ctx context.Context) (*fetchResult, error) {
 		case left > 0:
 			err = f.runPass(ctx)
 			passes, passed = passes+1, time.Now()
+		case f.refusal != nil:
+			return nil, f.refusal
 		case result.LostBytes > 0 && last.Mending && time.Since(passed) < mendPatience:
 			err = wait.Sleep(ctx, lastFetchPause)
 		default:
@@ -187,17 +190,20 @@ func (f *fetcher) runPass(ctx context.Context) error {
 }
 
 // fetchChunk brings one chunk back, or notes that its object is missing or damaged. A refusal of
-// the destination is neither, and ends the fetch.
+// the destination is neither: the fetch fails, but only after it has tried the other chunks.
 func (f *fetcher) fetchChunk(ctx context.Context, c *wire.LostChunk, buffer []byte) error {
 	content, err := offsite.ReadObject(ctx, f.from, objectOf(c), buffer)
 	kind := lcfs.KindOf(err)
 	isBadObject := kind == lcfs.NotFound || kind == lcfs.Corrupt || kind == lcfs.IO
+	isRefused := kind == lcfs.AccessDenied
 	if err == nil {
 		err = f.retry(ctx, func() error { return f.refillChunk(ctx, c, content) })
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
+	case isRefused:
+		f.unfetchable[c.Id], f.refusal = err, err
 	case isBadObject, c.OnlyForBackups && errors.Is(err, lcfs.NoSpace):
 		f.unfetchable[c.Id] = err
 	case err != nil:

@@ -97,6 +97,14 @@ func (j *job) record(ctx context.Context, q *wire.RecordOffsiteRequest) (*wire.R
 	return r, wire.FromStatus(err)
 }
 
+// expect returns how far the destination has come. Only disks take turns at one address.
+func (j *job) expect(known *wire.RecordOffsiteReply) offsite.Mark {
+	if j.IsDirectory() {
+		return offsite.Mark{ID: known.GetLedger(), Number: known.GetNumber()}
+	}
+	return offsite.Mark{Number: known.GetNumber()}
+}
+
 // open opens the destination for writing. With create, it makes a missing directory.
 func (j *job) open(ctx context.Context, create bool) (offsite.Destination, error) {
 	if err := j.CompleteCredentials(ctx); err != nil {

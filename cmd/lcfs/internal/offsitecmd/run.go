@@ -106,9 +106,12 @@ func (r *runner) runTo(ctx context.Context, s destination.Saved) error {
 
 func (r *runner) makeCopy(ctx context.Context, j *job, known *wire.RecordOffsiteReply) (_ offsite.Result, err error) {
 	readBack, _ := j.ChooseReadBack()
-	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll || known.GetHasRot(),
+	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll,
 		ReadBack: time.Duration(readBack), Every: time.Duration(j.Every), IsScheduled: r.onlyDue,
-		AcceptLosses: r.acceptLosses}
+		AcceptLosses: r.acceptLosses, Expected: j.expect(known), RotIn: known.GetRotIn()}
+	c.ReportRot = func(id uint32) { // the outcome has the losses, too
+		_, _ = j.record(ctx, &wire.RecordOffsiteRequest{Check: &wire.OffsiteLosses{Files: 1, HasRot: true, Ledger: id}})
+	}
 	c.Claim.Create = j.Name == "" && !known.GetKnown() // a known destination that is empty has lost its disk
 	if c.Destination, err = j.open(ctx, c.Claim.Create); err != nil {
 		return offsite.Result{}, err
@@ -140,11 +143,12 @@ func explainOutcome(what string, result offsite.Result, err error) error {
 
 func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Result, failure error) {
 	_, isDecided := j.ChooseReadBack()
-	o := &wire.OffsiteOutcome{IsRemembered: result.IsRemembered, LacksReadBack: !isDecided,
+	o := &wire.OffsiteOutcome{IsRemembered: result.IsRemembered, LacksReadBack: !isDecided, Number: result.Copy.Number,
 		Losses: &wire.OffsiteLosses{Files: result.DamagedObjects, DamagedCopies: uint32(result.DamagedCopies),
-			IsTotal: result.HasCounted, HasReadAll: result.HasReadAll}}
+			IsTotal: result.HasCounted, HasReadAll: result.HasReadAll, Ledger: result.Mark.ID,
+			IsEmpty: result.IsEmpty && !j.IsDirectory()}} // a disk may just be absent
 	if r.acceptLosses && result.HasCounted {
-		o.Losses.Files = 0
+		o.Losses.Files, o.Losses.IsAccepted = 0, true
 	}
 	if c := result.Copy; c.Number != 0 {
 		o.CopyTime, o.Bytes, o.MissingChunks = c.Time.UnixNano(), c.Bytes, c.MissingChunks
@@ -153,7 +157,8 @@ func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Resul
 	if f, ok := errors.AsType[*cli.Failure](failure); ok {
 		o.Error = cli.OneLine(&cli.Failure{What: f.Why, Remedy: f.Remedy})
 	}
-	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Outcome: o}); err != nil && failure == nil {
+	q := &wire.RecordOffsiteRequest{Outcome: o, Keep: result.Keep.String()}
+	if _, err := j.record(ctx, q); err != nil && failure == nil {
 		printWarning(r.cmd, "the status does not show this copy: %s", cli.Reason(err))
 	}
 }
@@ -167,6 +172,9 @@ func (r *runner) printResult(j *job, x offsite.Result) error {
 	}
 	if r.claim.TakeOver {
 		printWarning(r.cmd, "a run gives this cluster no schedule; %s does", cli.QuoteCommand("lcfs offsite add", j.Address))
+	}
+	if x.HasGoneBack {
+		printWarning(r.cmd, "the destination had gone back to an earlier state, and has lost the later copies")
 	}
 	if x.DamagedObjects > 0 {
 		printWarning(r.cmd, "the destination had lost or changed %s; %s shows which copies are whole",
