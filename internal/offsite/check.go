@@ -107,7 +107,7 @@ func checkOnce(ctx context.Context, d Destination, all bool, p *Progress) (_ Rep
 		err = cmp.Or(markerErr, c.refusal)
 	}
 	if err == nil {
-		c.Mark = Mark{c.ledger.ID, c.lastNumber()}
+		c.Mark = c.mark()
 	}
 	for _, s := range shelves {
 		for _, t := range []*table{&s.named, &s.listed, &s.wrong} {

@@ -126,7 +126,7 @@ func ClaimDestination(ctx context.Context, d Destination, c Claim) (isNew bool, 
 	if err != nil {
 		return false, next.keep, err
 	}
-	if next != old {
+	if next != old && old.run != 0 {
 		next.run = rand.Uint64()
 	}
 	if old == (marker{}) {
@@ -166,7 +166,12 @@ func (c Claim) check(ctx context.Context, d Destination) (old, next marker, err 
 		err = lcfs.Errorf(opClaim, lcfs.Conflict, "another cluster with this volume writes to the destination").
 			WithRemedy("if this cluster replaces that one, run 'lcfs offsite add --take-over' with this destination; the old cluster's copies stay")
 	}
-	return old, marker{c.Owner, old.run, cmp.Or(c.Keep, old.keep, c.FirstKeep, DefaultKeep)}, err
+	keep := old.keep
+	// The marker may be wrong, or an earlier one.
+	if last, _ := parseMarker(k.ledger.Marker); last.Volume == old.Volume {
+		keep = keep.Join(last.keep)
+	}
+	return old, marker{c.Owner, old.run, cmp.Or(c.Keep, keep, c.FirstKeep, DefaultKeep)}, err
 }
 
 var errOtherVolume = lcfs.Errorf(opClaim, lcfs.Exist, "the destination belongs to another volume").

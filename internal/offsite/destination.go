@@ -3,6 +3,7 @@ package offsite
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -42,12 +43,10 @@ type Destination interface {
 // PartialFolder is where a Destination may keep files during Put. Each run empties it.
 const PartialFolder = "lcfs-partial/"
 
-// ChooseOtherFile returns a small file that a destination has, to see whether it works at all.
-func ChooseOtherFile(name string) string {
-	if name == markerName {
-		return ledgerName
-	}
-	return markerName
+// ListOtherFiles returns files that a destination may have, to see whether it works at all.
+func ListOtherFiles(name string) []string {
+	names := append(withSpare(ledgerName), markerName, spareFolder+name)
+	return slices.DeleteFunc(names, func(other string) bool { return other == name })
 }
 
 // File is an entry of a listing.

@@ -89,6 +89,7 @@ type catalog struct {
 	copies     []Copy // also the lost ones; the oldest first
 	ledger     ledger // zero if neither file is readable
 	badLedgers []string
+	isUsed     bool  // a run has written the marker
 	refusal    error // of a ledger; it stops no restore
 }
 
@@ -111,7 +112,7 @@ func (k *catalog) readLedgers(ctx context.Context, d Destination) error {
 // compareCopies follows readLedgers. So it takes no copy for lost that a run adds meanwhile.
 // isKnown accepts further copies that must exist, and is nil for a reader.
 func (k *catalog) compareCopies(ctx context.Context, d Destination, m marker, isKnown func(Copy) bool) error {
-	if m != (marker{}) && k.ledger.Volume != m.Volume.String() { // a leftover
+	if k.isUsed = m.run != 0; m != (marker{}) && k.ledger.Volume != m.Volume.String() { // a leftover
 		k.ledger = ledger{}
 	}
 	var err error
@@ -138,13 +139,23 @@ func (k *catalog) lastNumber() uint64 {
 // Mark says how far a destination had come. The masters keep it, because a destination that goes
 // back to an earlier state takes its ledger along.
 type Mark struct {
-	ID     uint32 // of the ledger; 0: any
+	ID     uint32 // of the ledger; 0 if there is none, and in the masters' mark for a bucket
 	Number uint64 // of the newest copy
+	HasRot bool   // a run has to read everything
+	isBare bool   // a run has written the marker, but there is neither a ledger nor a spare
 }
 
 // IsBehind reports whether a destination has lost the newest copies of an earlier mark.
-func (m Mark) IsBehind(earlier Mark) bool {
-	return m.Number < earlier.Number && (earlier.ID == 0 || earlier.ID == m.ID)
+func (m Mark) IsBehind(earlier []Mark) bool {
+	return slices.ContainsFunc(earlier, func(e Mark) bool {
+		// A bare disk with copies may be another one, which 0.4 has written.
+		return m.Number < e.Number && (e.ID == 0 || e.ID == m.ID) ||
+			m.isBare && e.Number > 0 && (e.ID == 0 || m.Number == 0)
+	})
+}
+
+func (k *catalog) mark() Mark {
+	return Mark{ID: k.ledger.ID, Number: k.lastNumber(), isBare: k.isUsed && k.ledger.ID == 0 && k.badLedgers == nil}
 }
 
 // addEntries gives the copies their entries of the ledger, and adds those without any file.

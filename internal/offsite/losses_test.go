@@ -262,6 +262,10 @@ func TestRottenMarker(t *testing.T) {
 		}
 		text[bit/8] ^= 1 << (bit % 8)
 	}
+	copy(text[len(text)-2:], "2")
+	if r := w.run(); !r.HasJoinedRules || r.ExpiredCopies > 0 {
+		t.Errorf("with another rule in the marker, the run gives %+v", r)
+	}
 	w.config.Claim.Keep.Last = 1 // a command may change one bit
 	_, _, err := ClaimDestination(t.Context(), w.bucket, w.config.Claim)
 	w.must(err)
@@ -340,5 +344,84 @@ func TestLedgerFollowsFullDestination(t *testing.T) {
 	w.bucket.before, w.config.Claim.Keep.Last = nil, 9
 	if r := w.run(); r.DamagedObjects > 0 || r.DamagedCopies > 0 || r.Copies != 2 {
 		t.Errorf("the run gives %+v", r)
+	}
+}
+
+// TestMakingRoomSparesWholeCopies has no room even for the marker.
+func TestMakingRoomSparesWholeCopies(t *testing.T) {
+	for how, last := range map[string]uint32{"changed": 1, "dropped": 2} {
+		w := newWorld(t)
+		w.config.Claim.Keep.Last = 9
+		w.runWithChanges(2)
+		w.bucket.damageFile(w.chunk(w.last).name(), how, "")
+		if how == "dropped" {
+			ledger := w.bucket.files[ledgerName]
+			w.runWithChanges(1)
+			w.bucket.files[ledgerName] = ledger // it does not know the damage
+		}
+		w.config.Claim.Keep.Last, w.config.Marks = last, []Mark{{HasRot: how == "changed"}}
+		w.bucket.before = func(op, _ string) error { return map[string]error{"put": lcfs.NoSpace}[op] }
+		w.wantRunError(lcfs.NoSpace)
+		if c := w.listCopies()[0]; c.Number != 1 || w.restore(c) != nil {
+			t.Errorf("a chunk is %s, and the first copy is %+v", how, c)
+		}
+	}
+}
+
+// TestMendingSparesStayingCopies: the folder of the copies is emptied, and each request that mends
+// it fails in turn.
+func TestMendingSparesStayingCopies(t *testing.T) {
+	for n := range 4 {
+		w := newWorld(t)
+		w.config.Claim.Keep.Last = 9
+		w.runWithChanges(1)
+		clear(w.config.Copies)
+		w.runWithChanges(1)
+		for _, c := range w.listCopies() {
+			w.bucket.remove(c.Name)
+		}
+		w.bucket.before = func(op, name string) error {
+			if op == "put" && strings.HasPrefix(name, copiesFolder) {
+				if n--; n == -1 {
+					return errCut
+				}
+			}
+			return nil
+		}
+		_, _ = Run(t.Context(), w.config) // it may have fewer requests
+		w.bucket.before, w.config.AcceptLosses = nil, true
+		if r := w.run(); r.StayingCopies != 1 || w.restoreAll()[0] != 1 {
+			t.Errorf("the run gives %+v", r)
+		}
+	}
+}
+
+func TestOutageDeletesNoCopy(t *testing.T) {
+	w := newWorld(t)
+	w.config.Claim.Keep.Last, w.config.AcceptLosses = 9, true
+	old := w.run().Copy
+	w.bucket.before = func(op, name string) error {
+		if op == "get" && strings.HasSuffix(name, old.Name) {
+			return lcfs.IO
+		}
+		return nil
+	}
+	w.wantRunError(lcfs.IO)
+	w.wantRunError(lcfs.IO)
+	if w.bucket.before = nil; w.run().DamagedCopies > 0 {
+		t.Error("the copy stays damaged")
+	}
+	w.wantCopies(1, 2, 3, 4)
+}
+
+func TestOnlyMarkerIsLeft(t *testing.T) {
+	w := newWorld(t)
+	w.config.Marks = []Mark{w.run().Mark}
+	maps.DeleteFunc(w.bucket.files, func(name string, _ memoryFile) bool { return name != markerName })
+	if !w.check(false).Mark.IsBehind(w.config.Marks) || !w.run().HasGoneBack {
+		t.Error("the loss of all copies passes for a new disk")
+	}
+	if w.bucket.remove(markerName); w.wantRunError(lcfs.Conflict).DamagedObjects != 1 {
+		t.Error("the marker is no lost file")
 	}
 }

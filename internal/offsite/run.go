@@ -72,8 +72,7 @@ type RunConfig struct {
 	IsScheduled  bool          // the schedule has started this run
 	AcceptLosses bool          // forget the lost copies, and report the damaged ones no more
 
-	Expected  Mark            // from the last run
-	RotIn     []uint32        // the run reads everything if the ledger has one of these ids
+	Marks     []Mark          // of the disks that have been at this address
 	ReportRot func(id uint32) // called at once, so that the next run knows it if this one dies
 }
 
@@ -87,10 +86,12 @@ type Result struct {
 	Copies, ExpiredCopies    int
 	Unreadable               error // why one of the missing chunks is missing
 
-	Mark        Mark // Number is 0 without a copy
-	Keep        retention.Rule
-	IsEmpty     bool // the destination has no marker and no copy, and the run may not begin it
-	HasGoneBack bool // the destination is behind RunConfig.Expected
+	Mark           Mark   // Number is 0 without a copy
+	HasJoinedRules bool   // the marker and the ledger had different ones
+	EarlierID      uint32 // of the ledger, before the run
+	Keep           retention.Rule
+	IsEmpty        bool // the destination has no marker and no copy, and the run may not begin it
+	HasGoneBack    bool // the destination is behind its mark
 
 	HasCounted    bool // the run has looked at all copies, and the fields below are set
 	HasReadAll    bool
@@ -106,6 +107,7 @@ type run struct {
 	catalog
 	began  time.Time
 	marker marker // as the destination should have it
+	found  marker // with the number of the last run, and the rule by which copies may be gone
 	arc    arc
 
 	previous        Copy  // the newest copy at the beginning, if it is intact
@@ -132,13 +134,15 @@ func Run(ctx context.Context, c RunConfig) (Result, error) {
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 	}
-	r.endAttempt()
+	if r.endAttempt(); lcfs.KindOf(err) == lcfs.IO {
+		r.DamagedObjects = max(r.DamagedObjects, 1)
+	}
 	return r.Result, err
 }
 
 func (r *run) runSteps(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.prepareLedger,
-		r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
+	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.mendStayingCopies,
+		r.prepareLedger, r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -151,7 +155,8 @@ func (r *run) runSteps(ctx context.Context) error {
 
 // endAttempt adds the figures of the tables to the result, and frees the tables.
 func (r *run) endAttempt() {
-	r.DamagedObjects, r.HasReadAll = max(r.DamagedObjects, r.lostFiles.Swap(0)), r.HasCounted && r.CheckAll
+	r.DamagedObjects = max(r.DamagedObjects, r.lostFiles.Swap(0))
+	r.HasReadAll = r.HasCounted && r.CheckAll && r.unread.Load() == nil
 	r.inherited.reset()
 	for _, s := range r.shelves() {
 		r.SentObjects, r.SentBytes = r.SentObjects+s.sent.count(), r.SentBytes+s.sent.bytes
@@ -167,8 +172,13 @@ func (r *run) claimDestination(ctx context.Context) error {
 	d := r.Destination
 	old, next, err := r.Claim.check(ctx, d)
 	if r.IsEmpty = lcfs.KindOf(err) == lcfs.NotFound; err != nil {
+		if lcfs.KindOf(err) == lcfs.Conflict && old == (marker{}) {
+			r.lostFiles.Add(1)
+		}
 		return err
 	}
+	r.found = marker{r.Claim.Owner, old.run, cmp.Or(r.Claim.Keep, old.keep, next.keep)}
+	r.HasJoinedRules = r.Claim.Keep == retention.Rule{} && old != marker{} && next.keep != old.keep
 	r.marker, r.Keep, next.run = old, next.keep, rand.Uint64()
 	err = d.List(ctx, PartialFolder, func(f File) error { return d.Delete(ctx, f.Name) })
 	if err == nil {
@@ -215,16 +225,19 @@ func (r *run) loadCatalog(ctx context.Context) error {
 	if err := r.readLedgers(ctx, r.Destination); err != nil || r.refusal != nil {
 		return cmp.Or(err, r.refusal)
 	}
-	if err := r.compareCopies(ctx, r.Destination, marker{Owner: r.Claim.Owner, keep: r.Keep}, r.knows); err != nil {
+	if err := r.compareCopies(ctx, r.Destination, r.found, r.knows); err != nil {
 		return err
 	}
+	r.CheckAll = r.CheckAll || slices.ContainsFunc(r.Marks, func(m Mark) bool {
+		return m.HasRot && (m.ID == r.ledger.ID || m.ID == 0 || r.ledger.ID == 0 && len(r.copies) > 0)
+	})
 	for i := range r.copies {
 		c := &r.copies[i]
 		// A copy without a readable head has only the word of the ledger.
 		isOurs := c.Owner == r.Claim.Owner || c.Owner == Owner{} && (c.inLedger || r.knows(*c))
 		isOldOwn := !c.Stays && !c.isRemembered && !c.Time.After(r.Until)
 		c.Stays = !isOurs || c.Incarnation != r.Incarnation || !r.knows(*c) && !isOldOwn
-		if r.AcceptLosses && !c.hasFile && (c.Stays || !c.hasSpare) {
+		if r.AcceptLosses && !c.hasFile && !c.hasSpare {
 			c.Kept, c.Deleted = false, true
 		}
 	}

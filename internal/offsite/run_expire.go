@@ -6,7 +6,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"lcfs/internal/retention"
@@ -80,7 +79,7 @@ func (r *run) expireCopies(ctx context.Context) error {
 func (r *run) makeRoom(ctx context.Context) error {
 	var needed table
 	defer needed.reset()
-	for _, step := range []func(context.Context) error{r.loadCatalog, r.listShelves, r.findWholeCopy, r.confirmCopies} {
+	for _, step := range []func(context.Context) error{r.loadCatalog, r.listShelves, r.countDamage, r.confirmCopies} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -104,46 +103,55 @@ func (r *run) makeRoom(ctx context.Context) error {
 	return r.amendLedger(ctx, expired)
 }
 
-// findWholeCopy counts the bad objects of the copies, from the newest on, until one has none. It
-// fails if all complete ones have some: each of them may be the last with some file.
-func (r *run) findWholeCopy(ctx context.Context) (none error) {
-	for i, c := range slices.Backward(r.copies) {
-		if c.Deleted || c.Stays || c.MissingChunks+c.BadObjects > 0 {
-			if c.Kept && c.Deleted {
-				r.copies[i].BadObjects = allObjects
-			}
+// countDamage counts the bad objects of the complete copies that the rule keeps. It fails if all
+// have some: each of them may be the last with some file.
+func (r *run) countDamage(ctx context.Context) (none error) {
+	hasWhole, expired := false, findExpired(r.Keep, r.copies)
+	for i := range slices.Backward(r.copies) {
+		c := &r.copies[i]
+		if !c.Kept || c.Stays || c.MissingChunks > 0 || expired[c.Name] {
 			continue
 		}
-		bad, err := r.countBadObjects(ctx, c)
-		if r.copies[i].BadObjects = bad; err != nil || bad == 0 {
-			return err
+		if c.BadObjects = allObjects; !c.Deleted {
+			var err error
+			if c.BadObjects, err = r.countBadObjects(ctx, *c); err != nil {
+				return err
+			}
 		}
-		none = damageError(c.Name)
+		if hasWhole = hasWhole || c.BadObjects == 0; c.BadObjects > 0 {
+			none, expired = damageError(c.Name), findExpired(r.Keep, r.copies)
+		}
+	}
+	if hasWhole {
+		return nil
 	}
 	return none
 }
 
-// countBadObjects reads the objects back whose times have changed.
+// countBadObjects reads the objects back that are in doubt, and that the run has not read yet.
 func (r *run) countBadObjects(ctx context.Context, c Copy) (uint64, error) {
 	var objects table
 	defer objects.reset()
 	if _, err := objects.addObjectsOf(ctx, r.Destination, c); err != nil {
 		return 0, err
 	}
-	var bad atomic.Uint64
 	s := &r.objects
 	err := forEach(ctx, objects.all(), func(ctx context.Context, e entry) error {
-		if now, _ := s.listed.find(e.Ref); s.trusted.hasEntry(now) || now == e && !s.bad.has(e.Ref) {
+		now, _ := s.listed.find(e.Ref)
+		if !s.seemsWhole(e.Ref) || s.trusted.hasEntry(now) || now == e && !r.CheckAll && !r.ledger.isRotten(e) {
 			return nil
 		}
 		err := r.verify(ctx, e.name(), "", e.Ref, true)
-		if isDamage(err) {
-			bad.Add(1)
+		if err == nil {
+			s.trusted.add(e.Ref, now.value)
+		} else if isDamage(err) {
+			s.bad.add(e.Ref, 0)
 			return nil
 		}
 		return err
 	})
-	return bad.Load(), err
+	err = cmp.Or(err, s.trusted.sort(), s.bad.sort())
+	return objects.countWhere(func(e entry) bool { return !s.seemsWhole(e.Ref) && !r.spares.seemsWhole(e.Ref) }), err
 }
 
 // confirmCopies wants the same copies in a new listing, because a missed one would be destroyed.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
-	"slices"
 
 	"lcfs/pkg/lcfs"
 )
@@ -13,8 +12,10 @@ import (
 // before any copy has a spare.
 func (r *run) prepareLedger(ctx context.Context) error {
 	if r.Mark.ID == 0 { // not in a second attempt
-		r.CheckAll = r.CheckAll || slices.Contains(r.RotIn, 0) || slices.Contains(r.RotIn, r.ledger.ID)
-		r.HasGoneBack = Mark{r.ledger.ID, r.lastNumber()}.IsBehind(r.Expected)
+		r.EarlierID, r.HasGoneBack = r.ledger.ID, r.mark().IsBehind(r.Marks)
+		if r.ledger.ID == 0 && len(r.badLedgers) > 0 && len(r.Marks) == 1 { // the only disk has lost its id
+			r.EarlierID = r.Marks[0].ID
+		}
 		// It may be a clone that takes turns with its original.
 		if r.Mark.ID = r.ledger.ID; r.Mark.ID == 0 || r.HasGoneBack {
 			r.Mark.ID = 1 + rand.Uint32N(1<<32-1)

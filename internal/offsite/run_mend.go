@@ -18,6 +18,10 @@ func (r *run) mendCopy(ctx context.Context, c *Copy, needed *table) error {
 		defer f.reset()
 	}
 	switch isForeign := err == nil && f.Volume != r.Claim.Volume; {
+	case lcfs.KindOf(err) == lcfs.IO: // the bytes may come back
+		c.BadObjects, r.obstacle = allObjects, lcfs.WithRemedy(err, "no copy expires until %s can be read; "+
+			"if that lasts, remove this file from the destination, and also from its folder %s", c.Name, spareFolder)
+		return nil
 	case c.Deleted && (isForeign || isDamage(err) && !c.inLedger && !r.knows(*c)),
 		isDamage(err) && r.AcceptLosses && c.BadObjects == allObjects:
 		c.Kept = false
@@ -61,6 +65,31 @@ func (r *run) mendCopy(ctx context.Context, c *Copy, needed *table) error {
 func obstacleError(c Copy) error {
 	return lcfs.Errorf("expire copies", lcfs.Corrupt, "no copy expires, because %q is no intact copy of this volume", c.Name).
 		WithRemedy("remove that file from the destination, and also from its folder %s", spareFolder)
+}
+
+// mendStayingCopies goes first. Once the other copies have their files again, a missing file of
+// these would look like the wish of a user.
+func (r *run) mendStayingCopies(ctx context.Context) error {
+	for i := range r.copies {
+		c := &r.copies[i]
+		if !c.Kept || !c.Stays || c.hasFile {
+			continue
+		}
+		f, err := loadCopy(ctx, r.Destination, *c)
+		if err == nil {
+			if f.Volume == r.Claim.Volume {
+				err = r.mendFilesOf(ctx, f)
+				c.hasFile, c.hasSpare, c.Deleted = true, true, false
+			}
+			f.reset()
+		} else if isDamage(err) {
+			continue // mendCopy counts that
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mendFilesOf writes the file of a copy again, or its spare.

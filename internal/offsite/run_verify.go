@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// fewRotten is the number of rotten objects that each run reads again, as a server may recover.
+const fewRotten = 4
+
 // shelf is what a run knows of the objects, or of their spares.
 type shelf struct {
 	folder      string           // before the name of an object
@@ -89,10 +92,10 @@ func (r *run) readShelvesBack(ctx context.Context) (bool, error) {
 		err := forEach(ctx, s.listed.all(), func(ctx context.Context, e entry) error {
 			defer r.Progress.addBytes(e.Length)
 			isUsed, unchanged := s == &r.spares || r.inherited.has(e.Ref), s.isUnchanged(e)
-			isDue := r.CheckAll || isUsed && !unchanged ||
-				r.ledger.Rotten[e.prefix()] != 0 && !r.ledger.isRotten(e)
-			whole, isKnown := isDue || r.arc.has(e.Ref), s == &r.objects && r.ledger.isRotten(e)
-			if isKnown && !isDue {
+			isKnown := s == &r.objects && r.ledger.isRotten(e)
+			isInDoubt := isUsed && !unchanged || r.ledger.Rotten[e.prefix()] != 0 && !isKnown
+			whole := isInDoubt || r.CheckAll || r.arc.has(e.Ref) || isKnown && len(r.ledger.Rotten) <= fewRotten
+			if isKnown && !whole {
 				s.bad.add(e.Ref, 0)
 				return nil
 			}
@@ -107,15 +110,16 @@ func (r *run) readShelvesBack(ctx context.Context) (bool, error) {
 			case isDamage(err):
 				s.bad.add(e.Ref, 0)
 				rotten.CompareAndSwap(false, unchanged || !isUsed && !isKnown)
-			case err != nil && (isDue || !whole || !isWrongFile(err)):
+			case err != nil && (isInDoubt || !whole || !isWrongFile(err)):
 				return err
 			case err != nil: // the read-back must not keep the copy from being made
-				r.unread.Store(&err)
-				fallthrough
-			default:
-				if err == nil || isUsed {
+				if r.unread.Store(&err); isKnown {
+					s.bad.add(e.Ref, 0)
+				} else if isUsed {
 					s.trusted.add(e.Ref, e.value)
 				}
+			default:
+				s.trusted.add(e.Ref, e.value)
 			}
 			return nil
 		})

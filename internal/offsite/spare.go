@@ -24,6 +24,8 @@ func tryVersions(ctx context.Context, d Destination, names []string, read func(n
 		switch err := read(name, version); {
 		case !isWrongFile(err):
 			return cmp.Or(err, found)
+		case lcfs.KindOf(err) == lcfs.IO: // it may pass, so it outweighs a missing file
+			damage = err
 		case isDamage(err):
 			damage = cmp.Or(damage, err)
 		default:

@@ -40,6 +40,14 @@ func (r *Rule) clauses() []clause {
 	}
 }
 
+// Join returns a rule that keeps all that either rule keeps.
+func (r Rule) Join(other Rule) Rule {
+	for i, c := range r.clauses() {
+		*c.count = max(*c.count, *other.clauses()[i].count)
+	}
+	return r
+}
+
 // PeriodStart returns the beginning of the rule's shortest period that contains t. It returns false
 // if the rule has no period.
 func (r Rule) PeriodStart(t time.Time) (time.Time, bool) {

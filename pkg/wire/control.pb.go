@@ -10022,6 +10022,7 @@ type OffsiteOutcome struct {
 	IsRemembered  bool                   `protobuf:"varint,7,opt,name=is_remembered,json=isRemembered,proto3" json:"is_remembered,omitempty"`      // HoldOffsite has taken the copy
 	LacksReadBack bool                   `protobuf:"varint,8,opt,name=lacks_read_back,json=lacksReadBack,proto3" json:"lacks_read_back,omitempty"` // the settings do not say whether runs read the objects back
 	Number        uint64                 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`                                      // of the copy
+	Age           int64                  `protobuf:"varint,10,opt,name=age,proto3" json:"age,omitempty"`                                           // of the copy, in nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10119,6 +10120,13 @@ func (x *OffsiteOutcome) GetNumber() uint64 {
 	return 0
 }
 
+func (x *OffsiteOutcome) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
 // OffsiteLosses has the fields of status.Offsite.
 type OffsiteLosses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10127,7 +10135,8 @@ type OffsiteLosses struct {
 	HasRot        bool                   `protobuf:"varint,3,opt,name=has_rot,json=hasRot,proto3" json:"has_rot,omitempty"`
 	IsTotal       bool                   `protobuf:"varint,4,opt,name=is_total,json=isTotal,proto3" json:"is_total,omitempty"` // a run has looked at all copies
 	HasReadAll    bool                   `protobuf:"varint,5,opt,name=has_read_all,json=hasReadAll,proto3" json:"has_read_all,omitempty"`
-	Ledger        uint32                 `protobuf:"varint,6,opt,name=ledger,proto3" json:"ledger,omitempty"` // the id of the destination's ledger; 0: none
+	Ledger        uint32                 `protobuf:"varint,6,opt,name=ledger,proto3" json:"ledger,omitempty"`                                    // the id of the destination's ledger; 0: none, or a bucket
+	EarlierLedger uint32                 `protobuf:"varint,9,opt,name=earlier_ledger,json=earlierLedger,proto3" json:"earlier_ledger,omitempty"` // before the run
 	IsAccepted    bool                   `protobuf:"varint,7,opt,name=is_accepted,json=isAccepted,proto3" json:"is_accepted,omitempty"`
 	IsEmpty       bool                   `protobuf:"varint,8,opt,name=is_empty,json=isEmpty,proto3" json:"is_empty,omitempty"` // all copies are lost
 	unknownFields protoimpl.UnknownFields
@@ -10206,6 +10215,13 @@ func (x *OffsiteLosses) GetLedger() uint32 {
 	return 0
 }
 
+func (x *OffsiteLosses) GetEarlierLedger() uint32 {
+	if x != nil {
+		return x.EarlierLedger
+	}
+	return 0
+}
+
 func (x *OffsiteLosses) GetIsAccepted() bool {
 	if x != nil {
 		return x.IsAccepted
@@ -10220,14 +10236,73 @@ func (x *OffsiteLosses) GetIsEmpty() bool {
 	return false
 }
 
+type OffsiteDisk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ledger        uint32                 `protobuf:"varint,1,opt,name=ledger,proto3" json:"ledger,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	HasRot        bool                   `protobuf:"varint,3,opt,name=has_rot,json=hasRot,proto3" json:"has_rot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OffsiteDisk) Reset() {
+	*x = OffsiteDisk{}
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OffsiteDisk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OffsiteDisk) ProtoMessage() {}
+
+func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
+func (*OffsiteDisk) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+}
+
+func (x *OffsiteDisk) GetLedger() uint32 {
+	if x != nil {
+		return x.Ledger
+	}
+	return 0
+}
+
+func (x *OffsiteDisk) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *OffsiteDisk) GetHasRot() bool {
+	if x != nil {
+		return x.HasRot
+	}
+	return false
+}
+
 // known: the masters had a record. due: the schedule wants a run now.
 type RecordOffsiteReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Known         bool                   `protobuf:"varint,1,opt,name=known,proto3" json:"known,omitempty"`
 	Due           bool                   `protobuf:"varint,2,opt,name=due,proto3" json:"due,omitempty"`
-	RotIn         []uint32               `protobuf:"varint,3,rep,packed,name=rot_in,json=rotIn,proto3" json:"rot_in,omitempty"` // this and the next two: see offsite.RunConfig
-	Ledger        uint32                 `protobuf:"varint,4,opt,name=ledger,proto3" json:"ledger,omitempty"`
-	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	Disks         []*OffsiteDisk         `protobuf:"bytes,3,rep,name=disks,proto3" json:"disks,omitempty"`
+	KeepsLosses   bool                   `protobuf:"varint,4,opt,name=keeps_losses,json=keepsLosses,proto3" json:"keeps_losses,omitempty"` // a leader of 0.4 ignores them
 	Keep          string                 `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`
 	Copies        uint32                 `protobuf:"varint,7,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -10236,7 +10311,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10248,7 +10323,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10261,7 +10336,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -10278,25 +10353,18 @@ func (x *RecordOffsiteReply) GetDue() bool {
 	return false
 }
 
-func (x *RecordOffsiteReply) GetRotIn() []uint32 {
+func (x *RecordOffsiteReply) GetDisks() []*OffsiteDisk {
 	if x != nil {
-		return x.RotIn
+		return x.Disks
 	}
 	return nil
 }
 
-func (x *RecordOffsiteReply) GetLedger() uint32 {
+func (x *RecordOffsiteReply) GetKeepsLosses() bool {
 	if x != nil {
-		return x.Ledger
+		return x.KeepsLosses
 	}
-	return 0
-}
-
-func (x *RecordOffsiteReply) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
+	return false
 }
 
 func (x *RecordOffsiteReply) GetKeep() string {
@@ -10322,7 +10390,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10334,7 +10402,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10347,7 +10415,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -10376,7 +10444,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10388,7 +10456,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10401,7 +10469,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -10497,7 +10565,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10509,7 +10577,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10522,7 +10590,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -10579,7 +10647,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10591,7 +10659,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10604,7 +10672,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -10636,7 +10704,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10648,7 +10716,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10661,7 +10729,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 type IdentifyClusterReply struct {
@@ -10674,7 +10742,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10686,7 +10754,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10699,7 +10767,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -10724,7 +10792,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10736,7 +10804,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10749,7 +10817,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 // OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
@@ -10766,7 +10834,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10778,7 +10846,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10791,7 +10859,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -10838,7 +10906,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10850,7 +10918,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10863,7 +10931,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -10886,7 +10954,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10898,7 +10966,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10911,7 +10979,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -10957,7 +11025,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10969,7 +11037,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10982,7 +11050,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -11037,7 +11105,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11049,7 +11117,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11062,7 +11130,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -11088,7 +11156,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11100,7 +11168,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11113,7 +11181,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -11133,7 +11201,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11145,7 +11213,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11158,7 +11226,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -11184,7 +11252,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11196,7 +11264,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11209,7 +11277,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -11232,7 +11300,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11244,7 +11312,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11257,7 +11325,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -11306,7 +11374,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11318,7 +11386,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11331,7 +11399,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -11357,7 +11425,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11369,7 +11437,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11382,7 +11450,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -11406,7 +11474,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11418,7 +11486,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11431,7 +11499,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -11473,7 +11541,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11485,7 +11553,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11498,7 +11566,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -11534,7 +11602,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11546,7 +11614,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11559,7 +11627,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -11595,7 +11663,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11607,7 +11675,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11620,7 +11688,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -11654,7 +11722,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11666,7 +11734,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11679,7 +11747,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -11704,7 +11772,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11716,7 +11784,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11729,7 +11797,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 // A name can be used again, so a repeated request must have the number.
@@ -11742,7 +11810,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11754,7 +11822,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11767,7 +11835,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -11790,7 +11858,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11802,7 +11870,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11815,7 +11883,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -11856,7 +11924,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11868,7 +11936,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11881,7 +11949,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -11907,7 +11975,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11919,7 +11987,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11932,7 +12000,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -11951,7 +12019,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11963,7 +12031,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11976,7 +12044,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -11994,7 +12062,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12006,7 +12074,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12019,7 +12087,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 type ListTokensReply struct {
@@ -12031,7 +12099,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12043,7 +12111,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12056,7 +12124,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -12081,7 +12149,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12093,7 +12161,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12106,7 +12174,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ListedToken) GetId() string {
@@ -12163,7 +12231,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12175,7 +12243,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12188,7 +12256,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -12231,7 +12299,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12243,7 +12311,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12256,7 +12324,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -12293,7 +12361,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12305,7 +12373,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12318,7 +12386,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -12359,7 +12427,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12371,7 +12439,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12384,7 +12452,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -12412,7 +12480,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12424,7 +12492,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12437,7 +12505,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -12463,7 +12531,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12475,7 +12543,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12488,7 +12556,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -12507,7 +12575,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12519,7 +12587,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12532,7 +12600,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -12552,7 +12620,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12564,7 +12632,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12577,7 +12645,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -12600,7 +12668,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12612,7 +12680,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12625,7 +12693,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -12659,7 +12727,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12671,7 +12739,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12684,7 +12752,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -12710,7 +12778,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12722,7 +12790,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12735,7 +12803,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -12755,7 +12823,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12767,7 +12835,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12780,7 +12848,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -12805,7 +12873,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12817,7 +12885,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12830,7 +12898,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -12844,7 +12912,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12856,7 +12924,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12869,7 +12937,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -12896,7 +12964,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12908,7 +12976,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12921,7 +12989,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -12948,7 +13016,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12960,7 +13028,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12973,7 +13041,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -13003,7 +13071,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13015,7 +13083,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13028,7 +13096,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -13071,7 +13139,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13083,7 +13151,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13096,7 +13164,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -13124,7 +13192,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13136,7 +13204,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13149,7 +13217,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -13175,7 +13243,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13187,7 +13255,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13200,7 +13268,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -13222,7 +13290,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13234,7 +13302,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13247,7 +13315,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -13291,7 +13359,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13303,7 +13371,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13316,7 +13384,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -13361,7 +13429,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13373,7 +13441,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13386,7 +13454,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -13434,7 +13502,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13446,7 +13514,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13459,7 +13527,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -13489,7 +13557,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13501,7 +13569,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13514,7 +13582,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -13546,7 +13614,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13558,7 +13626,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13571,7 +13639,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 type ScrubRequest struct {
@@ -13582,7 +13650,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13594,7 +13662,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13607,7 +13675,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -13625,7 +13693,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13637,7 +13705,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13650,7 +13718,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -13709,7 +13777,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13721,7 +13789,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13734,7 +13802,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -13776,7 +13844,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13788,7 +13856,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13801,7 +13869,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -13838,7 +13906,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13850,7 +13918,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13863,7 +13931,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -13898,7 +13966,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13910,7 +13978,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13923,7 +13991,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -13961,7 +14029,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13973,7 +14041,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13986,7 +14054,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -14039,7 +14107,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14051,7 +14119,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14064,7 +14132,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -14082,7 +14150,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14094,7 +14162,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14107,7 +14175,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14935,7 +15003,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aoutcome\x18\x05 \x01(\v2\x17.lcfs.v1.OffsiteOutcomeR\aoutcome\x12,\n" +
 	"\x05check\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x05check\x12\x12\n" +
 	"\x04keep\x18\a \x01(\tR\x04keep\x12\x16\n" +
-	"\x06begins\x18\b \x01(\bR\x06begins\"\xad\x02\n" +
+	"\x06begins\x18\b \x01(\bR\x06begins\"\xbf\x02\n" +
 	"\x0eOffsiteOutcome\x12\x1b\n" +
 	"\tcopy_time\x18\x01 \x01(\x03R\bcopyTime\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12%\n" +
@@ -14945,7 +15013,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06losses\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x06losses\x12#\n" +
 	"\ris_remembered\x18\a \x01(\bR\fisRemembered\x12&\n" +
 	"\x0flacks_read_back\x18\b \x01(\bR\rlacksReadBack\x12\x16\n" +
-	"\x06number\x18\t \x01(\x04R\x06number\"\xf6\x01\n" +
+	"\x06number\x18\t \x01(\x04R\x06number\x12\x10\n" +
+	"\x03age\x18\n" +
+	" \x01(\x03R\x03age\"\x9d\x02\n" +
 	"\rOffsiteLosses\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12%\n" +
 	"\x0edamaged_copies\x18\x02 \x01(\rR\rdamagedCopies\x12\x17\n" +
@@ -14953,16 +15023,20 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bis_total\x18\x04 \x01(\bR\aisTotal\x12 \n" +
 	"\fhas_read_all\x18\x05 \x01(\bR\n" +
 	"hasReadAll\x12\x16\n" +
-	"\x06ledger\x18\x06 \x01(\rR\x06ledger\x12\x1f\n" +
+	"\x06ledger\x18\x06 \x01(\rR\x06ledger\x12%\n" +
+	"\x0eearlier_ledger\x18\t \x01(\rR\rearlierLedger\x12\x1f\n" +
 	"\vis_accepted\x18\a \x01(\bR\n" +
 	"isAccepted\x12\x19\n" +
-	"\bis_empty\x18\b \x01(\bR\aisEmpty\"\xaf\x01\n" +
+	"\bis_empty\x18\b \x01(\bR\aisEmpty\"V\n" +
+	"\vOffsiteDisk\x12\x16\n" +
+	"\x06ledger\x18\x01 \x01(\rR\x06ledger\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x17\n" +
+	"\ahas_rot\x18\x03 \x01(\bR\x06hasRot\"\xb7\x01\n" +
 	"\x12RecordOffsiteReply\x12\x14\n" +
 	"\x05known\x18\x01 \x01(\bR\x05known\x12\x10\n" +
-	"\x03due\x18\x02 \x01(\bR\x03due\x12\x15\n" +
-	"\x06rot_in\x18\x03 \x03(\rR\x05rotIn\x12\x16\n" +
-	"\x06ledger\x18\x04 \x01(\rR\x06ledger\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x12\n" +
+	"\x03due\x18\x02 \x01(\bR\x03due\x12*\n" +
+	"\x05disks\x18\x03 \x03(\v2\x14.lcfs.v1.OffsiteDiskR\x05disks\x12!\n" +
+	"\fkeeps_losses\x18\x04 \x01(\bR\vkeepsLosses\x12\x12\n" +
 	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
@@ -15294,7 +15368,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 203)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 204)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -15425,81 +15499,82 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*RecordOffsiteRequest)(nil),     // 126: lcfs.v1.RecordOffsiteRequest
 	(*OffsiteOutcome)(nil),           // 127: lcfs.v1.OffsiteOutcome
 	(*OffsiteLosses)(nil),            // 128: lcfs.v1.OffsiteLosses
-	(*RecordOffsiteReply)(nil),       // 129: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 130: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 131: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 132: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 133: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 134: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 135: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 136: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 137: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 138: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 139: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 140: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 141: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 142: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 143: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 144: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 145: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 146: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 147: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 148: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 149: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 150: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 151: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 152: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 153: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 154: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 155: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 156: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 157: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 158: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 159: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 160: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 161: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 162: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 163: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 164: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 165: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 166: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 167: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 168: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 169: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 170: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 171: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 172: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 173: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 174: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 175: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 176: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 177: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 178: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 179: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 180: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 181: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 182: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 183: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 184: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 185: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 186: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 187: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 188: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 189: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 190: lcfs.v1.Tally
-	(*Operations)(nil),               // 191: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 192: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 193: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 194: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 195: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 196: lcfs.v1.DashboardReply
-	nil,                              // 197: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 198: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 199: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 200: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 201: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 202: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 203: lcfs.v1.SetReply.ValuesEntry
+	(*OffsiteDisk)(nil),              // 129: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 130: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 131: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 132: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 133: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 134: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 135: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 136: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 137: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 138: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 139: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 140: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 141: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 142: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 143: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 144: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 145: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 146: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 147: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 148: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 149: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 150: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 151: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 152: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 153: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 154: lcfs.v1.SetVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 155: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 156: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 157: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 158: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 159: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 160: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 161: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 162: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 163: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 164: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 165: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 166: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 167: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 168: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 169: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 170: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 171: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 172: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 173: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 174: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 175: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 176: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 177: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 178: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 179: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 180: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 181: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 182: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 183: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 184: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 185: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 186: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 187: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 188: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 189: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 190: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 191: lcfs.v1.Tally
+	(*Operations)(nil),               // 192: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 193: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 194: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 195: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 196: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 197: lcfs.v1.DashboardReply
+	nil,                              // 198: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 199: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 200: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 201: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 202: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 203: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 204: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -15562,7 +15637,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	90,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	84,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	190, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	191, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -15594,7 +15669,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	67,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	197, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	198, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	66,  // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	68,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	73,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -15636,126 +15711,127 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	116, // 131: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
 	116, // 132: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
 	118, // 133: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	198, // 134: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	199, // 134: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
 	78,  // 135: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	199, // 136: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	200, // 137: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	200, // 136: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	201, // 137: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	80,  // 138: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	201, // 139: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	202, // 139: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	127, // 140: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	128, // 141: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
 	128, // 142: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	24,  // 143: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 144: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 145: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	83,  // 146: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	35,  // 147: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	35,  // 148: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	156, // 149: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	161, // 150: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	164, // 151: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	164, // 152: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	202, // 153: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	203, // 154: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	184, // 155: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	183, // 156: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	24,  // 157: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	83,  // 158: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	191, // 159: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	194, // 160: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 161: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 162: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 163: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 164: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	94,  // 165: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	146, // 166: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	148, // 167: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	157, // 168: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	157, // 169: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	159, // 170: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	150, // 171: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	152, // 172: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	154, // 173: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	162, // 174: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	162, // 175: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	162, // 176: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	165, // 177: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	134, // 178: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	136, // 179: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	138, // 180: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	140, // 181: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	142, // 182: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	144, // 183: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	167, // 184: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	169, // 185: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	171, // 186: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	173, // 187: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	175, // 188: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	177, // 189: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	188, // 190: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	181, // 191: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	185, // 192: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	185, // 193: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	179, // 194: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	117, // 195: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	120, // 196: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	122, // 197: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	124, // 198: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	195, // 199: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	126, // 200: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	130, // 201: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	132, // 202: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	192, // 203: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	114, // 204: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 205: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 206: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 207: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 208: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	104, // 209: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	147, // 210: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	149, // 211: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	158, // 212: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	158, // 213: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	160, // 214: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	151, // 215: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	153, // 216: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	155, // 217: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	163, // 218: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	163, // 219: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	163, // 220: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	166, // 221: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	135, // 222: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	137, // 223: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	139, // 224: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	141, // 225: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	143, // 226: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	145, // 227: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	168, // 228: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	170, // 229: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	172, // 230: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	174, // 231: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	176, // 232: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	178, // 233: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	189, // 234: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	182, // 235: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	186, // 236: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	187, // 237: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	180, // 238: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	119, // 239: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	121, // 240: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	123, // 241: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	125, // 242: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	196, // 243: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	129, // 244: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	131, // 245: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	133, // 246: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	193, // 247: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	115, // 248: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	205, // [205:249] is the sub-list for method output_type
-	161, // [161:205] is the sub-list for method input_type
-	161, // [161:161] is the sub-list for extension type_name
-	161, // [161:161] is the sub-list for extension extendee
-	0,   // [0:161] is the sub-list for field type_name
+	129, // 143: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	24,  // 144: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 145: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 146: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	83,  // 147: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	35,  // 148: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	35,  // 149: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	157, // 150: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	162, // 151: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	165, // 152: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	165, // 153: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	203, // 154: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	204, // 155: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	185, // 156: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	184, // 157: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	24,  // 158: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	83,  // 159: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	192, // 160: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	195, // 161: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 162: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 163: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 164: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 165: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	94,  // 166: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	147, // 167: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	149, // 168: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	158, // 169: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	158, // 170: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	160, // 171: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	151, // 172: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	153, // 173: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	155, // 174: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	163, // 175: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	163, // 176: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	163, // 177: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	166, // 178: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	135, // 179: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	137, // 180: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	139, // 181: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	141, // 182: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	143, // 183: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	145, // 184: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	168, // 185: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	170, // 186: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	172, // 187: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	174, // 188: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	176, // 189: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	178, // 190: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	189, // 191: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	182, // 192: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	186, // 193: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	186, // 194: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	180, // 195: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	117, // 196: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	120, // 197: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	122, // 198: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	124, // 199: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	196, // 200: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	126, // 201: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	131, // 202: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	133, // 203: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	193, // 204: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	114, // 205: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 206: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 207: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 208: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 209: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	104, // 210: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	148, // 211: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	150, // 212: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	159, // 213: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	159, // 214: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	161, // 215: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	152, // 216: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	154, // 217: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	156, // 218: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	164, // 219: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	164, // 220: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	164, // 221: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	167, // 222: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	136, // 223: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	138, // 224: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	140, // 225: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	142, // 226: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	144, // 227: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	146, // 228: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	169, // 229: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	171, // 230: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	173, // 231: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	175, // 232: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	177, // 233: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	179, // 234: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	190, // 235: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	183, // 236: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	187, // 237: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	188, // 238: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	181, // 239: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	119, // 240: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	121, // 241: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	123, // 242: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	125, // 243: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	197, // 244: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	130, // 245: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	132, // 246: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	134, // 247: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	194, // 248: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	115, // 249: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	206, // [206:250] is the sub-list for method output_type
+	162, // [162:206] is the sub-list for method input_type
+	162, // [162:162] is the sub-list for extension type_name
+	162, // [162:162] is the sub-list for extension extendee
+	0,   // [0:162] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -15863,14 +15939,14 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[117].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[118].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[119].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[145].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[146].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   203,
+			NumMessages:   204,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

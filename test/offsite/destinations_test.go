@@ -221,4 +221,11 @@ func TestRecordsOfDestinations(t *testing.T) {
 		t.Errorf("a 17th schedule gives %v", err)
 	}
 	o.expectDestinations(16)
+
+	behind := &wire.OffsiteOutcome{CopyTime: time.Now().Add(-2 * time.Hour).UnixNano(), Age: 1}
+	r, err := wire.NewAdminClient(conn).RecordOffsite(t.Context(),
+		&wire.RecordOffsiteRequest{Address: "/0", Outcome: behind})
+	if err != nil || r.Due {
+		t.Errorf("after a copy by a slow clock, the masters say %v, %v", r, err)
+	}
 }

@@ -86,13 +86,18 @@ func TestDisksTakeTurns(t *testing.T) {
 	shell(swap)
 	o.expect(0, "offsite run", "Copy 2")
 	o.expect(3, "status", "lost or changed 1 file")
+	o.expect(0, "offsite run --accept-losses") // that mends no rot on the other disk
 	shell(swap)
+	o.expect(0, "offsite remove usb") // nor does that
+	o.expect(0, "offsite add "+dir+"/usb")
 	o.expect(0, "offsite run", "lost or changed 1 object")
 	shell("cp -a usb earlier")
 	o.expect(0, "offsite run")
 	o.expect(0, "status")
 
-	shell("rm -r usb; mv earlier usb")
+	shell(swap)
+	o.expect(0, "offsite run")
+	shell("mv usb other; mv earlier usb")
 	o.expect(4, "offsite check", "gone back")
 	o.expect(3, "status")
 	o.expect(0, "offsite run", "gone back")

@@ -154,7 +154,7 @@ var advice = []struct {
 	{`notify test`, func(*rig, string) {}}, // for another machine: see callForHelp
 	{`offsite list DEST`, func(r *rig, _ string) { r.lcfs("offsite", "list", r.destination()) }},
 	{`offsite run DEST`, func(r *rig, _ string) { r.lcfs(r.offsiteRun()...) }},
-	{`offsite run --accept-losses DEST`, func(r *rig, _ string) { r.lcfs(append(r.offsiteRun(), "--accept-losses")...) }},
+	{`offsite run (--accept-losses|--check-all) DEST`, func(r *rig, o string) { r.lcfs(append(r.offsiteRun(), o)...) }},
 	{`status`, func(*rig, string) {}},
 	{`cluster join`, func(*rig, string) {}}, // for another machine: see addServers
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -18,8 +19,10 @@ import (
 const (
 	opRecord        = "record the destination"
 	maxDestinations = 16
-	maxRule         = 80  // bytes
-	maxRunError     = 540 // characters; with JSON's longest escapes, a record still fits an option
+	maxRule         = 80   // bytes
+	maxRunError     = 600  // characters
+	maxRecord       = 4096 // bytes of an option
+	maxDisks        = 8    // at one address
 )
 
 // RecordOffsite keeps the schedule of a destination and the outcome of its last run for the status.
@@ -44,21 +47,23 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 	var known bool
 	l.Term.View(func(v *state.View) {
 		all = report.ListDestinations(v, now)
-		old, known = report.FindDestination(v, q.Address)
+		if old, known = report.FindDestination(v, q.Address); !known {
+			_ = json.Unmarshal([]byte(v.Option(state.RotPrefix+q.Address)), &old.Disks) // mostly absent
+		}
 	})
 	if err := l.noteOwnCopies(q.Outcome); err != nil {
 		return nil, err
 	}
 	next := updateDestination(old, q, now)
-	reply := &wire.RecordOffsiteReply{Known: known, Due: next.IsDue(now), Ledger: old.Ledger, Number: old.Number,
-		Keep: old.Keep, Copies: old.Copies}
-	if old.HasRot {
-		reply.RotIn = []uint32{old.LossIn}
+	reply := &wire.RecordOffsiteReply{Known: known, Due: next.IsDue(now), Keep: old.Keep, Copies: old.Copies,
+		KeepsLosses: true}
+	for _, d := range old.Disks {
+		reply.Disks = append(reply.Disks, &wire.OffsiteDisk{Ledger: d.Ledger, Number: d.Number, HasRot: d.HasRot})
 	}
 	switch {
 	case q.Forget:
-		return reply, l.storeDestination(q.Address, nil)
-	case reply.Known && next == old:
+		return reply, l.forgetDestination(q.Address, old.Disks)
+	case reply.Known && reflect.DeepEqual(next, old):
 		return reply, nil
 	case !reply.Known && !q.Adds && q.Every == 0 && q.Outcome.GetCopyTime() == 0:
 		return reply, nil // a mistyped address does not stay in the status
@@ -69,6 +74,10 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 	}
 	next.IsNoted = true
 	record, err := json.Marshal(next)
+	if len(record) > maxRecord { // JSON has long escapes
+		next.Error = fmt.Sprintf("%.*s", maxRunError/2, next.Error)
+		record, err = json.Marshal(next)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,24 +100,31 @@ func (l *Leader) noteOwnCopies(run *wire.OffsiteOutcome) error {
 }
 
 // addLosses lets only a run that has looked at all copies take losses back, and only those of its
-// own disk. If rot was found, that run must have read everything.
-func addLosses(o *report.DestinationRecord, found *wire.OffsiteLosses) {
-	if found == nil {
-		return
+// own disk. If rot was found, that run must have read everything. number is that of a new copy.
+func addLosses(o *report.DestinationRecord, found *wire.OffsiteLosses, number uint64) {
+	this, others := report.DiskRecord{Ledger: found.Ledger}, []report.DiskRecord{}
+	for _, d := range o.Disks {
+		isOwn := d.Ledger == this.Ledger || d.Ledger == 0 || d.Ledger == found.EarlierLedger
+		isMended := found.IsTotal && isOwn && (found.HasReadAll || !d.HasRot)
+		if isMended || found.IsAccepted {
+			d.Files, d.Copies, d.HasRot = 0, 0, d.HasRot && !isMended
+		}
+		if d.Ledger == this.Ledger {
+			this = d
+		} else if d != (report.DiskRecord{Ledger: d.Ledger}) {
+			others = append(others, d)
+		}
 	}
-	isSame := o.LossIn == 0 || o.LossIn == found.Ledger
-	if found.IsAccepted || found.IsTotal && isSame && (found.HasReadAll || !o.HasRot) {
-		o.LostFiles, o.DamagedCopies, o.HasRot, o.LossIn = 0, 0, false, 0
-	}
-	copies := found.DamagedCopies
+	this.Number, this.HasRot = cmp.Or(number, this.Number), this.HasRot || found.HasRot
+	this.Files, this.Copies = max(this.Files, found.Files), max(this.Copies, found.DamagedCopies)
 	if found.IsEmpty {
-		copies = o.Copies
+		this.Number, this.Copies = 0, max(this.Copies, o.Copies)
 	}
-	if found.HasRot || (found.Files > 0 || copies > 0) && !o.HasRot {
-		o.LossIn = found.Ledger
+	o.Disks = append([]report.DiskRecord{this}, others[:min(len(others), maxDisks-1)]...)
+	o.LostFiles, o.DamagedCopies, o.HasRot = 0, 0, false
+	for _, d := range o.Disks {
+		o.LostFiles, o.DamagedCopies, o.HasRot = o.LostFiles+d.Files, o.DamagedCopies+d.Copies, o.HasRot || d.HasRot
 	}
-	o.LostFiles, o.DamagedCopies = max(o.LostFiles, found.Files), max(o.DamagedCopies, copies)
-	o.HasRot = o.HasRot || found.HasRot
 }
 
 func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
@@ -121,9 +137,11 @@ func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
 	}
 	o.LacksReadBack = o.LacksReadBack && !q.Adds
 	run := q.Outcome
-	addLosses(&o, cmp.Or(q.Check, run.GetLosses()))
+	if found := cmp.Or(q.Check, run.GetLosses()); found != nil {
+		addLosses(&o, found, run.GetNumber())
+	}
 	if o.Keep = cmp.Or(q.Keep, o.Keep); q.Begins && o.Copies > 0 { // a copy is due at once
-		o.LastCopy, o.Bytes, o.Copies, o.MissingChunks, o.Number = time.Time{}, 0, 0, 0, 0
+		o.LastCopy, o.Bytes, o.Copies, o.MissingChunks = time.Time{}, 0, 0, 0
 		if o.EverySeconds > 0 {
 			o.Since = now.Truncate(time.Second)
 		}
@@ -135,12 +153,33 @@ func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
 	o.LastRun, o.Error = now, fmt.Sprintf("%.*s", maxRunError, run.Error)
 	if run.CopyTime != 0 {
 		o.Copies, o.MissingChunks = run.Copies, run.MissingChunks
-		o.Ledger, o.Number = run.Losses.GetLedger(), run.Number
 		if run.MissingChunks == 0 {
 			o.LastCopy, o.Bytes = time.Unix(0, run.CopyTime), run.Bytes
+			// The schedule counts by this clock. A copy from a slower one would stay due.
+			if at := now.Add(-time.Duration(run.Age)); run.Age > 0 && at.Sub(o.LastCopy).Abs() > time.Minute {
+				o.LastCopy = at
+			}
 		}
 	}
 	return o
+}
+
+// forgetDestination keeps the knowledge of rot, or a later copy would use the rotten objects.
+func (l *Leader) forgetDestination(address string, disks []report.DiskRecord) error {
+	var rotten []report.DiskRecord
+	for _, d := range disks {
+		if d.HasRot {
+			rotten = append(rotten, report.DiskRecord{Ledger: d.Ledger, HasRot: true})
+		}
+	}
+	var text []byte
+	if len(rotten) > 0 {
+		text, _ = json.Marshal(rotten) // numbers always encode
+	}
+	if _, err := l.Term.Propose(&state.SetOption{Name: state.RotPrefix + address, Value: string(text)}); err != nil {
+		return err
+	}
+	return l.storeDestination(address, nil)
 }
 
 // evictDestination forgets the destination without a schedule that was used longest ago.

@@ -21,10 +21,17 @@ type DestinationRecord struct {
 	status.Offsite
 	IsNoted bool `json:"is_noted"` // state.OwnCopiesUntil covers it; a leader of 0.4 drops this
 
-	Keep   string `json:"keep,omitempty"`    // the rule for expiry, for a further disk
-	Ledger uint32 `json:"ledger,omitempty"`  // the id of the last run's destination
-	Number uint64 `json:"number,omitempty"`  // of that run's copy
-	LossIn uint32 `json:"loss_in,omitempty"` // the id of the destination with the losses; 0: any
+	Keep  string       `json:"keep,omitempty"`  // the rule for expiry, for a further disk
+	Disks []DiskRecord `json:"disks,omitempty"` // that take turns at the address; the latest first
+}
+
+// DiskRecord has the last copy and the losses of one disk, or of a bucket.
+type DiskRecord struct {
+	Ledger uint32 `json:"ledger"` // its id; 0 for a bucket, or without a ledger
+	Number uint64 `json:"number,omitempty"`
+	Files  uint64 `json:"files,omitempty"`
+	Copies uint32 `json:"copies,omitempty"`
+	HasRot bool   `json:"has_rot,omitempty"`
 }
 
 // FindDestination returns the record for an address.
@@ -68,6 +75,7 @@ func ListDestinations(v *state.View, now time.Time) []status.Offsite {
 // may succeed.
 func (d *diagnosis) checkDestinations() (out []status.Reason) {
 	const remedy = "run 'lcfs offsite run' on the master that has this destination, and check its timer"
+	const findCause = "find the cause, such as a failing disk or a rule of the bucket; "
 	for _, o := range d.Offsite {
 		switch {
 		case o.Overdue && o.LastCopy.IsZero():
@@ -79,12 +87,12 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 		switch {
 		case o.DamagedCopies > 0:
 			out = append(out, newReason("", status.Degraded, o.Address+" has "+o.DescribeLosses(),
-				"find the cause, such as a failing disk or a rule of the bucket; 'lcfs offsite list DEST' shows the copies, "+
-					"and 'lcfs offsite run --accept-losses DEST' ends this message"))
+				findCause+"'lcfs offsite list DEST' shows the copies, 'lcfs offsite run --check-all DEST' looks again, "+
+					"and 'lcfs offsite run --accept-losses DEST' gives them up"))
 		case o.LostFiles > 0:
 			out = append(out, newReason("", status.Degraded, o.Address+" has "+o.DescribeLosses(),
-				"find the cause, such as a failing disk or a rule of the bucket; 'lcfs offsite run DEST' mends what it can, "+
-					"and this message ends when a run to the same disk or bucket finds no further loss"))
+				findCause+"'lcfs offsite run DEST' mends what it can, and this message ends when a run finds no further loss; "+
+					"if you have replaced the disk, give it --accept-losses"))
 		}
 		if o.LacksReadBack {
 			out = append(out, newReason("", status.Healthy, "no run reads the objects in "+o.Address+" back",

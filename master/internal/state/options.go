@@ -19,6 +19,7 @@ var (
 	SeatPrefix        = defineRecord("seat/")          // a seat's hash: the seat, as JSON
 	DestinationPrefix = offsitePrefix + "destination/" // an address: a report.DestinationRecord
 	OwnCopyPrefix     = offsitePrefix + "copy/"        // the id of an offsite copy, in hex: "1"
+	RotPrefix         = offsitePrefix + "rot/"         // a removed address: its report.DiskRecords with rot
 	OwnCopiesUntil    = offsitePrefix + "until"        // no prefix; see report.FindOwnCopiesUntil
 	offsitePrefix     = defineRecord("offsite/")
 	hostPrefix        = defineRecord("host ") // a server: the name of its machine

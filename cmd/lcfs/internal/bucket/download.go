@@ -51,12 +51,8 @@ func (d *download) retry(try func() error) error {
 	b, faults := d.bucket, 0
 	return b.retry(d.ctx, "read "+d.name, func() error {
 		err := try()
-		a := answerIn(err)
-		if faults++; !errors.Is(err, io.ErrUnexpectedEOF) && a.StatusCode != http.StatusInternalServerError &&
-			(a.StatusCode != http.StatusServiceUnavailable || a.Code == "SlowDown") {
-			faults = 0
-		}
-		if faults >= firstProbe && !d.readsOtherFile() {
+		// The first request of a command may be for a rotten file.
+		if faults++; !mayBeRot(err) || (faults >= firstProbe || !b.hasWorked.Load()) && !d.readsOtherFile() {
 			faults = 0
 		}
 		if faults < lastProbe {
@@ -67,14 +63,29 @@ func (d *download) retry(try func() error) error {
 	})
 }
 
-func (d *download) readsOtherFile() bool {
-	other := &download{ctx: d.ctx, bucket: d.bucket, name: offsite.ChooseOtherFile(d.name), end: 1}
-	defer other.disconnect()
-	err := other.connect()
-	if err == nil {
-		_, err = io.ReadFull(other.body, make([]byte, 1))
+// mayBeRot also accepts what a proxy makes of an answer that ends early.
+func mayBeRot(err error) bool {
+	switch a := answerIn(err); a.StatusCode {
+	case http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable:
+		return a.Code != "SlowDown"
 	}
-	return err == nil
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) ||
+		err != nil && strings.Contains(err.Error(), "closed by foreign host") // minio-go's words for EOF
+}
+
+func (d *download) readsOtherFile() bool {
+	for _, name := range offsite.ListOtherFiles(d.name) {
+		other := &download{ctx: d.ctx, bucket: d.bucket, name: name, end: 1}
+		err := other.connect()
+		if err == nil {
+			_, err = io.ReadFull(other.body, make([]byte, 1))
+		}
+		if other.disconnect(); err == nil {
+			d.bucket.hasWorked.Store(true)
+			return true
+		}
+	}
+	return false
 }
 
 // awaitTurn lets slow downloads finish one after another, so that an interruption loses only one.

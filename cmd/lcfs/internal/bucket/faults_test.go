@@ -229,11 +229,13 @@ func TestDownloadResumes(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 			fmt.Fprint(w, "<Error><Code>InternalError</Code></Error>")
 			return
-		case q.URL.Path == "/team/broken" && off > 0, q.URL.Path == "/team/lcfs-offsite" && isDown.Load():
+		case q.URL.Path == "/team/broken" && off > 0, q.URL.Path != "/team/broken" && isDown.Load():
 			breakAfter(w, "")
 		}
 		breakAfter(w, "0123456789"[off:off+2])
 	}, func(t *testing.T, b *bucket) {
+		_, first := b.getText("failing", "", 0, 10) // the bucket has not worked yet
+		wantError(t, first, lcfs.IO, "serves other files")
 		if got, err := b.getText("a", "", 2, 100); got != "23456789" || err != nil {
 			t.Errorf("got %q, %v", got, err)
 		}

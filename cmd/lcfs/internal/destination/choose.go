@@ -171,7 +171,8 @@ func (c *Choice) FindNewestKeyring(seen []*keys.Keyring) (*keys.Keyring, error) 
 		if lcfs.KindOf(err) == lcfs.Unavailable || cli.IsInterrupted(err) {
 			return nil, cli.Fail(fmt.Sprint("read the keyring of copy ", later.Number), err, "")
 		} else if err != nil {
-			c.warn("the keyring of copy %d cannot be read (%s), so removed members may be back; check 'lcfs key list'",
+			c.warn("the keyring of copy %d cannot be read (%s), so removed members may be back; check 'lcfs key list', "+
+				"or try again if the server may recover",
 				later.Number, cli.Reason(err))
 			continue
 		}

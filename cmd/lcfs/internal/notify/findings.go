@@ -38,7 +38,9 @@ func listFindings(s *sight) (keys []string) {
 		add(o.Error != "", "the offsite run to %s", o.Address)
 		add(o.Overdue, "the schedule of %s", o.Address)
 		add(o.HasLosses(), "the offsite copies in %s", o.Address)
-		add(o.DamagedCopies > 0, unnamed+"damaged copies in %s", o.Address)
+		for n := uint64(1); n <= uint64(o.DamagedCopies); n *= 2 {
+			add(true, unnamed+"%d damaged copies in %s", n, o.Address)
+		}
 	}
 	add(c.Chunks.Damaged > 0, "damaged chunks")
 	add(len(c.Chunks.ByReplicas) > 0 && c.Chunks.ByReplicas[0] > 0, "unreadable chunks")

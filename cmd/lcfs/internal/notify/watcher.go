@@ -69,7 +69,7 @@ func NewWatcher(cmd *cobra.Command, log *slog.Logger) *Watcher {
 func (w *Watcher) use(s Settings) {
 	if w.settings = s; !s.Saved.Equal(w.Saved) {
 		w.Saved, w.Masters, w.retryAt, w.pause = s.Saved, s.Cluster.Masters, time.Time{}, 0
-		w.Told.Loss = cmp.Or(w.Told.Loss, s.Saved.UnixNano())
+		w.Told.Loss = min(cmp.Or(w.Told.Loss, s.Saved.UnixNano()), s.Saved.UnixNano())
 	}
 }
 
@@ -111,6 +111,9 @@ func (w *Watcher) watch(ctx context.Context) (sent bool) {
 func (w *Watcher) lookAround(ctx context.Context) sight {
 	if now := time.Now(); w.ToldAt.After(now) { // the clock has gone back
 		w.ToldAt = now
+	}
+	if now := time.Now(); w.Told.Loss == w.Saved.UnixNano() && w.Saved.After(now) { // or was ahead at first
+		w.Told.Loss = now.UnixNano()
 	}
 	b, _ := json.Marshal(w.Told) // strings and numbers always encode
 	cluster := w.settings.Cluster

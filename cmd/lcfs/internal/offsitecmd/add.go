@@ -107,8 +107,8 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 	}
 	// The masters come first: they report a schedule that no machine has saved, not the reverse.
 	q := &wire.RecordOffsiteRequest{Adds: true, Every: int64(j.Every), Keep: a.keep.String(), Begins: a.begins,
-		Check: &wire.OffsiteLosses{IsEmpty: a.begins && !j.IsDirectory()}}
-	if _, err := j.record(ctx, q); err != nil {
+		Check: &wire.OffsiteLosses{IsEmpty: a.begins}}
+	if err := j.recordLosses(ctx, q); err != nil {
 		return err
 	}
 	if a.begins && known.Copies > 0 {

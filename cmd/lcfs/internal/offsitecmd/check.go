@@ -73,11 +73,11 @@ func (o *options) checkDestination(ctx context.Context, s destination.Saved, all
 	progress, end := showSteps(o.cmd)
 	r, err := offsite.Check(ctx, d, all, progress)
 	end()
-	hasGoneBack := j != nil && err == nil && r.Mark.IsBehind(j.expect(known))
+	hasGoneBack := j != nil && err == nil && r.Mark.IsBehind(listMarks(known))
 	losses := &wire.OffsiteLosses{Files: r.NewLosses, HasRot: r.HasRot, Ledger: r.Mark.ID,
 		IsEmpty: lcfs.KindOf(err) == lcfs.NotFound && r.Mark.Number == 0 && !s.IsDirectory()}
 	if hasGoneBack {
-		losses.Files, losses.Ledger = losses.Files+1, 0 // the next run gives the ledger a new id
+		losses.Files++
 	}
 	if j != nil {
 		defer j.close()
@@ -114,7 +114,7 @@ func (o *options) askMaster(ctx context.Context, s destination.Saved) (*job, *wi
 }
 
 func (o *options) reportLosses(ctx context.Context, j *job, losses *wire.OffsiteLosses) {
-	if _, err := j.record(ctx, &wire.RecordOffsiteRequest{Check: losses}); err != nil {
+	if err := j.recordLosses(ctx, &wire.RecordOffsiteRequest{Check: losses}); err != nil {
 		printWarning(o.cmd, "the status does not show this damage: %s", cli.Reason(err))
 	}
 }

@@ -97,12 +97,28 @@ func (j *job) record(ctx context.Context, q *wire.RecordOffsiteRequest) (*wire.R
 	return r, wire.FromStatus(err)
 }
 
-// expect returns how far the destination has come. Only disks take turns at one address.
-func (j *job) expect(known *wire.RecordOffsiteReply) offsite.Mark {
-	if j.IsDirectory() {
-		return offsite.Mark{ID: known.GetLedger(), Number: known.GetNumber()}
+// listMarks returns what the masters know of the disks at an address.
+func listMarks(known *wire.RecordOffsiteReply) (marks []offsite.Mark) {
+	for _, d := range known.GetDisks() {
+		marks = append(marks, offsite.Mark{ID: d.Ledger, Number: d.Number, HasRot: d.HasRot})
 	}
-	return offsite.Mark{Number: known.GetNumber()}
+	return marks
+}
+
+// recordLosses is record for a request with losses. Only disks take turns at one address, and only
+// they may be empty because they are absent.
+func (j *job) recordLosses(ctx context.Context, q *wire.RecordOffsiteRequest) error {
+	found := cmp.Or(q.Check, q.Outcome.GetLosses())
+	if j.IsDirectory() {
+		found.IsEmpty = false
+	} else {
+		found.Ledger, found.EarlierLedger = 0, 0
+	}
+	r, err := j.record(ctx, q)
+	if err == nil && !r.KeepsLosses && (found.Files > 0 || found.DamagedCopies > 0) {
+		return errors.New("a master of 0.4 leads, and keeps no losses; after its upgrade, give a run --check-all")
+	}
+	return err
 }
 
 // open opens the destination for writing. With create, it makes a missing directory.

@@ -61,7 +61,8 @@ Exit status 3: the copy lacks chunks that the cluster cannot read.`,
 	}
 	r.declareWritingFlags(cmd)
 	cmd.Flags().BoolVar(&r.checkAll, "check-all", false, "read all objects back, and send the damaged ones again")
-	cmd.Flags().BoolVar(&r.acceptLosses, "accept-losses", false, "forget the lost copies, and stop reporting the damaged ones")
+	cmd.Flags().BoolVar(&r.acceptLosses, "accept-losses", false,
+		"give up the lost copies and those with a destroyed list; stop reporting damaged ones")
 	cmd.Flags().BoolVar(&r.onlyDue, "due", false, "make only the copies that a schedule wants now; for timers")
 	return cmd
 }
@@ -108,9 +109,10 @@ func (r *runner) makeCopy(ctx context.Context, j *job, known *wire.RecordOffsite
 	readBack, _ := j.ChooseReadBack()
 	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll,
 		ReadBack: time.Duration(readBack), Every: time.Duration(j.Every), IsScheduled: r.onlyDue,
-		AcceptLosses: r.acceptLosses, Expected: j.expect(known), RotIn: known.GetRotIn()}
+		AcceptLosses: r.acceptLosses, Marks: listMarks(known)}
 	c.ReportRot = func(id uint32) { // the outcome has the losses, too
-		_, _ = j.record(ctx, &wire.RecordOffsiteRequest{Check: &wire.OffsiteLosses{Files: 1, HasRot: true, Ledger: id}})
+		_ = j.recordLosses(ctx, &wire.RecordOffsiteRequest{
+			Check: &wire.OffsiteLosses{Files: 1, HasRot: true, Ledger: id}})
 	}
 	c.Claim.Create = j.Name == "" && !known.GetKnown() // a known destination that is empty has lost its disk
 	if c.Destination, err = j.open(ctx, c.Claim.Create); err != nil {
@@ -146,20 +148,20 @@ func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Resul
 	o := &wire.OffsiteOutcome{IsRemembered: result.IsRemembered, LacksReadBack: !isDecided, Number: result.Copy.Number,
 		Losses: &wire.OffsiteLosses{Files: result.DamagedObjects, DamagedCopies: uint32(result.DamagedCopies),
 			IsTotal: result.HasCounted, HasReadAll: result.HasReadAll, Ledger: result.Mark.ID,
-			IsEmpty: result.IsEmpty && !j.IsDirectory()}} // a disk may just be absent
+			EarlierLedger: result.EarlierID, IsEmpty: result.IsEmpty}}
 	if r.acceptLosses && result.HasCounted {
 		o.Losses.Files, o.Losses.IsAccepted = 0, true
 	}
 	if c := result.Copy; c.Number != 0 {
 		o.CopyTime, o.Bytes, o.MissingChunks = c.Time.UnixNano(), c.Bytes, c.MissingChunks
-		o.Copies = uint32(max(result.Copies, 1))
+		o.Copies, o.Age = uint32(max(result.Copies, 1)), int64(time.Since(c.Time))
 	}
 	if f, ok := errors.AsType[*cli.Failure](failure); ok {
 		o.Error = cli.OneLine(&cli.Failure{What: f.Why, Remedy: f.Remedy})
 	}
 	q := &wire.RecordOffsiteRequest{Outcome: o, Keep: result.Keep.String()}
-	if _, err := j.record(ctx, q); err != nil && failure == nil {
-		printWarning(r.cmd, "the status does not show this copy: %s", cli.Reason(err))
+	if err := j.recordLosses(ctx, q); err != nil && failure == nil {
+		printWarning(r.cmd, "the status does not show the outcome of this run: %s", cli.Reason(err))
 	}
 }
 
@@ -172,6 +174,10 @@ func (r *runner) printResult(j *job, x offsite.Result) error {
 	}
 	if r.claim.TakeOver {
 		printWarning(r.cmd, "a run gives this cluster no schedule; %s does", cli.QuoteCommand("lcfs offsite add", j.Address))
+	}
+	if x.HasJoinedRules {
+		printWarning(r.cmd, "the rule in the file lcfs-offsite has changed, so the run keeps what either rule keeps: %s; "+
+			"--keep sets another", x.Keep)
 	}
 	if x.HasGoneBack {
 		printWarning(r.cmd, "the destination had gone back to an earlier state, and has lost the later copies")
