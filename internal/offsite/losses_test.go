@@ -70,11 +70,13 @@ func TestCheckReadsMetadata(t *testing.T) {
 		}
 	}
 	slices.Sort(want)
-	for range 2 {
+	for round := range 8 {
 		if r := w.check(false); !slices.Equal(r.Examples, want) || !r.HasRot {
 			t.Errorf("the check finds %+v, want %v", r, want)
 		}
-		w.goBackToOldLayout()
+		if round == 5 {
+			w.goBackToOldLayout()
+		}
 	}
 }
 
