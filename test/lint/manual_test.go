@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	maxManualWords = 22_000
-	upgradePage    = "docs/11-upgrade.md"
+	maxManualWords  = 22_000
+	upgradePage     = "docs/11-upgrade.md"
+	oldVersionsPage = "docs/reference/old-versions.md"
 )
 
 // TestManualLength keeps the manual short enough to be read.
@@ -63,7 +64,7 @@ func TestFindHistory(t *testing.T) {
 		"earlier versions of a file, later releases, a mount of 0.3 releases a lock": 0,
 	} {
 		for name, want := range map[string]int{"README.md": want, "docs/01-a.md": want, "docs/gateways/a.md": want,
-			"docs/reference/a.md": want, upgradePage: 0, "docs/internals/a.md": 0} {
+			"docs/reference/a.md": want, upgradePage: 0, oldVersionsPage: 0, "docs/internals/a.md": 0} {
 			if got := findHistory(name, text); len(got) != want {
 				t.Errorf("%s %q: found %q, want %d", name, text, got, want)
 			}
@@ -83,7 +84,7 @@ var (
 
 // findHistory returns the words that a page may not have.
 func findHistory(name, text string) (found []string) {
-	if name == upgradePage || !inManual(name) && path.Dir(name) != "docs/reference" {
+	if name == upgradePage || name == oldVersionsPage || !inManual(name) && path.Dir(name) != "docs/reference" {
 		return nil
 	}
 	text = joinLines(strings.ReplaceAll(text, "*", ""))
