@@ -196,14 +196,9 @@ func (k *catalog) markKept(keep retention.Rule, isKnown func(Copy) bool) {
 			c.Number > newest && c.Err == nil // no run deletes the newest copy
 	}
 	expired := findExpired(keep, k.copies)
-	// To delete a copy that stays, a user removes its file. That wish is in doubt if other files
-	// are gone, too.
-	isWish := !slices.ContainsFunc(k.copies, func(c Copy) bool {
-		return c.Kept && !c.hasFile && !c.Stays && !expired[c.Name] && c.BadObjects != allObjects
-	})
 	for i := range k.copies {
 		c := &k.copies[i]
-		c.Kept = c.hasFile || c.Kept && !expired[c.Name] && (!c.Stays || !isWish || c.BadObjects == allObjects)
+		c.Kept = c.hasFile || c.Kept && !expired[c.Name]
 		c.Deleted = !c.hasFile && !(c.Kept && c.hasSpare)
 	}
 	k.copies = slices.DeleteFunc(k.copies, func(c Copy) bool { return c.IsLost() && !c.Kept })

@@ -96,11 +96,25 @@ func TestCopiesOutlastOldImage(t *testing.T) {
 			}
 			w.wantCopies(3, 5, 6)
 
-			w.bucket.remove(later.Name) // as the manual says
-			if r := w.run(); r.StayingCopies > 0 || r.DamagedObjects > 0 || !w.check(true).IsIntact() {
+			for _, name := range withSpare(later.Name) {
+				w.bucket.remove(name)
+				if w.check(false).IsIntact() {
+					t.Errorf("the check misses the loss of %s", name)
+				}
+				if r := w.run(); r.StayingCopies != 1 || r.DamagedObjects != 1 || !w.check(true).IsIntact() {
+					t.Errorf("after the loss of %s, the run gives %+v", name, r)
+				}
+			}
+			w.wantCopies(3, 7, 8)
+
+			if w.removeCopy(later); w.run().DamagedCopies != 1 {
+				t.Error("the run misses the loss of both files")
+			}
+			w.config.AcceptLosses = true // as the manual says
+			if r := w.run(); r.StayingCopies > 0 || r.DamagedCopies > 0 || !w.check(true).IsIntact() {
 				t.Errorf("after the user has deleted the copy, the run gives %+v", r)
 			}
-			w.wantCopies(6, 7)
+			w.wantCopies(9, 10)
 		}
 	})
 }
@@ -344,7 +358,7 @@ func TestLedgerFollowsFullDestination(t *testing.T) {
 	w.wantRunError(lcfs.NoSpace)
 	w.bucket.remove(later.Name)
 	w.bucket.before, w.config.Claim.Keep.Last = nil, 9
-	if r := w.run(); r.DamagedObjects > 0 || r.DamagedCopies > 0 || r.Copies != 2 {
+	if r := w.run(); r.DamagedObjects != 1 || r.DamagedCopies > 0 || r.StayingCopies != 1 || r.Copies != 3 {
 		t.Errorf("the run gives %+v", r)
 	}
 }

@@ -141,8 +141,8 @@ func Run(ctx context.Context, c RunConfig) (Result, error) {
 }
 
 func (r *run) runSteps(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.mendStayingCopies,
-		r.prepareLedger, r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
+	for _, step := range []func(context.Context) error{r.claimDestination, r.loadCatalog, r.prepareLedger,
+		r.loadPrevious, r.verifyInherited, r.sendClosedChunks, r.makeCopy, r.expireCopies} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -67,31 +67,6 @@ func obstacleError(c Copy) error {
 		WithRemedy("remove that file from the destination, and also from its folder %s", spareFolder)
 }
 
-// mendStayingCopies goes first. Once the other copies have their files again, a missing file of
-// these would look like the wish of a user.
-func (r *run) mendStayingCopies(ctx context.Context) error {
-	for i := range r.copies {
-		c := &r.copies[i]
-		if !c.Kept || !c.Stays || c.hasFile {
-			continue
-		}
-		f, err := loadCopy(ctx, r.Destination, *c)
-		if err == nil {
-			if f.Volume == r.Claim.Volume {
-				err = r.mendFilesOf(ctx, f)
-				c.hasFile, c.hasSpare, c.Deleted = true, true, false
-			}
-			f.reset()
-		} else if isDamage(err) {
-			continue // mendCopy counts that
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // mendFilesOf writes the file of a copy again, or its spare.
 func (r *run) mendFilesOf(ctx context.Context, f *copyFile) error {
 	for i, name := range withSpare(f.Name) {

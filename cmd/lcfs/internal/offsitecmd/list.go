@@ -124,24 +124,37 @@ func printCopies(w io.Writer, s destination.Saved, copies []copyJSON) error {
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, title+"\nCOPY\tTIME\tSIZE\tSTATE")
+	var staying string // the file of one copy
 	for _, c := range copies {
 		when, size := c.Time.Local().Format(minuteFormat), cli.Size(c.Bytes)
 		if c.Error != "" {
 			when, size = "-", "-"
 		}
 		state := c.describeState()
-		switch newest := copies[len(copies)-1]; {
-		case c.Error+newest.Error != "" || c.Deleted:
-		case c.Cluster != newest.Cluster:
-			state += ", of an earlier cluster: stays until you delete " + c.File
-		case c.Incarnation != newest.Incarnation:
-			state += ", from before the masters went back: stays until you delete " + c.File
-		case c.Stays:
-			state += ", unknown to the masters, which may have gone back: stays until you delete " + c.File
+		if why := c.explainStay(copies[len(copies)-1]); why != "" {
+			state, staying = state+", "+why+": stays until you delete "+c.File, c.File
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", c.Number, when, size, state)
 	}
+	if staying != "" {
+		fmt.Fprintf(t, "To delete a copy, remove its file and the spare, such as spare/%s; then run %s.\n", staying,
+			cli.QuoteCommand("lcfs offsite run --accept-losses", s.Address))
+	}
 	return t.Flush()
+}
+
+// explainStay says why a copy never expires, or returns "".
+func (c *copyJSON) explainStay(newest copyJSON) string {
+	switch {
+	case c.Error+newest.Error != "" || c.Deleted:
+	case c.Cluster != newest.Cluster:
+		return "of an earlier cluster"
+	case c.Incarnation != newest.Incarnation:
+		return "from before the masters went back"
+	case c.Stays:
+		return "unknown to the masters, which may have gone back"
+	}
+	return ""
 }
 
 func (c *copyJSON) describeState() string {
