@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -115,6 +117,25 @@ func TestDirectoryOnSmallDisk(t *testing.T) {
 	d.wantFiles(PartialFolder)
 	d.must(syscall.Unmount(path, syscall.MNT_DETACH))
 	d.wantKind(lcfs.Unavailable, d.put("objects/ab/two", "x"))
+}
+
+func TestDirectoryWithDamagedInode(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	dir := t.TempDir()
+	defer syscall.Unmount(dir+"/disk", syscall.MNT_DETACH)
+	cmd := exec.Command("sh", "-ec", `cd "$0"; mkdir -p disk tree/copies; touch tree/copies/bad; echo x >tree/copies/good
+		mkfs.ext4 -q -d tree image 8M; debugfs -w -R 'clri /copies/bad' image
+		mount -o loop,ro,errors=continue image disk`, dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	d, sizes := NewDirectory(dir+"/disk", nil), map[string]int64{}
+	err := d.List(t.Context(), copiesFolder, func(f File) error { sizes[f.Name] = f.Size; return nil })
+	if err != nil || !maps.Equal(sizes, map[string]int64{"copies/bad": 0, "copies/good": 2}) {
+		t.Errorf("the listing has %v: %v", sizes, err)
+	}
 }
 
 func TestLimiter(t *testing.T) {

@@ -214,6 +214,22 @@ func TestFaultsOfParts(t *testing.T) {
 	}
 }
 
+// TestProxyLimitsSize has a fast line, so only the refusal makes the file go in parts.
+func TestProxyLimitsSize(t *testing.T) {
+	s := &farServer{rate: 100 << 20}
+	s.intercept = func(w http.ResponseWriter, q *http.Request) bool {
+		if q.ContentLength > 10<<20 {
+			reply(413, "<html><title>413 Request Entity Too Large</title></html>")(0, w, q)
+		}
+		return q.ContentLength > 10<<20
+	}
+	s.run(t, func(t *testing.T, b *bucket) {
+		if s.putAll(t, b, 1, 14<<20); s.begun != 1 {
+			t.Errorf("%d uploads have begun", s.begun)
+		}
+	})
+}
+
 func TestTooSlowLine(t *testing.T) {
 	s, aborts := &farServer{rate: 20 << 10}, 0
 	s.intercept = func(_ http.ResponseWriter, q *http.Request) bool {

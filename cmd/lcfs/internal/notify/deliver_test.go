@@ -53,6 +53,19 @@ func TestTextStaysText(t *testing.T) {
 	}
 }
 
+func TestCommandGetsUTF8(t *testing.T) {
+	t.Setenv("LC_CTYPE", "")
+	t.Setenv("LANG", "")
+	for locale, want := range map[string]string{"": "C.UTF-8", "POSIX": "C.UTF-8", "de_DE.UTF-8": "de_DE.UTF-8"} {
+		t.Setenv("LC_ALL", locale)
+		output := &strings.Builder{}
+		err := (&Settings{Command: `printf %s "$LC_ALL"`}).deliver(t.Context(), message{}, output)
+		if err != nil || !strings.HasSuffix(output.String(), want) {
+			t.Errorf("in the locale %q, the command gets %q: %v", locale, output, err)
+		}
+	}
+}
+
 func TestFailuresKeepTheSecret(t *testing.T) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {

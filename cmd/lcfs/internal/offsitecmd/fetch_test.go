@@ -2,12 +2,16 @@ package offsitecmd
 
 import (
 	"context"
+	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"lcfs/internal/offsite"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -52,5 +56,36 @@ func TestFetchForecast(t *testing.T) {
 	old := twoPages{room: func() *wire.RefillRoom { return nil }}
 	if r, err := newFetcher(old, nil, nil).confirmRoom(cmd); r != nil || err != nil {
 		t.Errorf("under a leader of 0.4: %+v, %v", r, err)
+	}
+}
+
+// manyLost is a leader with more lost chunks than a fetch takes at once.
+type manyLost struct{ wire.AdminClient }
+
+func (manyLost) ListLostChunks(context.Context, *wire.LostChunksRequest,
+	...grpc.CallOption) (*wire.LostChunksReply, error) {
+	page := &wire.LostChunksReply{}
+	for id := range uint64(3 * fetchAtOnce) {
+		page.Chunks = append(page.Chunks, &wire.LostChunk{Id: id, Length: 100, HasFiles: true})
+	}
+	return page, nil
+}
+
+// archive is a destination that refuses each download.
+type archive struct {
+	offsite.Destination
+	downloads atomic.Int64
+}
+
+func (a *archive) Get(context.Context, string, string, int64, int64) (io.ReadCloser, error) {
+	a.downloads.Add(1)
+	return nil, lcfs.AccessDenied
+}
+
+func TestFetchGoesOnAfterRefusal(t *testing.T) {
+	from := &archive{Destination: offsite.NewDirectory(t.TempDir(), nil)}
+	_, err := newFetcher(manyLost{}, nil, from).fetchAll(t.Context())
+	if n := from.downloads.Load(); lcfs.KindOf(err) != lcfs.AccessDenied || n != 3*fetchAtOnce {
+		t.Errorf("after %d downloads, the fetch ends with %v", n, err)
 	}
 }
