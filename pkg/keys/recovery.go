@@ -6,10 +6,12 @@ import (
 	"errors"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+	"golang.org/x/text/unicode/norm"
 
 	"lcfs/pkg/lcfs"
 )
@@ -80,12 +82,13 @@ func decodeArmor(text string) ([]byte, error) {
 	return b, nil
 }
 
-// encryptIdentity puts an identity into an age file under a passphrase.
+// encryptIdentity puts an identity into an age file under a passphrase. Unicode has two ways to
+// write a letter such as ü; the file gets the one that keyboards send.
 func encryptIdentity(id *Identity, passphrase string, workFactor int) ([]byte, error) {
 	if passphrase == "" {
 		return nil, lcfs.Errorf("lock identity", lcfs.Invalid, "the passphrase is empty")
 	}
-	r, err := age.NewScryptRecipient(passphrase)
+	r, err := age.NewScryptRecipient(norm.NFC.String(passphrase))
 	if err != nil {
 		return nil, lcfs.E("lock identity", lcfs.Invalid, err)
 	}
@@ -93,7 +96,18 @@ func encryptIdentity(id *Identity, passphrase string, workFactor int) ([]byte, e
 	return encryptAgeFile(r, []byte(id.text()))
 }
 
-func decryptIdentity(file []byte, passphrase string) (*Identity, error) {
+// decryptIdentity tries both normal forms of the passphrase, as 0.4 has used the one that it got.
+func decryptIdentity(file []byte, passphrase string) (id *Identity, err error) {
+	forms := []string{norm.NFC.String(passphrase), passphrase, norm.NFD.String(passphrase)}
+	for _, form := range slices.Compact(forms) {
+		if id, err = decryptIdentityWith(file, form); !errors.As(err, new(*age.NoIdentityMatchError)) {
+			break
+		}
+	}
+	return id, err
+}
+
+func decryptIdentityWith(file []byte, passphrase string) (*Identity, error) {
 	s, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
 		return nil, lcfs.E("unlock identity", lcfs.Unauthenticated, err)

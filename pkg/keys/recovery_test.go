@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
+
 	"lcfs/pkg/lcfs"
 )
 
@@ -35,4 +37,24 @@ func TestHandledRecovery(t *testing.T) {
 	lines[5], lines[6] = lines[6], lines[5]
 	_, err = Restore(strings.Join(lines, "\n"), "pass")
 	wantKind(t, "lines out of order", err, lcfs.Unauthenticated)
+}
+
+// TestFormsOfPassphrase also opens the copies of 0.4, which has used the form that it got.
+func TestFormsOfPassphrase(t *testing.T) {
+	id, _ := newVolume(t)
+	forms := []string{"gr\u00fcn \u00e9t\u00e9", "gru\u0308n e\u0301te\u0301", "gru\u0308n \u00e9t\u00e9"}
+	for i, saved := range forms {
+		r, _ := age.NewScryptRecipient(saved) // it is not empty
+		r.SetWorkFactor(2)
+		old, _ := encryptAgeFile(r, []byte(id.text())) // a failure shows below
+		present, _ := encryptIdentity(id, saved, 2)
+		for _, typed := range forms {
+			if _, err := decryptIdentity(present, typed); err != nil {
+				t.Errorf("%+q does not open the copy of %+q: %v", typed, saved, err)
+			}
+			if _, err := decryptIdentity(old, typed); err != nil && (i < 2 || typed == saved) {
+				t.Errorf("%+q does not open the old copy of %+q: %v", typed, saved, err)
+			}
+		}
+	}
 }

@@ -98,26 +98,6 @@ func UntilInterrupted(ctx context.Context, read func() (string, error)) (string,
 	}
 }
 
-// stdin keeps the second line for a command that asks for two passphrases.
-var stdin = bufio.NewReader(io.LimitReader(os.Stdin, 1<<16))
-
-// AskPassphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from
-// stdin.
-func AskPassphrase(ctx context.Context, prompts ...string) (string, error) {
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		line, err := stdin.ReadString('\n')
-		if line = strings.TrimRight(line, "\r\n"); line == "" {
-			if err == nil || errors.Is(err, io.EOF) {
-				err = errors.New("there is nothing on stdin")
-			}
-			return "", Fail("read the passphrase", err,
-				"run this in a terminal, or give the passphrase as a line on stdin")
-		}
-		return line, nil
-	}
-	return askHidden(ctx, os.Stdin, prompts)
-}
-
 func askHidden(ctx context.Context, terminal *os.File, prompts []string) (string, error) {
 	var first string
 	for i, prompt := range prompts {

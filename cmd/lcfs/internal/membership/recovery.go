@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -77,14 +78,19 @@ func joinedWithToken(dir string) bool {
 // the passphrase from stdin.
 func (p *Passphrase) OpenRecovery(ctx context.Context, text []byte) (id *keys.Identity, err error) {
 	if p.File == "" {
-		p.last, err = cli.AskPassphrase(ctx, "Passphrase of the copy: ")
+		p.last, err = cli.AskOldPassphrase(ctx, "Passphrase of the copy: ")
 	} else if p.last == "" {
 		p.last, err = cli.ReadPassphraseFile(ctx, p.File)
 	}
 	if err != nil {
 		return nil, err
 	}
-	id, err = keys.Restore(string(text), p.last)
+	for _, reading := range cli.ListOldReadings(p.last) {
+		if id, err = keys.Restore(string(text), reading); lcfs.KindOf(err) != lcfs.Unauthenticated {
+			break
+		}
+		debug.FreeOSMemory() // scrypt has taken 256 MiB
+	}
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		err = errWrongPassphrase
 	}
