@@ -2,15 +2,18 @@ package membership
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
@@ -20,6 +23,7 @@ import (
 
 const (
 	shortestToken = 100     // bytes
+	longestToken  = 4000    // bytes, with eight long addresses
 	maxToken      = 1 << 16 // bytes of input that are searched for a token
 )
 
@@ -72,7 +76,7 @@ func readTokenText(ctx context.Context, arg, remedy string) (token string, err e
 	if !isFile {
 		remedy += "; 'lcfs token create' on a master prints a token, and 'lcfs key invite' an invitation for a mount"
 	}
-	ifWrong := "copy the whole token, in one line"
+	ifWrong := "copy the whole token"
 	switch {
 	case arg == "-" && term.IsTerminal(int(os.Stdin.Fd())):
 		token, err = askHiddenToken(ctx)
@@ -81,7 +85,7 @@ func readTokenText(ctx context.Context, arg, remedy string) (token string, err e
 	case isFile:
 		token, err = readTokenFile(name)
 	default:
-		token = strings.TrimSpace(arg)
+		token, _ = scanToken(strings.NewReader(arg))                         // TokenIn reports an empty one
 		if len(token) < shortestToken && !strings.HasPrefix(token, "lcfs") { // a file, or a master's address
 			ifWrong = remedy
 		}
@@ -93,44 +97,83 @@ func readTokenText(ctx context.Context, arg, remedy string) (token string, err e
 	return token, cli.Fail("read the token", err, ifWrong)
 }
 
-// askHiddenToken reads a token from the terminal without showing it. A mail program may have broken
-// the token into lines.
-func askHiddenToken(ctx context.Context) (token string, err error) {
+// askHiddenToken reads a token from the terminal without showing it.
+func askHiddenToken(ctx context.Context) (string, error) {
 	fmt.Fprintln(os.Stderr, "paste the token or invitation, then press Enter (it is not shown):")
-	for len(token) < maxToken {
+	var search tokenSearch
+	for search.text.Len() < maxToken {
 		hint := time.AfterFunc(time.Second, func() {
 			fmt.Fprintln(os.Stderr, "that is mistyped or not complete: paste the rest, or press Enter to give up")
 		})
-		if token == "" {
+		if search.text.Len() == 0 {
 			hint.Stop()
 		}
 		line, err := cli.ReadHidden(ctx)
-		hint.Stop()
+		hasPaused := !hint.Stop() && search.text.Len() > 0 // an empty line may be a part of the pasted text
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", err
 		}
-		token += strings.TrimSpace(line)
-		if _, bad := TokenIn(token); bad == nil || err != nil || line == "" && token != "" {
+		if search.addLine(line) || err != nil || line == "" && (hasPaused || search.candidate != "") {
 			break
 		}
 	}
-	return token, nil
+	if !strings.EqualFold(search.text.String(), search.candidate) { // the shell must not run the rest of a mail
+		_ = unix.IoctlSetInt(int(os.Stdin.Fd()), unix.TCFLSH, unix.TCIFLUSH)
+	}
+	return search.result(), nil
 }
 
 // scanToken stops reading at the end of the token, because 'lcfs key invite' keeps its pipe open.
-func scanToken(r io.Reader) (token string, err error) {
-	lines := bufio.NewScanner(io.LimitReader(r, maxToken))
+func scanToken(r io.Reader) (string, error) {
+	var search tokenSearch
+	lines := bufio.NewScanner(cli.DecodeText(io.LimitReader(r, maxToken)))
 	for lines.Scan() {
-		token += strings.TrimSpace(lines.Text())
-		if _, err := TokenIn(token); err == nil {
-			return token, nil
+		if search.addLine(lines.Text()) {
+			break
 		}
 	}
-	if token == "" && lines.Err() == nil {
+	if search.text.Len() == 0 && lines.Err() == nil {
 		return "", errors.New("the input is empty")
 	}
-	return token, lines.Err()
+	return search.result(), lines.Err()
 }
+
+var (
+	tokenStart = regexp.MustCompile(`lcfs(invite)?[0-9]+-`)
+	tokenPiece = regexp.MustCompile(`[a-z2-7]+`)
+)
+
+// tokenSearch finds the first token or invitation in a text. Mail programs and chats break it into
+// lines, and put marks and words around the pieces. The checksum tells which piece is the last.
+type tokenSearch struct {
+	text      strings.Builder // all lines, joined
+	candidate string          // the pieces since the last tokenStart
+}
+
+// addLine reports whether the token is complete.
+func (s *tokenSearch) addLine(line string) bool {
+	s.text.WriteString(strings.TrimSpace(line))
+	line = strings.ToLower(strings.ReplaceAll(line, "\x00", "")) // UTF-16 without a mark
+	starts := tokenStart.FindAllString(line, -1)
+	for i, part := range tokenStart.Split(line, -1) {
+		if i > 0 {
+			s.candidate = starts[i-1]
+		}
+		for _, piece := range tokenPiece.FindAllString(part, -1) {
+			if s.candidate == "" || len(s.candidate) > longestToken {
+				break
+			}
+			s.candidate += piece
+			if _, err := TokenIn(s.candidate); err == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// result returns the token, or else the text whose fault TokenIn explains.
+func (s *tokenSearch) result() string { return cmp.Or(s.candidate, s.text.String()) }
 
 func readTokenFile(name string) (string, error) {
 	f, err := os.Open(name)

@@ -22,8 +22,17 @@ func TestReadToken(t *testing.T) {
 		"\n  " + token + " \n\n":                token,
 		token[:50] + "\n" + token[50:] + "\r\n": token,
 		"":                                      "",
-		" \n":                                   "",
-		token[:50]:                              "",
+
+		"\uFEFF" + token + "\r\n": token,
+		"\xff\xfe" + strings.Join(strings.Split(token+"\r\n", ""), "\x00") + "\x00":           token,
+		"> " + token[:72] + "\n> " + token[72:] + "\n> Bye\n":                                 token,
+		`{"token":"` + token + `","uses":1}`:                                                  token,
+		"A token begins with lcfs1- and so on:\n\n`" + strings.ToUpper(token) + "` is yours.": token,
+		"Here: " + token[:50] + token[51:] + ", bye":                                          "",
+		strings.Repeat("lcfs1-a b c\n", maxToken/12):                                          "",
+
+		" \n":      "",
+		token[:50]: "",
 		"lcfs1-" + strings.Repeat("a", maxToken+1): "",
 	} {
 		name := filepath.Join(dir, "token")
