@@ -134,7 +134,7 @@ func (s *Saved) decodeFile() error {
 	if info, err := os.Stat(s.Path()); err == nil && (!info.Mode().IsRegular() || info.Size() > maxSavedSize) {
 		return errors.New("it is too large, or no regular file")
 	}
-	found, err := toml.DecodeFile(s.Path(), s)
+	found, err := settings.DecodeFile(s.Path(), s)
 	if bad, ok := errors.AsType[toml.ParseError](err); ok { // its message may quote a secret
 		return fmt.Errorf("line %d is not valid", bad.Position.Line)
 	} else if err != nil {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -133,7 +132,7 @@ func ReadConfig(cmd *cobra.Command) (map[string]any, string, error) {
 	full, err := ExpandHome(path)
 	if err == nil {
 		path = full
-		_, err = toml.DecodeFile(path, &values)
+		_, err = DecodeFile(path, &values)
 	}
 	if errors.Is(err, fs.ErrNotExist) && !named {
 		return nil, path, nil
