@@ -255,20 +255,27 @@ func (in *inspector) walkExtents(ctx context.Context, path string, c *Contents,
 	if err != nil {
 		return err
 	}
+	return at.walkExtents(ctx, ino, path, c, func(int) bool { return false }, do)
+}
+
+// walkExtents begins at an inode with a path. It ends early once isOver agrees, which gets the
+// number of the names so far.
+func (t *tree) walkExtents(ctx context.Context, ino lcfs.Ino, path string, c *Contents, isOver func(names int) bool,
+	do func(file string, fid lcfs.FID, e meta.Extent)) error {
 	type place struct {
 		ino  lcfs.Ino
 		path string
 	}
-	for todo := []place{{ino, path}}; len(todo) > 0; {
+	for todo, names := []place{{ino, path}}, 0; len(todo) > 0 && !isOver(names); names++ {
 		p := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		a, err := at.GetAttr(ctx, p.ino)
+		a, err := t.GetAttr(ctx, p.ino)
 		var list []metadata.Entry
 		if err == nil && a.IsDir() {
-			list, _, err = at.List(ctx, p.ino)
+			list, _, err = t.List(ctx, p.ino)
 		} else if err == nil && a.IsFile() {
 			c.Files++
-			err = at.eachExtent(ctx, p.ino, func(e meta.Extent) { do(p.path, a.FID, e) })
+			err = t.eachExtent(ctx, p.ino, func(e meta.Extent) { do(p.path, a.FID, e) })
 		}
 		switch kind := lcfs.KindOf(err); {
 		case err != nil && (kind == lcfs.Interrupted || kind == lcfs.Unavailable || p.ino == ino):

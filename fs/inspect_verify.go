@@ -149,7 +149,7 @@ func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
 	}
 	tooFew := code.Margin(present) < 0
 	if len(errs) == 0 {
-		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: no chunkserver has a copy any more", id))
+		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: no chunkserver has a replica any more", id))
 	} else if tooFew && code.Valid() {
 		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: fewer than %d of its %d shards are left", id, code.Data,
 			code.Shards()))

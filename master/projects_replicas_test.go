@@ -105,7 +105,7 @@ func testProjectReplicas(t *testing.T) {
 		t.Errorf("a drain that leaves two servers for three replicas: %v", err)
 	}
 	w.ask(safe, 4)
-	w.reachHealth(status.Degraded, "a project wants 4 copies")
+	w.reachHealth(status.Degraded, "a project wants 4 replicas")
 
 	w.ask(safe, 1)
 	w.awaitForm(moved, "0")

@@ -10,13 +10,14 @@ import (
 
 const widest = 100 // maximum columns of a help text
 
-// groups arranges the commands in 'lcfs --help'. Commands that are not listed go in the last group.
+// groups arranges the commands in 'lcfs --help'. The group without a list takes all others.
 var groups = []struct{ title, commands string }{
-	{"Files:", "mount umount sync snapshot project log undo restore-files clean-up clone info verify warm cache csi"},
+	{"Files:", "mount umount sync snapshot project log undo restore-files clean-up clone info verify warm cache"},
 	{"Keys and access:", "key format volume"},
-	{"Servers:", "cluster master chunkserver token"},
+	{"Servers:", "cluster master chunkserver token csi"},
 	{"Backups:", "offsite backup restore"},
 	{"The cluster:", ""},
+	{"This program:", "version"},
 }
 
 // arrangeHelp fits the help texts of all commands to the terminal, and groups the commands.
@@ -34,7 +35,7 @@ func arrangeHelp(root *cobra.Command) {
 	}
 	for _, c := range root.Commands() {
 		for _, g := range groups {
-			if c.GroupID == "" && (g.commands == "" || strings.Contains(" "+g.commands+" ", " "+c.Name()+" ")) {
+			if c.GroupID == "" && g.commands == "" || strings.Contains(" "+g.commands+" ", " "+c.Name()+" ") {
 				c.GroupID = g.title
 			}
 		}

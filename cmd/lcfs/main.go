@@ -64,7 +64,7 @@ Without a cluster, 'lcfs mount' starts one of its own:
   lcfs mount /mnt/data
 
 The options of mounts and servers can also stand in a configuration file (/etc/lcfs/lcfs.toml, or
-~/.config/lcfs/lcfs.toml) as KEY = VALUE, or in the environment as LCFS_KEY, with _ for -. Other commands take data-dir,
+~/.config/lcfs/lcfs.toml) as KEY = "VALUE", or in the environment as LCFS_KEY, with _ for -. Other commands take data-dir,
 state-dir, cache-dir and master from there. An option on the command line overrides both.`
 	c.Version = cli.Version() // for --version
 	c.SetVersionTemplate("lcfs {{.Version}}\n")

@@ -56,6 +56,14 @@ func (s *Setting) DefaultValue() string {
 	return s.Default.String()
 }
 
+// Format returns a value of Parse as people write it.
+func (s *Setting) Format(value string) string {
+	if d, err := time.ParseDuration(value); err == nil && (s.Kind == Delay || s.Kind == Age) {
+		return units.Duration(d)
+	}
+	return value
+}
+
 // Parse turns an operator's text into the form that the masters store and show.
 func (s *Setting) Parse(text string) (value string, err error) {
 	text = strings.ToLower(strings.TrimSpace(text))

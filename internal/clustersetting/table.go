@@ -20,7 +20,7 @@ func define(s Setting) *Setting {
 // the first master. The masters store each other setting as an option, by its name.
 var (
 	Replicas = define(Setting{Name: "replicas", Kind: Count,
-		Meaning:  "copies of each chunk, on as many chunkservers",
+		Meaning:  "replicas of each chunk, on as many chunkservers",
 		Usual:    "3 2 1",
 		Synonyms: "copies size goal replication replication-factor redundancy replica-count rf",
 		Risk: func(old, next string) string {
@@ -49,7 +49,7 @@ var (
 		Usual:    "gentle fast off",
 		Synonyms: "rebalance balancer balancing"})
 	Coding = define(Setting{Name: "coding", Kind: Word, Words: []string{"off", "on"}, Since: "0.3",
-		Meaning:  "on or off: old chunks become shards, as safe as copies in less room",
+		Meaning:  "on or off: old chunks become shards, as safe as replicas in less room",
 		Usual:    "on off",
 		Synonyms: "ec erasure erasure-coding erasure-code parity"})
 	CodingAfter = define(Setting{Name: "coding-after", Kind: Age, Default: units.Day,

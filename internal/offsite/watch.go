@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"lcfs/internal/units"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
@@ -59,8 +60,8 @@ func watchCall(ctx context.Context, path string, silence time.Duration, call fun
 		case err := <-ended:
 			return err
 		case <-late:
-			return lcfs.Errorf(opDirectory, lcfs.Unavailable, "%s has not answered for %.0f minutes", path,
-				silence.Minutes()).WithRemedy("check its disk or its file server, and run this again")
+			return lcfs.Errorf(opDirectory, lcfs.Unavailable, "%s has not answered for %s", path,
+				units.RoughDuration(silence)).WithRemedy("check its disk or its file server, and run this again")
 		case <-ctx.Done():
 			select {
 			case err := <-ended:

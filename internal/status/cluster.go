@@ -27,7 +27,8 @@ type Cluster struct {
 	Masters      []Master      `json:"masters"`
 	Chunkservers []Chunkserver `json:"chunkservers"`
 	Chunks       Chunks        `json:"chunks"`
-	Space        *Space        `json:"space,omitempty"` // nil: unknown
+	Contents     *Contents     `json:"contents,omitempty"` // nil: unknown
+	Space        *Space        `json:"space,omitempty"`    // nil: unknown
 	Repair       Repair        `json:"recopies"`
 	Balance      Balance       `json:"balance"`
 	Coding       Coding        `json:"coding"`
@@ -39,6 +40,8 @@ type Cluster struct {
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
 	Upgrade      *Upgrade      `json:"upgrade,omitempty"` // nil: no process needs a restart
 	Reasons      []Reason      `json:"reasons"`           // the worst first
+	// IsLocal says that the cluster is a local volume, whose chunks have one replica.
+	IsLocal bool `json:"local,omitempty"`
 	// Leaderless is set if the answer comes from a master that cannot ask a leader.
 	Leaderless *Leaderless `json:"without_leader,omitempty"`
 	// ServerClients lacks the clients that are shut out. Leaders before 0.4 report none.
@@ -127,6 +130,12 @@ func (c *Chunks) ByWanted() []ChunkGroup {
 
 // Forget marks the numbers of replicas as unknown.
 func (c *Chunks) Forget() { c.ByReplicas, c.Groups, c.Healthy, c.Unknown = []uint64{}, nil, 0, true }
+
+// Contents is what the first volume holds at present, without its snapshots.
+type Contents struct {
+	Files uint64 `json:"files"` // with directories and links
+	Bytes uint64 `json:"bytes"` // without holes and replicas; files that share bytes count them each
+}
 
 // Space is the room for new data.
 type Space struct {

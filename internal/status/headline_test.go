@@ -11,7 +11,7 @@ func TestHeadline(t *testing.T) {
 		return Reason{Health: health, Server: server, What: what}
 	}
 	dead := func(id lcfs.ServerID) Reason { return reason(Degraded, id, string(id)+" is dead") }
-	few, hint := reason(AtRisk, "", "1 chunk with only one copy"), reason(Healthy, "m1", "m1 is the only master")
+	few, hint := reason(AtRisk, "", "1 chunk with only one replica"), reason(Healthy, "m1", "m1 is the only master")
 	for want, reasons := range map[string][]Reason{
 		"":                                 {hint},
 		"m1 on a is dead":                  {dead("m1"), dead("c1")},
@@ -20,9 +20,9 @@ func TestHeadline(t *testing.T) {
 		"c1 on b has a twin":               {reason(Degraded, "c1", "c1 on b has a twin")},
 		"disk /srv/c1 of c1 on b has died": {reason(Degraded, "c1", "disk /srv/c1 of c1 has died")},
 		"machine b is down, so c1 is dead": {reason(Degraded, "c1", "machine b is down, so c1 is dead")},
-		"1 chunk with only one copy":       {few, hint},
+		"1 chunk with only one replica":    {few, hint},
 
-		"1 chunk with only one copy; c1 on b is dead; c2 is dead": {few, dead("c1"), dead("c2"), dead("c3")},
+		"1 chunk with only one replica; c1 on b is dead; c2 is dead": {few, dead("c1"), dead("c2"), dead("c3")},
 	} {
 		c := Cluster{Health: reasons[0].Health, Reasons: reasons, Masters: []Master{{ID: "m1", Host: "a"}},
 			Chunkservers: []Chunkserver{{ID: "c1", Host: "b"}, {ID: "c2"}}}

@@ -49,7 +49,7 @@ type Duplicate struct {
 
 // Describe says in a sentence where the server id and its duplicate run.
 func (d *Duplicate) Describe(id lcfs.ServerID, host, addr string) string {
-	return fmt.Sprintf("%s runs twice, as its directory was copied: it serves on %s, and is kept out on %s", id,
+	return fmt.Sprintf("%s runs twice, as its directory was duplicated: it serves on %s, and is kept out on %s", id,
 		Where(host, addr), Where(d.Host, d.Addr))
 }
 

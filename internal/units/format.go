@@ -2,6 +2,7 @@ package units
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -16,15 +17,37 @@ func Count[N int | int64 | uint64](n N, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// RoughDuration formats a duration for people, rounded down to one unit.
-func RoughDuration(d time.Duration) string {
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", d/time.Second)
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
+// CountFiles is Count for files and directories together.
+func CountFiles(n uint64) string {
+	if n == 1 {
+		return "1 file or directory"
 	}
-	return fmt.Sprintf("%d days", d/Day)
+	return fmt.Sprint(n, " files and directories")
+}
+
+// Duration formats a duration exactly, as options and settings take it: 7d, 1h30m, 500ms.
+func Duration(d time.Duration) string {
+	if d < time.Second {
+		return d.String()
+	}
+	var text string
+	for i, unit := range []time.Duration{Day, time.Hour, time.Minute} {
+		if d >= unit {
+			text, d = fmt.Sprintf("%s%d%c", text, d/unit, "dhm"[i]), d%unit
+		}
+	}
+	if d > 0 {
+		text += strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
+	}
+	return text
+}
+
+// RoughDuration is Duration, rounded down to one unit.
+func RoughDuration(d time.Duration) string {
+	for i, unit := range []time.Duration{Day, time.Hour, time.Minute} {
+		if d >= 2*unit || d == unit {
+			return fmt.Sprintf("%d%c", d/unit, "dhm"[i])
+		}
+	}
+	return fmt.Sprintf("%ds", d/time.Second)
 }

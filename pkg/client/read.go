@@ -191,6 +191,13 @@ func (d *Data) Serves(id lcfs.ServerID) bool {
 	return d.servers[id] != nil
 }
 
+// IsSound is Serves, but false while the masters suspect that the chunkserver has died.
+func (d *Data) IsSound(id lcfs.ServerID) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.servers[id] != nil && !d.servers[id].suspect
+}
+
 // ReplicaLeaves returns the leaf hashes of a replica. The argument which is one of the Leaves
 // constants of package wire. A server that finds its replica damaged tells the masters.
 func (d *Data) ReplicaLeaves(ctx context.Context, r Replica, which uint32) (tree merkle.Algo, length uint32,

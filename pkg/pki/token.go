@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"lcfs/internal/units"
 	"lcfs/pkg/fields"
 	"lcfs/pkg/lcfs"
 )
@@ -56,7 +57,8 @@ func Admits(role, want lcfs.Role) bool {
 func CheckTokenLimits(ttl time.Duration, uses int) error {
 	const op, maxLife, maxUses = "create token", 30 * 24 * time.Hour, 1000
 	if ttl < time.Second || ttl > maxLife {
-		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %v", ttl).WithRemedy("give --ttl 1s to %v", maxLife)
+		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %s", units.Duration(ttl)).
+			WithRemedy("give --ttl 1s to %s", units.Duration(maxLife))
 	}
 	if uses < 1 || uses > maxUses {
 		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot have %d uses", uses).

@@ -94,7 +94,7 @@ func TestTable(t *testing.T) {
 	must(t, err)
 	must(t, cmd.Start())
 	said := bufio.NewReader(stderr)
-	if line, err := said.ReadString('\n'); !strings.HasPrefix(line, "no master answers yet, trying for 2m0s") {
+	if line, err := said.ReadString('\n'); !strings.HasPrefix(line, "no master answers yet, trying for 2m") {
 		t.Errorf("without a network it says %q, %v", line, err)
 	}
 	forwardConnections(t, addr, h.master(t))

@@ -32,6 +32,11 @@ func TestVerify(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 
+	wantText(t, h.run(t, "info", point+"/a"), "This directory has 2 files with 13.7 KiB. They are saved, but one failed disk")
+	wantText(t, h.run(t, "status"), "with one replica, on this machine\n- the files are only on this machine")
+	wantText(t, h.run(t, "status"), "\nvolume: 20.5 KiB in 5 files and directories\n")
+	wantText(t, h.run(t, "set"), "backup-hold=7d ")
+
 	h.run(t, "set", "replicas=2")
 	h.run(t, "verify", point) // one chunkserver cannot have more
 
@@ -41,7 +46,7 @@ func TestVerify(t *testing.T) {
 	b[len(b)/2]++
 	must(t, os.WriteFile(chunk, b, 0o600))
 	said := h.refused(t, 4, "fsck", point)
-	if !strings.Contains(said, "on chunkserver-1") || strings.Count(said, ": has bytes that no copy has right") != 1 {
+	if !strings.Contains(said, "on chunkserver-1") || strings.Count(said, ": has bytes that no replica has right") != 1 {
 		t.Errorf("damage is reported as %s", said)
 	}
 	h.run(t, "umount", point)

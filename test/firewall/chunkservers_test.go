@@ -77,10 +77,10 @@ func startCopies(c *machines, spare int) {
 		}
 	}
 	waitForLines(c, "DEGRADED",
-		"- chunkserver-1 runs twice, as its directory was copied: it serves on machine-1 (10.77.1.1:9410), "+
-			"and is kept out on machine-4 (10.77.1.4:9410): stop the copy",
-		"- master-2 runs twice, as its directory was copied: it serves on machine-2 (10.77.1.2:9400), "+
-			"and is kept out on machine-4 (10.77.1.4:9400): stop the copy")
+		"- chunkserver-1 runs twice, as its directory was duplicated: it serves on machine-1 (10.77.1.1:9410), "+
+			"and is kept out on machine-4 (10.77.1.4:9410): stop the duplicate",
+		"- master-2 runs twice, as its directory was duplicated: it serves on machine-2 (10.77.1.2:9400), "+
+			"and is kept out on machine-4 (10.77.1.4:9400): stop the duplicate")
 	waitForMetric(c, `lcfs_cluster_server_duplicate{role="master",server="master-2"} 1`)
 	waitForEvents(c, "chunkserver-1 runs twice", "master-2 runs twice")
 	c.Kill("chunkserver-copy", "master-copy")

@@ -108,5 +108,5 @@ func restoreElsewhere(c *machines) {
 	if got := c.Run(1, "cat "+filepath.Join(c.Dir("mount-1"), "file")); got != "precious\n" {
 		c.t.Errorf("the file has %q", got)
 	}
-	c.WaitFor(n, "^HEALTHY: .* with all 3 copies")
+	c.WaitFor(n, "^HEALTHY: .* with all 3 replicas")
 }

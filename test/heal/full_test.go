@@ -71,7 +71,7 @@ func TestOneFullServer(t *testing.T) {
 		}
 	}
 	remove(n)
-	w.says("DEGRADED", 3, "chunkserver-3 is full, so programs find no space for new data that wants 3 copies")
+	w.says("DEGRADED", 3, "chunkserver-3 is full, so programs find no space for new data that wants 3 replicas")
 	var space syscall.Statfs_t
 	if w.Must(syscall.Statfs(project, &space)); int64(space.Bavail)*space.Bsize > 130<<20 {
 		t.Errorf("df promises %d MiB", int64(space.Bavail)*space.Bsize>>20)

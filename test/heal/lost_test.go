@@ -34,7 +34,7 @@ func TestLost(t *testing.T) {
 	w.Kill(t, holder)
 	w.names(3, name, "has bytes that cannot be checked now")
 	w.Must(w.Command("server", "remove", "--force", holder).Run())
-	w.names(4, name, "has bytes that no copy has right")
+	w.names(4, name, "has bytes that no replica has right")
 
 	if _, err := open.ReadAt(make([]byte, 10), 0); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a program that had the file open gets %v", err)

@@ -99,7 +99,7 @@ func TestAdviceForDeadMachine(t *testing.T) {
 	w.Kill(t, "chunkserver-3")
 	w.says("AT RISK", 3, "master-3 is dead", "chunkserver-3 is dead", "'lcfs server remove chunkserver-3'")
 	follow()
-	w.says("AT RISK", 3, "there are two masters", "3 copies of each chunk are wanted")
+	w.says("AT RISK", 3, "there are two masters", "3 replicas of each chunk are wanted")
 	follow()
 	w.says("HEALTHY", 0, "there are two masters")
 	w.Must(w.Read(0, "file"))

@@ -135,7 +135,7 @@ func TestDiskAsDestination(t *testing.T) {
 	o.Must(o.Write("more", 3<<20, 0, nil))
 	o.expect(1, "offsite run", "no space left", "make room")
 	o.expect(0, "offsite check --all", "no damage")
-	o.expect(0, "status", "no space left", "1 copy; every 24 h")
+	o.expect(0, "status", "no space left", "1 copy; every 1d")
 	o.awaitMetric("failed", usb, 1)
 
 	mount(0, "9m") // looks like the bare mount point

@@ -56,7 +56,7 @@ func TestLargeCluster(t *testing.T) {
 	b.shows("#machines li", "node-300\ndown")
 	b.shows("#machines li:nth-child(2)", "needs a restart")
 	b.shows("#upgrade", "node-200 (chunkserver-200): systemctl restart lcfs-chunkserver")
-	b.shows("#facts", "3 hours ago\nautomatic · manual: 3 days ago")
+	b.shows("#facts", "3h ago\nautomatic · manual: 3d ago")
 	b.shows("#mounts", "not known")
 	b.shows("figure .legend", "read 6 MiB/s")
 	b.shows("figure:nth-child(3) .plot", "10 µs\n100 µs\n1 ms\n10 ms")

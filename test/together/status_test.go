@@ -151,7 +151,8 @@ var advice = []struct {
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},
-	{`notify test`, func(*rig, string) {}}, // for another machine: see callForHelp
+	{`notify test`, func(*rig, string) {}},            // for another machine: see callForHelp
+	{`offsite (add DEST|run)`, func(*rig, string) {}}, // only a reminder: the actions on offsite copies come in turn
 	{`offsite list DEST`, func(r *rig, _ string) { r.lcfs("offsite", "list", r.destination()) }},
 	{`offsite run DEST`, func(r *rig, _ string) { r.lcfs(r.offsiteRun()...) }},
 	{`offsite run (--accept-losses|--check-all) DEST`, func(r *rig, o string) { r.lcfs(append(r.offsiteRun(), o)...) }},

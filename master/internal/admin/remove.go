@@ -82,9 +82,9 @@ func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
 	const op = "remove"
 	switch {
 	case n.lost > 0:
-		why := "%s has the only copy of %s"
+		why := "%s has the only replica of %s"
 		if n.coded {
-			why = "without %s, too few shards and no copy are left of %s"
+			why = "without %s, too few shards and no replica are left of %s"
 		}
 		if n.stranded > 0 {
 			why += fmt.Sprintf(", and %d more would depend on dead chunkservers", n.stranded)

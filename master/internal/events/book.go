@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -249,7 +250,7 @@ func mergeItems(list []item) []item {
 
 func (i *item) finish(now time.Time) {
 	if i.count > 1 {
-		i.event.Text += fmt.Sprintf(" (the last of %d such events within %s)", i.count, describeDuration(now.Sub(i.since)))
+		i.event.Text += fmt.Sprintf(" (the last of %d such events within %s)", i.count, units.RoughDuration(now.Sub(i.since)))
 	}
 }
 

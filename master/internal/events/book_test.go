@@ -146,7 +146,7 @@ func TestFlapping(t *testing.T) {
 	if last := l.events[n-1].Text; !strings.HasPrefix(last, "chunkserver-1 is dead") {
 		t.Errorf("at the end people were told: %s", last)
 	}
-	const gathered = " (the last of 20 such events within 20 minutes)"
+	const gathered = " (the last of 20 such events within 20m)"
 	if text := l.events[n/2].Text; !strings.HasSuffix(text, gathered) {
 		t.Errorf("in between they were told: %s", text)
 	}
@@ -192,13 +192,13 @@ func TestLasting(t *testing.T) {
 		expect(t, leader.see(good, stays/2))
 	}
 	expect(t, leader.see(bad, time.Second))
-	expect(t, leader.see(bad, stays), "copies of 3 chunks are missing",
+	expect(t, leader.see(bad, stays), "replicas of 3 chunks are missing",
 		"the cluster is DEGRADED: a disk has failed")
 	bad.Missing = 400
 	expect(t, leader.see(bad, time.Second))
 	leader = leader.lead(leader.now)
 	good.Health = bad.Health
-	expect(t, leader.see(good, 6*time.Minute), "all missing copies have been made, of 400 chunks in 6 minutes")
+	expect(t, leader.see(good, 6*time.Minute), "all missing replicas have been made, of 400 chunks in 6m")
 	good.Health = "HEALTHY"
 	leader.see(good, 0)
 	expect(t, leader.see(good, stays), "the cluster is HEALTHY again")
@@ -224,7 +224,7 @@ func TestManyMounts(t *testing.T) {
 		t.Errorf("%d events, the first %q", len(told), told[0])
 	}
 	told = leader.see(s, ofOne.every)
-	if want := fmt.Sprintf("was mounted (the last of %d such events within 20 minutes)", 1000-1-ofOne.atOnce); len(told) != 1 ||
+	if want := fmt.Sprintf("was mounted (the last of %d such events within 20m)", 1000-1-ofOne.atOnce); len(told) != 1 ||
 		!strings.HasSuffix(told[0], want) {
 		t.Errorf("then %q", told)
 	}
@@ -412,5 +412,5 @@ func TestBalance(t *testing.T) {
 	}
 	expect(t, leader.see(moves(false), time.Minute))
 	expect(t, leader.see(moves(false), time.Minute),
-		"no chunks move any more to even out how full servers are: it took 11 minutes")
+		"no chunks move any more to even out how full servers are: it took 11m")
 }

@@ -34,10 +34,10 @@ func (f *facts) addCoding() {
 			status.Size(k.Bytes), status.Size(k.Freed))
 	case k.HasShards():
 		fact.value = toCopies
-		fact.event = newEvent("coding-began", "", "off", "%s in shards become copies again", status.Size(max(k.Bytes, k.Left)))
+		fact.event = newEvent("coding-began", "", "off", "%s in shards become replicas again", status.Size(max(k.Bytes, k.Left)))
 	case before == toCopies:
 		fact.value = ""
-		fact.event = newEvent("coding-ended", "", "off", "all shards have become copies again")
+		fact.event = newEvent("coding-ended", "", "off", "all shards have become replicas again")
 	default:
 		fact.value = ""
 	}

@@ -39,8 +39,8 @@ func TestCoding(t *testing.T) {
 	expect(t, see(on(4, 0), time.Minute), "all chunks that were due are coded: 256 MiB in shards, which frees 128 MiB")
 	expect(t, see(on(4, 1), time.Hour))
 	expect(t, see(on(5, 0), time.Hour))
-	expect(t, see(off(5), 0), "320 MiB in shards become copies again")
+	expect(t, see(off(5), 0), "320 MiB in shards become replicas again")
 	leader = l.lead(leader.now)
 	expect(t, see(status.Coding{Setting: "off"}, time.Hour))
-	expect(t, see(off(0), 0), "all shards have become copies again")
+	expect(t, see(off(0), 0), "all shards have become replicas again")
 }

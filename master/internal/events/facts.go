@@ -399,9 +399,9 @@ func (f *facts) addMissingReplicas() {
 	if known := f.known[subject]; known != "" {
 		_, _ = fmt.Sscanf(known, "missing\n%d %d", &since, &most) // on an error both stay 0
 	}
-	missing, what := int64(f.Missing), "copies"
+	missing, what := int64(f.Missing), "replicas"
 	if f.Coding.HasShards() {
-		what = "copies or shards"
+		what = "replicas or shards"
 	}
 	switch {
 	case missing > 0 && since == 0:
@@ -415,7 +415,7 @@ func (f *facts) addMissingReplicas() {
 		}
 	case since != 0:
 		fact.event = newEvent("copies-made", "", "", "all missing %s have been made, of %s in %s", what,
-			units.Count(uint64(most), "chunk"), describeDuration(f.now.Sub(time.Unix(since, 0))))
+			units.Count(uint64(most), "chunk"), units.RoughDuration(f.now.Sub(time.Unix(since, 0))))
 	}
 	f.list = append(f.list, fact)
 }
@@ -434,7 +434,7 @@ func (f *facts) addRebalancing() {
 		began, _ := strconv.ParseInt(since, 10, 64)
 		fact.value, fact.after = "", time.Minute
 		fact.event = newEvent("balance-ended", "", "", "no chunks move any more to even out how full servers are: it took %s",
-			describeDuration(f.now.Add(-fact.after).Sub(time.Unix(began, 0))))
+			units.RoughDuration(f.now.Add(-fact.after).Sub(time.Unix(began, 0))))
 	}
 	f.list = append(f.list, fact)
 }
@@ -452,15 +452,4 @@ func (f *facts) addHealth() {
 		fact.event = newEvent("health", "", f.Health, "the cluster is %s", text)
 	}
 	f.list = append(f.list, fact)
-}
-
-// describeDuration formats a duration for people.
-func describeDuration(d time.Duration) string {
-	switch {
-	case d < 2*time.Minute:
-		return units.Count(uint64(d.Seconds()), "second")
-	case d < 2*time.Hour:
-		return units.Count(uint64(d.Minutes()), "minute")
-	}
-	return units.Count(uint64(d.Hours()), "hour")
 }

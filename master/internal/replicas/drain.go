@@ -63,7 +63,7 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, fewer bool,
 		left, most, stuck := d.countChunksLeft(enough)
 		if others < most {
 			return lcfs.Errorf(op, lcfs.Invalid,
-				"a project wants %d copies of chunks on this server, and %d other chunkservers live", most, others).
+				"a project wants %d replicas of chunks on this server, and %d other chunkservers live", most, others).
 				WithRemedy("add one first, or lower the number with 'lcfs project set PATH --replicas %d'", others)
 		}
 		if left > 0 && left == uint64(len(stuck)) {
@@ -98,7 +98,7 @@ func checkOtherServers(others, wanted, least int) error {
 		return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks").
 			WithRemedy("add a chunkserver first")
 	case others < wanted:
-		return lcfs.Errorf(op, lcfs.Invalid, "%d copies of each chunk are wanted, and %d other chunkservers live",
+		return lcfs.Errorf(op, lcfs.Invalid, "%d replicas of each chunk are wanted, and %d other chunkservers live",
 			wanted, others).WithRemedy("add one first, or lower the number with 'lcfs set replicas=%d'", others)
 	case others < least:
 		return lcfs.Errorf(op, lcfs.Invalid, "writes need %d chunkservers, and %d others live", least, others).

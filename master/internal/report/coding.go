@@ -30,23 +30,23 @@ func (d *diagnosis) checkCoding() (out []status.Reason) {
 // chunkWords has the parts of reasons that speak of replicas.
 type chunkWords struct{ lost, last, few, wait, half, damaged string }
 
-// chunkWording returns the words that are true for this cluster. A chunk with shards has no copies
-// to count, only servers that it can spare.
+// chunkWording returns the words that are true for this cluster. A chunk with shards has no
+// replicas to count, only servers that it can spare.
 func (d *diagnosis) chunkWording() chunkWords {
-	spare, copies := fmt.Sprintf("the %d wanted", d.Chunks.Wanted-1), fmt.Sprintf("the %d wanted", d.Chunks.Wanted)
+	spare, replicas := fmt.Sprintf("the %d wanted", d.Chunks.Wanted-1), fmt.Sprintf("the %d wanted", d.Chunks.Wanted)
 	if len(d.Chunks.Groups) > 0 {
-		spare, copies = "wanted", "wanted"
+		spare, replicas = "wanted", "wanted"
 	}
 	if d.Coding.HasShards() {
-		return chunkWords{lost: "with too few copies or shards left to be read", last: "with no server to spare",
+		return chunkWords{lost: "with too few replicas or shards left to be read", last: "with no server to spare",
 			few:  "with fewer servers to spare than " + spare,
 			wait: "wait until they are repaired", half: "with no server to spare are repaired",
 			damaged: "damaged beyond repair"}
 	}
-	return chunkWords{lost: "without a copy that can be read", last: "with only one copy",
-		few:  "with fewer copies than " + copies,
-		wait: "wait until they are copied", half: "with a single copy left are copied",
-		damaged: "damaged on all copies"}
+	return chunkWords{lost: "without a replica that can be read", last: "with only one replica",
+		few:  "with fewer replicas than " + replicas,
+		wait: "wait until they are repaired", half: "with a single replica left are repaired",
+		damaged: "damaged on all replicas"}
 }
 
 // codingMetrics show status.Coding.
@@ -59,9 +59,9 @@ func (c *clusterMetrics) describeCoding() {
 		chunks: c.newGauge("lcfs_cluster_coded_chunks", "Chunks that are stored as shards."),
 		bytes:  c.newGauge("lcfs_cluster_coded_bytes", "Length of the chunks that are stored as shards."),
 		stored: c.newGauge("lcfs_cluster_coded_stored_bytes", "Bytes that coded chunks take on the disks."),
-		freed:  c.newGauge("lcfs_cluster_coding_freed_bytes", "Bytes that whole copies of the coded chunks would take beyond that."),
+		freed:  c.newGauge("lcfs_cluster_coding_freed_bytes", "Bytes that whole replicas of the coded chunks would take beyond that."),
 		left: c.newGauge("lcfs_cluster_coding_left_bytes",
-			"Length of the chunks that are due to become shards, or copies again."),
+			"Length of the chunks that are due to become shards, or replicas again."),
 		uncoded: c.newGauge("lcfs_cluster_uncoded_bytes", "Length of the chunks that stay whole although coding is on.", "why"),
 	}
 }

@@ -21,7 +21,7 @@ func TestHealthOfShards(t *testing.T) {
 		{func(d *diagnosis) { d.Chunks.ByReplicas[2] = 2 }, status.Degraded,
 			"2 chunks with fewer servers to spare than the 2 wanted; wait until they are repaired"},
 		{func(d *diagnosis) { d.Chunks.ByReplicas[1] = 1 }, status.AtRisk, "1 chunk with no server to spare;"},
-		{func(d *diagnosis) { d.Chunks.ByReplicas[0] = 1 }, status.Unavailable, "1 chunk with too few copies or shards"},
+		{func(d *diagnosis) { d.Chunks.ByReplicas[0] = 1 }, status.Unavailable, "1 chunk with too few replicas or shards"},
 		{func(d *diagnosis) { d.Coding.Hindrance, d.Coding.Remedy = "it rains", "wait" }, status.Healthy,
 			"coding is held up, as it rains; wait"},
 		{func(d *diagnosis) { d.Coding.Hindrance, d.Coding.Setting = "it rains", "off" }, status.Healthy, ""},

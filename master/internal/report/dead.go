@@ -55,7 +55,7 @@ func (d *diagnosis) describeDeadChunkserver(c *status.Chunkserver) status.Reason
 	case slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.Leaving }):
 		r.Remedy += ", or wait until the drain that is under way has ended"
 	case d.Chunks.ByReplicas[0] > 0:
-		r.Remedy += ", as it may have the only copy of some chunks; if it is gone for good, see " +
+		r.Remedy += ", as it may have the only replica of some chunks; if it is gone for good, see " +
 			"'Lost, stolen, or gone' in docs/12-repair.md"
 	case d.canRemoveMachine(c.Host):
 		r.Remedy += adviseMachineRemoval(c.Host)

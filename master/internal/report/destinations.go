@@ -105,6 +105,43 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 	return out
 }
 
+// staleCopy is the age from which the newest copy gets a reminder, unless a schedule follows it.
+const staleCopy = 7 * units.Day
+
+// remindOfOffsiteCopy gives a hint if the files have no recent offsite copy.
+func (d *diagnosis) remindOfOffsiteCopy() []status.Reason {
+	last := d.findLastCopy()
+	isScheduled := slices.ContainsFunc(d.Offsite, func(o status.Offsite) bool { return o.Every() > 0 })
+	r := newReason("", status.Healthy, "the files have no backup outside the cluster",
+		"make offsite copies with 'lcfs offsite add DEST' on a master; see docs/09-backups.md")
+	if d.IsLocal {
+		r.What = "the files are only on this machine"
+		r.Remedy = "back them up with 'lcfs offsite add DEST'; see docs/09-backups.md"
+	}
+	switch {
+	case d.Contents == nil || slices.ContainsFunc(d.Offsite, func(o status.Offsite) bool { return o.Overdue }):
+		return nil
+	case last.IsZero() && len(d.Offsite) > 0:
+		r.Remedy = "make the first offsite copy with 'lcfs offsite run'"
+	case last.IsZero():
+	case isScheduled || time.Since(last) < staleCopy:
+		return nil
+	default:
+		r.What = "the newest offsite copy is " + units.RoughDuration(time.Since(last)) + " old, and no schedule makes another"
+	}
+	return []status.Reason{r}
+}
+
+// findLastCopy returns the moment of the newest complete offsite copy, or zero.
+func (d *diagnosis) findLastCopy() (last time.Time) {
+	for _, o := range d.Offsite {
+		if o.LastCopy.After(last) {
+			last = o.LastCopy
+		}
+	}
+	return last
+}
+
 // offsiteMetrics show status.Offsite.
 type offsiteMetrics struct{ time, bytes, missing, overdue, failed, losses emitter }
 

@@ -31,7 +31,7 @@ func (d *diagnosis) checkFullServers() []status.Reason {
 		r.Health, r.What = status.Degraded, r.What+", so programs find no space for new data"
 	default:
 		r.Health = status.Degraded
-		r.What += fmt.Sprintf(", so programs find no space for new data that wants %d copies", refused)
+		r.What += fmt.Sprintf(", so programs find no space for new data that wants %d replicas", refused)
 	}
 	return []status.Reason{r}
 }

@@ -25,7 +25,6 @@ type diagnosis struct {
 	backlog   *replicas.Backlog
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
-	private   bool            // the cluster belongs to one mount, on one machine
 	rollback  []status.Reason // about changes that the masters have lost
 	oldMounts []string        // the places of the mounts that cannot decode shards
 	backups   backupFacts
@@ -45,7 +44,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
 		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
 		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
-		d.checkBackups(), d.checkDestinations(), d.checkProtection())
+		d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -89,10 +88,10 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	}
 	switch {
 	case waits[replicas.Room] > 0:
-		add(status.Degraded, "delete files, or add a disk or a chunkserver", "copies wait, as no disk has room for them")
+		add(status.Degraded, "delete files, or add a disk or a chunkserver", "repairs wait, as no disk has room for them")
 	case waits[replicas.Half] > 0:
-		add(status.Degraded, "bring them back, or take out one that will not come, as its line says: then copies begin",
-			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
+		add(status.Degraded, "bring them back, or take out one that will not come, as its line says: then repairs begin",
+			"half of the chunkservers have gone at once: as new replicas of all they had would fill the others, "+
 				"only chunks %s", words.half)
 	case few > 0:
 		add(status.Degraded, words.wait, "%s %s", units.Count(few, "chunk"), words.few)
@@ -133,7 +132,7 @@ func (d *diagnosis) checkProjectReplicas() []status.Reason {
 		}
 		if who, command := d.findWisher(g.Wanted); who != "" {
 			return []status.Reason{newReason("", status.Degraded,
-				fmt.Sprintf("%s wants %d copies of its chunks, with %s to have them", who, g.Wanted,
+				fmt.Sprintf("%s wants %d replicas of its chunks, with %s to have them", who, g.Wanted,
 					units.Count(uint64(alive), "chunkserver")),
 				fmt.Sprintf("bring back or add chunkservers, or lower the number with '%s --replicas %d'", command, alive))}
 		}
@@ -220,28 +219,16 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	switch {
 	case voters == 2 && down == 0:
 		out = append(out, d.describeTwoMasters())
-	case len(out) > 0:
-	case voters == 1 && slices.ContainsFunc(d.Offsite, func(o status.Offsite) bool { return !o.LastCopy.IsZero() }):
-		out = append(out, d.describeChangesSinceCopy())
-	case d.private:
-		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
-			Remedy: "back up what matters, or add machines: see 'From one machine to three' in docs/03-cluster.md"})
-	case voters == 1:
+	case voters == 1 && len(out) == 0 && !d.IsLocal:
+		loss := "all files are lost"
+		if !d.findLastCopy().IsZero() {
+			loss = "the changes since the last offsite copy are lost"
+		}
 		out = append(out, newReason(d.Masters[0].ID, status.Healthy,
-			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data all files are lost",
-				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup FILE'"))
+			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data %s",
+				d.Masters[0].ID, loss), "add two others"))
 	}
 	return out
-}
-
-// describeChangesSinceCopy makes the reason for a single master whose files have an offsite copy.
-func (d *diagnosis) describeChangesSinceCopy() status.Reason {
-	if d.private {
-		return status.Reason{Health: status.Healthy, What: "only this machine has the changes since the last offsite copy",
-			Remedy: "copy often, or add machines: see 'From one machine to three' in docs/03-cluster.md"}
-	}
-	return newReason(d.Masters[0].ID, status.Healthy, string(d.Masters[0].ID)+" is the only master: while it is away nothing "+
-		"works, and without its data the changes since the last offsite copy are lost", "add two others")
 }
 
 // describeTwoMasters makes the reason for two voting masters, which stop when either fails.
@@ -319,9 +306,9 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 	switch alive := d.countLiveChunkservers(); {
 	case alive == 0:
 		out = append(out, status.Reason{Health: status.Unavailable, What: "no chunkserver serves", Remedy: "start one"})
-	case alive < d.Chunks.Wanted && !d.private:
+	case alive < d.Chunks.Wanted && !d.IsLocal:
 		r := status.Reason{Health: status.AtRisk,
-			What: fmt.Sprintf("%d copies of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
+			What: fmt.Sprintf("%d replicas of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
 				units.Count(uint64(alive), "chunkserver")),
 			Remedy: "add some"}
 		suspect := func(c status.Chunkserver) bool { return c.State == status.Suspect }

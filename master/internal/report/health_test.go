@@ -43,7 +43,7 @@ func healthCases() []healthCase {
 	return []healthCase{
 		{"all well", three, []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.Healthy, ""},
 		{"an only master", masters(true), []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.Healthy,
-			"m1 is the only master|lcfs backup"},
+			"m1 is the only master|add two others"},
 		{"two masters", masters(true, true), []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.AtRisk,
 			"there are two masters|add a third|'lcfs set two-masters=accept'"},
 		{"a third master catches up", append(masters(true, true), master("m3", true, false)), []status.Chunkserver{a, b},
@@ -69,14 +69,14 @@ func healthCases() []healthCase {
 		{"the disks of a dead server are not looked at", three, []status.Chunkserver{a, b, server("c", "dead", failed)},
 			nil, status.Degraded, "c is dead"},
 		{"fewer copies", three, []status.Chunkserver{a, b, c}, map[int]uint64{1: 1, 2: 5}, status.AtRisk,
-			"1 chunk with only one copy|wait"},
+			"1 chunk with only one replica|wait"},
 		{"fewer servers than copies", three, []status.Chunkserver{a}, nil, status.AtRisk,
-			"2 copies of each chunk are wanted|'lcfs set replicas=1'"},
+			"2 replicas of each chunk are wanted|'lcfs set replicas=1'"},
 		{"silent servers are no reason for fewer copies", three, []status.Chunkserver{a, server("b", "suspect")}, nil,
-			status.AtRisk, "2 copies of each chunk are wanted|bring back the chunkservers that do not answer"},
+			status.AtRisk, "2 replicas of each chunk are wanted|bring back the chunkservers that do not answer"},
 		{"a chunk without a replica", three, []status.Chunkserver{a, b, server("c", "dead")}, map[int]uint64{0: 2},
 			status.Unavailable,
-			"2 chunks without a copy|bring back|c is dead"},
+			"2 chunks without a replica|bring back|c is dead"},
 		{"no server", three, []status.Chunkserver{server("a", "dead")}, nil, status.Unavailable,
 			"no chunkserver serves|a is dead"},
 		{"one of three masters", masters(true, true, false), []status.Chunkserver{a, b}, nil, status.AtRisk,
@@ -161,7 +161,7 @@ func TestCrowded(t *testing.T) {
 	}
 	f.Chunks.ByReplicas[2] = 4
 	health, reasons := f.judgeHealth()
-	if health != status.Degraded || len(reasons) != 2 || reasons[0].What != "copies wait, as no disk has room for them" {
+	if health != status.Degraded || len(reasons) != 2 || reasons[0].What != "repairs wait, as no disk has room for them" {
 		t.Errorf("%s, %v", health, reasons)
 	}
 	f.Chunks.ByReplicas[2], f.Chunks.ByReplicas[3], f.backlog.Waits[replicas.Room], f.Snapshots.Yielded = 0, 4, 0, 2
@@ -185,31 +185,27 @@ func TestHealthOfRoom(t *testing.T) {
 		{"two servers for three copies", func(f *diagnosis) {
 			f.Chunkservers, f.Chunks.ByReplicas[2] = f.Chunkservers[:2], 5
 		}, status.AtRisk,
-			"3 copies of each chunk are wanted, with 2 chunkservers to have them"},
+			"3 replicas of each chunk are wanted, with 2 chunkservers to have them"},
 		{"half has gone at once", func(f *diagnosis) { f.Chunks.ByReplicas[2], f.backlog.Waits[replicas.Half] = 5, 5 }, status.Degraded,
-			"half of the chunkservers have gone at once: as copies of all they had would fill the others, only chunks " +
-				"with a single copy left are copied"},
+			"half of the chunkservers have gone at once: as new replicas of all they had would fill the others, only chunks " +
+				"with a single replica left are repaired"},
 		{"after a restore", func(f *diagnosis) { f.Chunks.ByReplicas[0], f.backlog.Waits[replicas.Compare] = 5, 5 }, status.Degraded,
 			"chunkservers are still telling what they have of 5 chunks"},
 		{"after a restore, and more is gone", func(f *diagnosis) { f.Chunks.ByReplicas[0], f.backlog.Waits[replicas.Compare] = 6, 5 },
-			status.Unavailable, "1 chunk without a copy that can be read"},
+			status.Unavailable, "1 chunk without a replica that can be read"},
 		{"a mount's own cluster", func(f *diagnosis) {
-			f.private, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
-			f.Chunks.ByReplicas[1] = 5
-		}, status.Healthy, "the only copy of all files is on this machine"},
-		{"a mount's own cluster with an offsite copy", func(f *diagnosis) {
-			f.private, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
-			f.Offsite = []status.Offsite{{Address: "/usb", LastCopy: time.Now()}}
-		}, status.Healthy, "only this machine has the changes since the last offsite copy"},
+			f.IsLocal, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
+			f.Chunks.ByReplicas[1], f.Contents = 5, &status.Contents{}
+		}, status.Healthy, "the files are only on this machine"},
 		{"two masters are accepted", func(f *diagnosis) { f.Masters, f.acceptsTwo = f.Masters[:2], true }, status.Healthy,
 			"there are two masters, and the cluster stops if either fails"},
 		{"a server is full", func(f *diagnosis) { f.Chunkservers[1].Full = true }, status.Degraded,
-			"c2 is full, so programs find no space for new data that wants 3 copies"},
+			"c2 is full, so programs find no space for new data that wants 3 replicas"},
 		{"the others are enough", func(f *diagnosis) { f.Chunkservers[1].Full, f.Chunks.Wanted = true, 2 }, status.Healthy,
 			"c2 is full; new data goes to the other chunkservers"},
 		{"they are not for a project", func(f *diagnosis) {
 			f.Chunkservers[1].Full, f.Chunks.Wanted, f.Projects = true, 2, []status.Project{{Replicas: 3}}
-		}, status.Degraded, "c2 is full, so programs find no space for new data that wants 3 copies"},
+		}, status.Degraded, "c2 is full, so programs find no space for new data that wants 3 replicas"},
 		{"all are full", func(f *diagnosis) {
 			f.Chunkservers[0].Full, f.Chunkservers[1].Full, f.Chunkservers[2].Full = true, true, true
 		}, status.Degraded, "c1, c2, c3 are full, so programs find no space for new data"},
@@ -244,9 +240,9 @@ func TestWaits(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(100, 0)
 	for why, want := range map[replicas.WaitReason]string{
-		replicas.Nothing: "", replicas.Return: "c4 may come back: 7 s", replicas.Risky: "chunks with only one copy come first",
+		replicas.Nothing: "", replicas.Return: "c4 may come back: 7s", replicas.Risky: "chunks with only one replica come first",
 		replicas.Half: "half of the chunkservers may come back", replicas.Room: "no disk has room",
-		replicas.Retry: "the last copy failed, and is repeated later", replicas.Source: "no chunkserver that is there has them",
+		replicas.Retry: "the last repair failed, and is repeated later", replicas.Source: "no chunkserver that is there has them",
 		replicas.Compare: "chunkservers are still telling what they have",
 	} {
 		m := &replicas.Backlog{Chunks: 3, Bytes: 1000, Server: "c4", Until: now.Add(7 * time.Second)}

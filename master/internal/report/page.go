@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/internal/version"
 	"lcfs/master/internal/events"
@@ -89,6 +90,11 @@ func (w *Web) buildPage(ctx context.Context) (any, error) {
 		p.Settings, p.Schedule = w.Settings(v), [3]uint32{s.Hourly, s.Daily, s.Weekly}
 		p.addKeys(v)
 	})
+	for _, s := range clustersetting.All {
+		if value, ok := p.Settings[s.Name]; ok {
+			p.Settings[s.Name] = s.Format(value)
+		}
+	}
 	all := snapshots.List(w.Self.State, state.AllVolumes).Snapshots
 	for _, s := range slices.Backward(all[max(0, len(all)-shownSnapshots):]) {
 		p.Snapshots = append(p.Snapshots, pageSnapshot{s.Name, s.Bytes})

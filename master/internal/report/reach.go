@@ -66,7 +66,7 @@ func (d *diagnosis) checkDuplicates() (out []status.Reason) {
 	add := func(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
 		if other != nil {
 			out = append(out, newReason(id, status.Degraded, other.Describe(id, host, addr),
-				"stop the copy; to add its machine to the cluster, join with a new token and an empty directory"))
+				"stop the duplicate; to add its machine to the cluster, join with a new token and an empty directory"))
 		}
 	}
 	for _, m := range d.Masters {

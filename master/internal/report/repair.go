@@ -54,18 +54,18 @@ func secondsLeft(bytes int64, rate uint64) int64 {
 func explainWait(why replicas.WaitReason, m *replicas.Backlog, now time.Time, shards bool) string {
 	switch why {
 	case replicas.Return:
-		return fmt.Sprintf("%s may come back: %d s", m.Server, max(1, int(m.Until.Sub(now).Seconds())))
+		return fmt.Sprintf("%s may come back: %ds", m.Server, max(1, int(m.Until.Sub(now).Seconds())))
 	case replicas.Risky:
 		if shards {
 			return "chunks with no server to spare come first"
 		}
-		return "chunks with only one copy come first"
+		return "chunks with only one replica come first"
 	case replicas.Half:
 		return "half of the chunkservers may come back"
 	case replicas.Room:
 		return "no disk has room"
 	case replicas.Retry:
-		return "the last copy failed, and is repeated later"
+		return "the last repair failed, and is repeated later"
 	case replicas.Source:
 		if shards {
 			return "the chunkservers that are there have too little of them"

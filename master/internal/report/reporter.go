@@ -129,13 +129,16 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	r.Self.NameServers(s, r.Term.Hosts())
 	s.Space = r.Replicas.Space()
 	for _, v := range s.Volumes {
-		n.Inodes -= min(n.Inodes, uint64(v.Files.Used))
+		n.Inodes, n.Live = n.Inodes-min(n.Inodes, uint64(v.Files.Used)), n.Live-v.Bytes.Used
+	}
+	if s.IsLocal = r.Self.Private; n.Inodes > 0 {
+		s.Contents = &status.Contents{Files: n.Inodes - min(n.Inodes, n.Orphans+1), Bytes: uint64(max(n.Live, 0))}
 	}
 	s.KeyRenewal = r.Mounts.Of(lcfs.FirstVolume).KeyRenewal(n.Inodes)
 	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
 		s.Snapshots.Yielded = y.Count
 	}
-	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding), private: r.Self.Private,
+	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {

@@ -81,7 +81,7 @@ func (d *volumeDiagnosis) checkProjectReplicas() []status.Reason {
 	for _, p := range d.projects {
 		if p.Replicas > d.Replicas && p.Replicas > d.cluster.countLiveChunkservers() {
 			return []status.Reason{{
-				What:   fmt.Sprintf("a project wants %d copies of its chunks, and fewer chunkservers run", p.Replicas),
+				What:   fmt.Sprintf("a project wants %d replicas of its chunks, and fewer chunkservers run", p.Replicas),
 				Remedy: "add chunkservers, or run 'lcfs project set PATH --replicas default'"}}
 		}
 	}

@@ -34,7 +34,7 @@ func announceCoding(ctx context.Context, w io.Writer, c wire.AdminClient, change
 	case s.Coding.On():
 		fmt.Fprint(w, describeCodingOn(&s, after))
 		if replicas && s.Coding.Chunks > 0 {
-			fmt.Fprintln(w, "Chunks that were coded for another value of replicas become copies first, which takes room "+
+			fmt.Fprintln(w, "Chunks that were coded for another value of replicas become replicas first, which takes room "+
 				"for a while. Then they get the present code, if there is one.")
 		}
 	case age:
@@ -45,7 +45,7 @@ func announceCoding(ctx context.Context, w io.Writer, c wire.AdminClient, change
 		if len(s.Chunks.Groups) > 0 {
 			more = k.Freed
 		}
-		fmt.Fprintf(w, "%s in shards become copies again, which take %s more; 'lcfs status' shows the progress.\n",
+		fmt.Fprintf(w, "%s in shards become replicas again, which take %s more; 'lcfs status' shows the progress.\n",
 			cli.Size(k.Bytes), cli.Size(more))
 	}
 }
@@ -57,29 +57,16 @@ func describeCodingOn(s *status.Cluster, after time.Duration) (text string) {
 	if n, _ := fmt.Sscanf(k.Code, "%d+%d", &data, &parity); n == 2 && data > 0 {
 		which := "Closed chunks"
 		if after > 0 {
-			which = "Chunks that have been closed for " + describeExactDuration(after)
+			which = "Chunks that have been closed for " + units.Duration(after)
 		}
 		text = fmt.Sprintf("%s become %s shards in the background; 'lcfs status' shows the progress.\n"+
-			"A byte then takes %.3g bytes on the disks instead of %d, and %s may be lost, as with copies.\n",
+			"A byte then takes %.3g bytes on the disks instead of %d, and %s may be lost, as with replicas.\n",
 			which, cli.Escape(k.Code), float64(data+parity)/float64(data), s.Chunks.Wanted, units.Count(parity, "chunkserver"))
 	}
 	if k.Hindrance != "" {
 		text += fmt.Sprintf("Coding is held up, as %s; %s.\n", cli.Escape(k.Hindrance), cli.Escape(k.Remedy))
 	}
 	return text
-}
-
-// describeExactDuration formats a duration exactly, in the largest unit that divides it.
-func describeExactDuration(d time.Duration) string {
-	for _, unit := range []struct {
-		name string
-		is   time.Duration
-	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
-		if d%unit.is == 0 {
-			return units.Count(int(d/unit.is), unit.name)
-		}
-	}
-	return d.String()
 }
 
 // uncodedReasons completes "1 GiB" for each value of status.Uncoded.Why.
@@ -112,7 +99,7 @@ func (s *statusReport) printCoding(w io.Writer) {
 	if k.Left > 0 && k.On() {
 		fmt.Fprintf(w, "; %s left to code", cli.Size(k.Left))
 	} else if k.Left > 0 {
-		fmt.Fprintf(w, "; %s left to turn into copies", cli.Size(k.Left))
+		fmt.Fprintf(w, "; %s left to turn into replicas", cli.Size(k.Left))
 	}
 	fmt.Fprintln(w)
 	var whole []string

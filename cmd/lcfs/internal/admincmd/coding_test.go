@@ -12,7 +12,7 @@ import (
 // TestCodingText checks what `lcfs status` prints about shards.
 func TestCodingText(t *testing.T) {
 	const chunks = `{"chunks": {"total": 9, "healthy": 7, "by_copies": [0, 1, 1, 5, 2], "wanted_copies": 3}, "coding": `
-	const copies = "HEALTHY: 9 chunks, 7 with all 3 copies, 1 with 2 of 3 copies, 1 with 1 of 3 copies\n"
+	const copies = "HEALTHY: 9 chunks, 7 with all 3 replicas, 1 with 2 of 3 replicas, 1 with 1 of 3 replicas\n"
 	const spare = "HEALTHY: 9 chunks, 7 with 2 servers to spare, 1 with 1 server to spare, 1 with no server to spare\n"
 	for coding, want := range map[string]string{
 		`{"setting": "off", "code": "4+2", "counted": true}`: copies,
@@ -24,7 +24,7 @@ func TestCodingText(t *testing.T) {
 			"coding: on, 4+2; 2 KiB in shards take 3 KiB, which frees 3 KiB; 9 B left to code\n" +
 			"  not coded: 1 B newer than coding-after, 2 B (a\\n)\n",
 		`{"setting": "off", "counted": true, "chunks": 1, "bytes": 2, "stored": 3, "freed": 3, "left": 2}`: spare +
-			"coding: off; 2 B in shards take 3 B, which frees 3 B; 2 B left to turn into copies\n",
+			"coding: off; 2 B in shards take 3 B, which frees 3 B; 2 B left to turn into replicas\n",
 	} {
 		var s statusReport
 		s.Health = status.Healthy
@@ -42,7 +42,7 @@ func TestCodingText(t *testing.T) {
 func TestCodingOnText(t *testing.T) {
 	s := status.Cluster{Coding: status.Coding{Setting: "on", Code: "3+2"}, Chunks: status.Chunks{Wanted: 3}}
 	got := describeCodingOn(&s, 36*time.Hour)
-	for _, want := range []string{"closed for 36 hours become 3+2 shards", "1.67 bytes on the disks instead of 3",
+	for _, want := range []string{"closed for 1d12h become 3+2 shards", "1.67 bytes on the disks instead of 3",
 		"and 2 chunkservers may be lost"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)

@@ -39,7 +39,7 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 				if err != nil {
 					return cli.Fail("scrub", wire.FromStatus(err), "run it again")
 				}
-				line.Show("%3d%%  %d of %d copies, %s, %d damaged%s", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
+				line.Show("%3d%%  %d of %d replicas, %s, %d damaged%s", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
 					cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(time.Since(began), p.Read, p.Total))
 				if p.Done {
 					line.Clear()
@@ -47,7 +47,7 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 						return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"read": p.Read, "bytes": p.Bytes,
 							"damaged": p.Damaged, "unreachable": p.Unreachable}), scrubExitError(p))
 					}
-					fmt.Fprintf(cmd.OutOrStdout(), "%d copies of chunks read, %s: %d damaged, %d not reached\n", p.Read,
+					fmt.Fprintf(cmd.OutOrStdout(), "%d replicas of chunks read, %s: %d damaged, %d not reached\n", p.Read,
 						cli.Size(p.Bytes), p.Damaged, p.Unreachable)
 					return scrubExitError(p)
 				}
@@ -62,10 +62,10 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 func scrubExitError(p *wire.ScrubProgress) error {
 	switch {
 	case p.Damaged > 0:
-		return &cli.Failure{What: "scrub", Why: "damaged copies", Remedy: "they are being repaired: see 'lcfs status'",
+		return &cli.Failure{What: "scrub", Why: "damaged replicas", Remedy: "they are being repaired: see 'lcfs status'",
 			Status: cli.ExitDamaged}
 	case p.Unreachable > 0:
-		return &cli.Failure{What: "scrub", Why: "some copies could not be reached", Remedy: "see 'lcfs status'",
+		return &cli.Failure{What: "scrub", Why: "some replicas could not be reached", Remedy: "see 'lcfs status'",
 			Status: cli.ExitDegraded}
 	}
 	return nil

@@ -60,7 +60,7 @@ func setCommand() *cobra.Command {
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, s := range clustersetting.All {
 				if value, ok := r.Values[s.Name]; ok { // an older master has fewer settings
-					fmt.Fprintf(t, "%s=%s\t%s\n", s.Name, value, s.Meaning)
+					fmt.Fprintf(t, "%s=%s\t%s\n", s.Name, s.Format(value), s.Meaning)
 				}
 			}
 			return t.Flush()
@@ -130,7 +130,7 @@ func settingsHelp() string {
 	}
 	return b.String() + `
 Erasure coding needs 4 chunkservers with replicas=2, and 5 with replicas=3. A byte then takes 1.5 or 2 bytes on the
-disks, and less with more chunkservers. With coding=off the shards become copies again, if there is room for them.
+disks, and less with more chunkservers. With coding=off the shards become replicas again, if there is room for them.
 
 With protect=7d the cluster keeps every scheduled snapshot for 7 days, also those that the schedule would delete. If
 the disks fill up, programs get "No space left on device" instead. Beyond about 200 snapshots, the cluster thins them

@@ -98,7 +98,7 @@ func (s *statusReport) print(w io.Writer) error {
 		func(c status.Chunkserver) bool { return c.State == status.Left })
 	s.CutVolumeNotes()
 	s.printHeadline(w)
-	s.printCopies(w)
+	s.printRepair(w)
 	s.printCoding(w)
 	s.printSpace(w)
 	s.printSnapshots(w)
@@ -128,14 +128,18 @@ func printKeyRenewal(w io.Writer, r *status.KeyRenewal) {
 	fmt.Fprintln(w)
 }
 
-// printSpace prints how much programs can still write.
+// printSpace prints how much the volume holds, and how much programs can still write.
 func (s *statusReport) printSpace(w io.Writer) {
+	if c := s.Contents; c != nil {
+		fmt.Fprintf(w, "%s: %s in %s\n", map[bool]string{false: "volume", true: "first volume"}[len(s.Volumes) > 0],
+			cli.Size(c.Bytes), units.CountFiles(c.Files))
+	}
 	if s.Space == nil {
 		return
 	}
 	fmt.Fprintf(w, "space: %s free for files", cli.Size(s.Space.Free))
 	if s.Space.Replicas > 1 {
-		fmt.Fprintf(w, ", with %d copies of each", s.Space.Replicas)
+		fmt.Fprintf(w, ", with %d replicas of each", s.Space.Replicas)
 	}
 	fmt.Fprintln(w)
 }
@@ -155,7 +159,7 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet
 		if c.Capacity > 0 {
-			used = fmt.Sprintf("%s of %s used", cli.Size(c.Used), cli.Size(c.Capacity))
+			used = fmt.Sprintf("disks: %s of %s used", cli.Size(c.Used), cli.Size(c.Capacity))
 		}
 		if c.FailedDisks > 0 {
 			used += fmt.Sprintf(", %d failed disk(s)", c.FailedDisks)
@@ -198,7 +202,7 @@ func describeMount(s *status.Mount) string {
 		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))
 	}
 	if s.Oldest >= 1 {
-		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
+		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0fs",
 			s.Unsettled, s.Oldest))
 	}
 	if t := s.Takeover; t != nil {
@@ -217,13 +221,13 @@ func describeMount(s *status.Mount) string {
 func (s *statusReport) describeChunks() string {
 	c := &s.Chunks
 	if len(c.ByReplicas) == 0 { // an older master does not report them
-		return fmt.Sprintf("of %d chunks %d have all copies, %d have fewer, %d are damaged", c.Total, c.Healthy,
+		return fmt.Sprintf("of %d chunks %d have all replicas, %d have fewer, %d are damaged", c.Total, c.Healthy,
 			c.UnderReplicated, c.Damaged)
 	}
 	var parts []string
-	add := func(n uint64, copies string) {
+	add := func(n uint64, replicas string) {
 		if n > 0 {
-			parts = append(parts, fmt.Sprintf("%d with %s", n, copies))
+			parts = append(parts, fmt.Sprintf("%d with %s", n, replicas))
 		}
 	}
 	for _, g := range c.ByWanted() {
@@ -259,9 +263,11 @@ func (s *statusReport) describeChunks() string {
 }
 
 // describeLevel completes "chunks with" for an index of Chunks.ByReplicas. With shards the index
-// counts no copies, but the servers whose loss would make a chunk unreadable.
+// counts no replicas, but the servers whose loss would make a chunk unreadable.
 func (s *statusReport) describeLevel(level, wanted int) string {
 	switch {
+	case s.IsLocal && level == 1:
+		return "one replica, on this machine"
 	case s.Coding.HasShards() && level < wanted && len(s.Chunks.Groups) > 0:
 		return fmt.Sprintf("%d of %s to spare", level-1, units.Count(wanted-1, "server"))
 	case s.Coding.HasShards() && level == 1:
@@ -269,20 +275,20 @@ func (s *statusReport) describeLevel(level, wanted int) string {
 	case s.Coding.HasShards():
 		return units.Count(level-1, "server") + " to spare"
 	case level < wanted:
-		return fmt.Sprintf("%d of %d copies", level, wanted)
+		return fmt.Sprintf("%d of %d replicas", level, wanted)
 	case wanted == 1:
-		return "one copy"
+		return "one replica"
 	}
-	return fmt.Sprintf("all %d copies", level)
+	return fmt.Sprintf("all %d replicas", level)
 }
 
-// printCopies prints the progress of repair and rebalancing, and why repairs wait.
-func (s *statusReport) printCopies(w io.Writer) {
+// printRepair prints the progress of repair and rebalancing, and why repairs wait.
+func (s *statusReport) printRepair(w io.Writer) {
 	r, b := &s.Repair, &s.Balance
 	if r.Chunks > 0 {
-		fmt.Fprintf(w, "copying: %d chunks, %s\n", r.Chunks, describeLeft(r.Bytes, r.Seconds, r.Rate))
+		fmt.Fprintf(w, "repairing: %d chunks, %s\n", r.Chunks, describeLeft(r.Bytes, r.Seconds, r.Rate))
 	} else if n := uint64(r.Running) + r.Queued; n > 0 && b.Moving == 0 {
-		fmt.Fprintf(w, "copying: %d under way, %d waiting\n", r.Running, r.Queued)
+		fmt.Fprintf(w, "repairing: %d under way, %d waiting\n", r.Running, r.Queued)
 	}
 	for _, wait := range r.Waits {
 		fmt.Fprintf(w, "  %d wait: %s\n", wait.Chunks, cli.Escape(wait.Why))

@@ -56,7 +56,7 @@ func (s *statusReport) printOffsite(w io.Writer, now time.Time) {
 				units.Count(int(o.Copies), "copy"))
 		}
 		if o.Every() > 0 {
-			schedule = "every " + units.RoughDuration(o.Every())
+			schedule = "every " + units.Duration(o.Every())
 		}
 		fmt.Fprintf(w, "offsite %s: %s; %s\n", cli.Escape(o.Address), copies, schedule)
 	}

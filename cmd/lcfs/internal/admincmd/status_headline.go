@@ -36,9 +36,9 @@ func (s *statusReport) describeUnknownChunks() string {
 	}
 	l := s.Leaderless
 	if l == nil {
-		return "the copies of chunks are not known until all chunkservers have reported"
+		return "the replicas of chunks are not known until all chunkservers have reported"
 	}
-	text := "the state of chunkservers, copies and mounts is not known: " + cli.Escape(string(l.Master))
+	text := "the state of chunkservers, replicas and mounts is not known: " + cli.Escape(string(l.Master))
 	switch {
 	case s.Leader() != "":
 		return text + " cannot ask the leader"

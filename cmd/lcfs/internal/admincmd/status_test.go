@@ -29,27 +29,27 @@ func TestStatusEscapesText(t *testing.T) {
 func TestStatusText(t *testing.T) {
 	for _, c := range [][2]string{
 		{`{"chunks": {"total": 3, "healthy": 2, "under_replicated": 1}}`,
-			"HEALTHY: of 3 chunks 2 have all copies, 1 have fewer, 0 are damaged\n"}, // an older master
+			"HEALTHY: of 3 chunks 2 have all replicas, 1 have fewer, 0 are damaged\n"}, // an older master
 		{`{"chunks": {"by_copies": [0, 0, 0], "wanted_copies": 2}}`, "HEALTHY: no chunks yet\n"},
 		{`{"chunks": {"healthy": 7, "by_copies": [0, 0, 0, 7], "wanted_copies": 3}}`,
-			"HEALTHY: 7 chunks with all 3 copies\n"},
+			"HEALTHY: 7 chunks with all 3 replicas\n"},
 		{`{"chunks": {"total": 7, "by_copies": [0, 1, 2, 4], "wanted_copies": 2, "by_wanted_copies": [
 			{"wanted_copies": 1, "by_copies": [0, 1, 0, 0]}, {"wanted_copies": 3, "by_copies": [0, 0, 2, 4]}]}}`,
-			"HEALTHY: 7 chunks, 1 with one copy, 4 with all 3 copies, 2 with 2 of 3 copies\n"},
+			"HEALTHY: 7 chunks, 1 with one replica, 4 with all 3 replicas, 2 with 2 of 3 replicas\n"},
 		{`{"chunks": {"total": 12, "healthy": 7, "by_copies": [1, 0, 4, 7], "wanted_copies": 3, "damaged": 1},
 			"recopies": {"running": 2, "left_chunks": 5, "left_bytes": 1060000000, "bytes_per_second": 100000000,
 				"seconds_left": 11, "waits": [{"chunks": 4, "why": "no disk has room"}]}}`,
-			"HEALTHY: 12 chunks, 7 with all 3 copies, 4 with 2 of 3 copies, 1 with none that can be read, 1 damaged on all\n" +
-				"copying: 5 chunks, 1011 MiB left at 95.4 MiB/s, which takes 11 s\n  4 wait: no disk has room\n"},
+			"HEALTHY: 12 chunks, 7 with all 3 replicas, 4 with 2 of 3 replicas, 1 with none that can be read, 1 damaged on all\n" +
+				"repairing: 5 chunks, 1011 MiB left at 95.4 MiB/s, which takes 11s\n  4 wait: no disk has room\n"},
 		{`{"chunks": {"healthy": 7, "by_copies": [0, 7], "wanted_copies": 1}, "recopies": {"running": 2},
 			"balance": {"moving": 2, "from": ["a", "b"], "to": ["c"], "left_bytes": 5000}}`,
-			"HEALTHY: 7 chunks with one copy\n" +
+			"HEALTHY: 7 chunks with one replica\n" +
 				"moving chunks from a, b to c: 4.88 KiB left\n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 3}, "space": {"free": 2048, "copies": 2},
 			"masters": [{"id": "m", "alive": true, "addr": "x:1", "host": "a"}],
 			"chunkservers": [{"id": "c-10", "state": "dead", "addr": "x:2", "host": "b"},
 				{"id": "c-2", "state": "alive", "addr": "x:3", "host": "c"}]}`,
-			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 copies of each\n" +
+			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 replicas of each\n" +
 				"master       m     alive  x:1  a  \n" +
 				"chunkserver  c-2   alive  x:3  c      \nchunkserver  c-10  dead   x:2  b      \n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live"},
@@ -72,8 +72,8 @@ func TestStatusText(t *testing.T) {
 			t.Errorf("%s is told as\n%swant\n%s(%v)", c[0], b.String(), c[1], err)
 		}
 	}
-	for d, want := range map[time.Duration]string{90 * time.Second: "90 s", 3 * time.Minute: "3 min", 5 * time.Hour: "5 h",
-		50 * time.Hour: "2 days"} {
+	for d, want := range map[time.Duration]string{90 * time.Second: "90s", 3 * time.Minute: "3m", 5 * time.Hour: "5h",
+		50 * time.Hour: "2d"} {
 		if got := units.RoughDuration(d); got != want {
 			t.Errorf("%v is %q, want %q", d, got, want)
 		}

@@ -132,7 +132,7 @@ func (b *bucket) explainError(action string, err error) error {
 	}
 	a := answerIn(err)
 	if cut, ok := errors.AsType[*cutError](err); ok {
-		return lcfs.Errorf(op, lcfs.Unavailable, "%s does not %s: it ends an upload after %.0f s (%s), and the line "+
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s does not %s: it ends an upload after %.0fs (%s), and the line "+
 			"does not send %d KiB in that time", b.Host, action, cut.after.Seconds(),
 			b.cleanText(cmp.Or(a.Code, "the connection breaks")), cut.bytes>>10).
 			WithRemedy("raise --limit, or the time that the server or its proxy allows for a request")

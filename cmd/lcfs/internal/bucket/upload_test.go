@@ -239,7 +239,7 @@ func TestTooSlowLine(t *testing.T) {
 		return false
 	}
 	s.run(t, func(t *testing.T, b *bucket) {
-		wantError(t, b.putText("a", content[:6<<20], time.Time{}), lcfs.Unavailable, "ends an upload after 61 s")
+		wantError(t, b.putText("a", content[:6<<20], time.Time{}), lcfs.Unavailable, "ends an upload after 61s")
 		if aborts != 1 {
 			t.Errorf("%d aborts", aborts)
 		}

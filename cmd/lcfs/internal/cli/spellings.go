@@ -2,6 +2,7 @@ package cli
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,6 +19,8 @@ func AcceptAllSpellings(cmd *cobra.Command) {
 				f.Value = anySpelling{f.Value}
 				if f.DefValue == "0s" {
 					f.DefValue = "0" // pflag's help omits only this default for a type of ours
+				} else if d, err := time.ParseDuration(f.DefValue); err == nil {
+					f.DefValue = units.Duration(d)
 				}
 			}
 		})

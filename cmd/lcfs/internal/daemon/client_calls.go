@@ -58,6 +58,11 @@ func (c *Client) Info(ctx context.Context, q Request) (fs.Info, error) {
 	return fetch[fs.Info](ctx, c, "info", q)
 }
 
+// Safety is fs.Volume.Safety.
+func (c *Client) Safety(ctx context.Context, q Request) (fs.Safety, error) {
+	return fetch[fs.Safety](ctx, c, "safety", q)
+}
+
 // Contents is fs.Volume.Contents.
 func (c *Client) Contents(ctx context.Context, q Request) (fs.Contents, error) {
 	return fetch[fs.Contents](ctx, c, "contents", q)

@@ -191,6 +191,7 @@ func (c *control) keepListeners(listeners []net.Listener) (err error) {
 var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"sync":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return nil, v.Sync(ctx) },
 	"info":     func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Info(ctx, q.Path) },
+	"safety":   func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Safety(ctx, q.Path) },
 	"contents": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Contents(ctx, q.Path) },
 	"verify":   func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Verify(ctx, q.Chunks) },
 	"log":      func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Log(ctx, q.Log) },

@@ -2,6 +2,7 @@ package filecmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -9,17 +10,23 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
+	"lcfs/internal/units"
 )
 
 func infoCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "info PATH", Short: "Show where a file's bytes are",
-		Long: `Shows the extents of a file, the chunks that hold them, and for each chunk its length, root and replicas.
-For a chunk with shards, it shows the code, and the shard that each server has.`,
-		Example: "  lcfs info /mnt/data/film.mkv", Args: cli.ExactArgs(1, "one PATH"),
+		Use: "info PATH", Short: "Show whether a file is safe, and where its bytes are",
+		Long: `Saves a file, and says how many chunkservers may fail before it is lost. For a directory, the command says that of the
+files below it, and counts them; it stops after 10,000 names. The answer rests on what the masters know, while
+'lcfs verify' reads the disks.
+
+The details follow: the extents of a file, the chunks that hold them, and for each chunk its length, root and replicas, or
+its code and shards. An open chunk, whose replicas are "writing", has room for more; the bytes in it are durable.`,
+		Example: "  lcfs info /mnt/data/film.mkv\n  lcfs info /mnt/data/photos", Args: cli.ExactArgs(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, q, err := target.FindFile(cmd.Context(), args[0])
 			if err != nil {
@@ -32,11 +39,52 @@ For a chunk with shards, it shows the code, and the shard that each server has.`
 			if asJSON {
 				return cli.PrintJSON(cmd.OutOrStdout(), info)
 			}
+			if p.IsCopy {
+				fmt.Fprintf(cmd.OutOrStdout(), "This %s is in an offsite copy, which 'lcfs offsite check' checks.\n", info.Type)
+			} else if s, err := p.Safety(cmd.Context(), q); err == nil {
+				fmt.Fprintln(cmd.OutOrStdout(), describeSafety(info.Type, s))
+			} else if !errors.Is(err, daemon.ErrOlder) {
+				return cli.Fail("look at "+args[0], err, "")
+			}
 			return printInfo(cmd.OutOrStdout(), info)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// describeSafety says in a sentence or two whether a file of this type, or a tree, is safe.
+func describeSafety(kind string, s fs.Safety) string {
+	text, subject := "", "This "+kind+" is"
+	if kind == "directory" {
+		has := map[bool]string{false: "This directory has", true: "A part of this large directory has"}[s.IsPartial]
+		text = fmt.Sprintf("%s %s with %s. ", has, units.Count(s.Files, "file"), cli.Size(uint64(s.Bytes)))
+		subject = map[bool]string{false: "They are", true: "That part is"}[s.IsPartial]
+		if s.Files <= 1 && !s.IsPartial {
+			subject = "It is"
+		}
+	}
+	spare := "survive the loss of any " + units.Count(s.Spare, "chunkserver")
+	if s.Spare == 1 {
+		spare = "survive the loss of any one chunkserver"
+	}
+	switch text += subject; {
+	case s.Spare < 0:
+		return text + " not safe: some bytes have no intact replica on a live chunkserver; see 'lcfs status'."
+	case s.Faults > 0:
+		return text + " not safe: " + units.Count(s.Faults, "name") + " cannot be read; 'lcfs verify' lists them."
+	case s.Unsaved:
+		return text + " not saved: changes of this mount wait for room; see 'lcfs status'."
+	case s.Chunks == 0:
+		return text + " saved on the masters, and no chunkserver holds any of it."
+	case s.Spare == 0 && s.Thin > 0:
+		return text + " saved, but at risk: some bytes have one replica, and should have more; see 'lcfs status'."
+	case s.Spare == 0:
+		return text + " saved, but one failed disk can lose bytes, as they have one replica."
+	case s.Thin > 0:
+		return text + " saved, with fewer replicas than wanted: the bytes " + spare + "."
+	}
+	return text + " safe: the bytes " + spare + "."
 }
 
 func printInfo(w io.Writer, info fs.Info) error {

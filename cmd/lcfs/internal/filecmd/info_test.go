@@ -26,3 +26,25 @@ chunk 2, closed, 4 bytes, root cd, code 2+1
 		t.Errorf("%v:\n%s", err, &out)
 	}
 }
+
+func TestSafetySentence(t *testing.T) {
+	for want, s := range map[string]fs.Safety{
+		"safe: the bytes survive the loss of any 2 chunkservers": {Chunks: 1, Spare: 2},
+		"saved, with fewer replicas than wanted":                 {Chunks: 2, Spare: 1, Thin: 1},
+		"saved, but at risk":                                     {Chunks: 1, Thin: 1},
+		"saved, but one failed disk":                             {Chunks: 1},
+		"saved on the masters":                                   {Spare: 3},
+		"not saved":                                              {Chunks: 1, Spare: 2, Unsaved: true},
+		"not safe: some bytes":                                   {Chunks: 1, Spare: -1, Thin: 1},
+		"not safe: 1 name":                                       {Chunks: 1, Spare: 2, Faults: 1},
+	} {
+		if got := describeSafety("file", s); !strings.HasPrefix(got, "This file is "+want) {
+			t.Errorf("%+v gives %q", s, got)
+		}
+	}
+	const want = "A part of this large directory has 9 files with 2 KiB. That part is safe"
+	got := describeSafety("directory", fs.Safety{Files: 9, Bytes: 2048, Chunks: 1, Spare: 1, IsPartial: true})
+	if !strings.HasPrefix(got, want) {
+		t.Errorf("a large directory gives %q", got)
+	}
+}

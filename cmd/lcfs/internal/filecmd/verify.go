@@ -52,9 +52,9 @@ is damaged, or some bytes have no replica left.`,
 			case err != nil:
 				return err
 			case len(v.Lost) > 0:
-				return &cli.Failure{What: "verify " + args[0], Why: "some bytes are damaged on every copy, or there is no copy",
+				return &cli.Failure{What: "verify " + args[0], Why: "some bytes are damaged on every replica, or have none",
 					Status: cli.ExitDamaged,
-					Remedy: "run it again in a minute, as copies are repaired from one another; then bring back a disk that had the bytes, or restore the files above"}
+					Remedy: "run it again in a minute, as replicas are repaired from one another; then bring back a disk that had the bytes, or restore the files above"}
 			case v.Damaged > 0:
 				return &cli.Failure{What: "verify " + args[0], Why: "damaged replicas",
 					Remedy: "lcfs reads the intact replicas; see 'lcfs status'", Status: cli.ExitDamaged}
@@ -89,7 +89,7 @@ func verifyPath(ctx context.Context, path string) (v fs.Verification, unread int
 	v.Files, v.Faults = all.Files, append([]string{}, all.Faults...)
 	err = verifyChunks(ctx, p, q, &all, &v)
 	if err == nil {
-		err = addFilesInChunks(ctx, q, &v, p.DamagedFiles, v.Lost, "has bytes that no copy has right")
+		err = addFilesInChunks(ctx, q, &v, p.DamagedFiles, v.Lost, "has bytes that no replica has right")
 	}
 	if err == nil {
 		err = addFilesInChunks(ctx, q, &v, p.FilesIn, v.Away, "has bytes that cannot be checked now")

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/units"
 	"lcfs/internal/wait"
 )
 
@@ -135,7 +136,7 @@ func (h *holder) superviseWorker(ctx context.Context, s *worker) (dumped bool) {
 		select {
 		case <-s.gone:
 			if slow && s.served.IsZero() {
-				s.failure = fmt.Sprintf("it did not start within %v", limit)
+				s.failure = fmt.Sprintf("it did not start within %s", units.Duration(limit))
 			}
 			return dumped
 		case <-serving:

@@ -35,8 +35,10 @@ const keyMark = "\x00key "
 // mountAndReport mounts in the background, and says which kind of volume that was.
 func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
 	err := o.mountInBackground(cmd)
+	if err != nil || o.Show.Source != "" { // mount(8) is silent
+		return err
+	}
 	switch {
-	case err != nil || o.Show.Source != "": // mount(8) is silent
 	case o.isCopy():
 		cli.PrintSuccess(cmd, "Mounted the offsite copy at %s", o.point)
 	case o.Volume != "":
@@ -46,7 +48,8 @@ func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
 	default:
 		cli.PrintSuccess(cmd, "Mounted the cluster's volume at %s", o.point)
 	}
-	return err
+	o.warnIfUnwritable(cmd)
+	return nil
 }
 
 // mountInBackground starts this program again as a holder, and returns when its worker has mounted.

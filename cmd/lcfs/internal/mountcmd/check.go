@@ -283,6 +283,7 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	if o.Join, o.identityDir = "", m.Dir; len(o.Masters) == 0 {
 		o.Masters = m.Masters
 	}
+	o.isInvited = true
 	cmd.PrintErrf("This machine has a key now. From now on, %s mounts this volume.\n",
 		cli.QuoteCommand(o.formatNextMount(cmd, m), o.point))
 	return nil

@@ -20,6 +20,7 @@ type mountOptions struct {
 
 	// The checks turn these into settings.
 	ifNew     bool // join only if this machine has not joined yet
+	isInvited bool // this command has accepted an invitation
 	keysFrom  string
 	offsite   offsiteOptions
 	memory    string

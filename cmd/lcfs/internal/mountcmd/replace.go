@@ -22,6 +22,7 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/units"
 )
 
 // probeLimit is how long a new binary may take to show that it starts.
@@ -143,7 +144,7 @@ func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daem
 	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(kept), &said
 	out, err := probe.Output()
 	if ctx.Err() != nil {
-		return "", fmt.Errorf("it did not start within %v", probeLimit)
+		return "", fmt.Errorf("it did not start within %s", units.Duration(probeLimit))
 	}
 	if why, _, _ := strings.Cut(said.String(), "\n"); err != nil && why != "" {
 		return "", errors.New(strings.TrimPrefix(why, "lcfs: "))

@@ -35,6 +35,7 @@ import (
 	"lcfs/fs"
 	"lcfs/internal/keydir"
 	"lcfs/internal/plainhttp"
+	"lcfs/internal/units"
 	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -243,7 +244,7 @@ func (w *worker) startWhenMastersAnswer(ctx context.Context) (*daemon.Server, er
 			return nil, w.suggestMove(err)
 		}
 		if !told {
-			w.say("no master answers yet, trying for %v (--wait): %s", w.Wait, cli.Reason(err))
+			w.say("no master answers yet, trying for %s (--wait): %s", units.Duration(w.Wait), cli.Reason(err))
 		}
 		process.Manager().AskForTime("waiting for a master that answers")
 		if wait.Sleep(ctx, pause) != nil {

@@ -16,6 +16,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/destination"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/units"
@@ -61,7 +62,9 @@ func Load() (s Settings, err error) {
 			"make it this user's own, with the mode 600")
 	}
 	s.Delay = DefaultDelay
-	if _, err := toml.DecodeFile(Path(), &s); err != nil || s.Validate() != nil { // err may quote the secret
+	if _, err = settings.DecodeFile(Path(), &s); errors.As(err, new(*cli.Failure)) {
+		return Settings{}, err
+	} else if err != nil || s.Validate() != nil { // err may quote the secret
 		return Settings{}, cli.Fail("read "+Path(), errors.New("it is not valid"),
 			"run 'lcfs notify set' with --command or --url")
 	}
@@ -77,7 +80,7 @@ func (s *Settings) Validate() error {
 	case s.URL != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == ""):
 		return errors.New("the address is no URL that begins with https:// or http://")
 	case s.Delay < 0 || s.Delay > units.Day:
-		return fmt.Errorf("--delay is between 0 and 1d, not %s", s.Delay)
+		return fmt.Errorf("--delay is between 0 and 1d, not %s", units.Duration(s.Delay))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/internal/units"
 )
 
 // leastFileSize is large enough for a chunk and for a segment of the masters' log.
@@ -23,7 +24,7 @@ func LiftLimits(w io.Writer) {
 	raiseLimit(unix.RLIMIT_FSIZE)
 	if limit := raiseLimit(unix.RLIMIT_CPU); limit != unix.RLIM_INFINITY {
 		fmt.Fprintf(w, "lcfs: the system kills this process after %v of processor time (ulimit -t); start it where there "+
-			"is no such limit\n", time.Duration(limit)*time.Second)
+			"is no such limit\n", units.Duration(time.Duration(limit)*time.Second))
 	}
 }
 

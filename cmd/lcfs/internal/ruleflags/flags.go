@@ -53,7 +53,7 @@ func declare(cmd *cobra.Command, c *fs.ProjectChange, noun string) {
 	f.Var(newOptional(&c.Files, "COUNT", parseFiles), "files",
 		"most files and directories, such as 50k or 1M (a million), or none")
 	f.Var(newOptional(&c.Replicas, "N", parseReplicas), "replicas",
-		"copies of each chunk, or default: as many as outside the "+noun)
+		"replicas of each chunk, or default: as many as outside the "+noun)
 	f.Var(newOptional(&c.Snapshots, "on|off", parseSwitch), "snapshots", "whether new snapshots include the "+noun)
 }
 

@@ -13,7 +13,7 @@ func TestCheckClock(t *testing.T) {
 	now := time.Now()
 	for gap, want := range map[time.Duration]string{
 		5 * time.Second: "", -5 * time.Second: "",
-		3 * time.Hour: "3 h behind that of master-1", -10 * time.Minute: "10 min ahead of that of master-1",
+		3 * time.Hour: "3h behind that of master-1", -10 * time.Minute: "10m ahead of that of master-1",
 	} {
 		got := (&machinePlan{}).checkClock(now, &wire.PrecheckReply{Now: now.Add(gap).UnixNano(), Master: "master-1"})
 		if (len(got) == 0) != (want == "") || !strings.Contains(strings.Join(got, ""), want) {

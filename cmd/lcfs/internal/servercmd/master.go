@@ -95,8 +95,8 @@ func declareMasterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.DurationVar(&c.CertificateLife, "certificate-life", pki.DefaultLife,
 		"lifetime of the certificates that this master issues; they are renewed after a tenth of it")
 	f.Int64Var(&c.SnapshotBytes, "snapshot-bytes", 256<<20, "bytes of log between two snapshots of the masters' state")
-	f.IntVar(&c.Replicas, "replicas", c.Replicas, "copies of each chunk, for a new cluster")
-	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "fewest copies that a write needs, for a new cluster")
+	f.IntVar(&c.Replicas, "replicas", c.Replicas, "replicas of each chunk, for a new cluster")
+	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "fewest replicas that a write needs, for a new cluster")
 }
 
 // createMasterData creates the data of a master. Without a token it creates the first master of a

@@ -180,8 +180,8 @@ func (r *remains) print(w io.Writer) {
 		return
 	}
 	say("The volume %s is destroyed.", r.Name)
-	say("The chunkservers erase its chunks %.0f s (erase-after) and about a minute after this command ends.",
-		r.EraseAfter)
+	say("The chunkservers erase its chunks %s (erase-after) and about a minute after this command ends.",
+		units.Duration(time.Duration(r.EraseAfter)*time.Second))
 	if len(r.Away) > 0 {
 		say("These chunkservers are away, and do so when they are back: %s.", status.JoinIDs(r.Away))
 	}

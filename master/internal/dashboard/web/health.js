@@ -7,14 +7,14 @@ const sentence = (text, name) => (name && text.startsWith(name) ? text : text[0]
 
 const left = (size, seconds) => (size ? `, ${bytes(size)}` : "") + (seconds ? `, for about ${about(seconds)}` : "");
 
-// hasShards reports whether counting copies would mislead, as status.Coding.HasShards does. An older leader has no coding.
+// hasShards reports whether counting replicas would mislead, as status.Coding.HasShards does. An older leader has no coding.
 export const hasShards = ({ coding: c }) => !!c && (c.chunks > 0 || c.left > 0 || c.setting === "on" && !c.counted);
 
 // safety describes a cluster in which no chunk lacks anything.
 function safety(s) {
   const spare = (s.chunks.by_wanted_copies?.[0] ?? s.chunks).wanted_copies - 1; // the least
   return hasShards(s) && spare > 0 ? `Every chunk survives the loss of any ${spare > 1 ? `${spare} chunkservers` : "chunkserver"}.` :
-    hasShards(s) ? "Every chunk can be read." : "Every chunk has all its copies.";
+    hasShards(s) ? "Every chunk can be read." : "Every chunk has all its replicas.";
 }
 
 const uncoded = { young: "newer than coding-after", small: "in small chunks", garbage: "in chunks that are mostly garbage",
@@ -25,7 +25,7 @@ function conversion(c) {
   const whole = (c?.uncoded ?? []).filter(u => u.bytes > 0).map(u => `${bytes(u.bytes)} ${uncoded[u.why] ?? `(${u.why})`}`);
   return [
     c?.left > 0 && (c.setting === "on" ? !c.hindrance && `Chunks become ${c.code} shards: ${bytes(c.left)} left.` :
-      `Shards become copies again: ${bytes(c.left)} left.`),
+      `Shards become replicas again: ${bytes(c.left)} left.`),
     whole.length > 0 && `Not coded: ${whole.join(", ")}.`,
   ];
 }
@@ -35,8 +35,8 @@ function work({ recopies: copies, balance, coding }) {
   const waits = copies.waits ?? []; // an older leader does not say
   const now = copies.left_chunks - waits.reduce((n, w) => n + w.chunks, 0);
   return [
-    now > 0 && `New copies${hasShards({ coding }) ? " or shards" : ""} are being made of ${some(now, "chunk")}${left(copies.left_bytes, copies.seconds_left)}.`,
-    ...waits.map(w => `${some(w.chunks, "chunk")} not copied yet (${w.why}).`),
+    now > 0 && `New replicas${hasShards({ coding }) ? " or shards" : ""} are being made of ${some(now, "chunk")}${left(copies.left_bytes, copies.seconds_left)}.`,
+    ...waits.map(w => `${some(w.chunks, "chunk")} not repaired yet (${w.why}).`),
     balance.moving > 0 && `Chunks move to emptier servers${left(balance.left_bytes, balance.seconds_left)}.`,
     ...conversion(coding),
   ].filter(Boolean);
@@ -67,7 +67,7 @@ function unknown({ without_leader: alone, masters }) {
   if (!alone) return "";
   const why = masters.some(m => m.leader) ? "cannot ask the leader" :
     `has had no leader since ${alone.since ? clock(new Date(alone.since)) : "it started"}`;
-  return `The state of chunkservers, copies and mounts is not known: ${alone.master} ${why}.`;
+  return `The state of chunkservers, replicas and mounts is not known: ${alone.master} ${why}.`;
 }
 
 const toneOf = (state, healthy) => ({ "": "quiet", HEALTHY: healthy, DEGRADED: "warn" }[state] ?? "bad");

@@ -40,7 +40,7 @@ function server(s) {
   const name = el("span", s.id);
   name.title = s.addr;
   return el("div.server", el("div.row", name, el(s.tone !== "good" ? `span.${s.tone}` : s.leader ? "b.info" : "span.quiet", s.word)),
-    s.duplicate && el("div.bad", `a copy runs on ${dotted(s.duplicate.host, s.duplicate.addr)}`), ...s.lines,
+    s.duplicate && el("div.bad", `a duplicate runs on ${dotted(s.duplicate.host, s.duplicate.addr)}`), ...s.lines,
     el("div.row.soft", el("span", s.space), el("span", version(s))), restartBadge(s));
 }
 

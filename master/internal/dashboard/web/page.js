@@ -4,7 +4,7 @@ import { showCharts } from "./charts.js";
 import { hasShards, showHeadline, showHealth } from "./health.js";
 import { showMachines } from "./machines.js";
 import {
-  $, age, badge, bar, byteRate, bytes, clock, compareNames, copies, dotted, el, number, prose, rate, restartBadge, show, time, version,
+  $, age, badge, bar, byteRate, bytes, clock, compareNames, dotted, el, number, prose, rate, replicas, restartBadge, show, time, version,
 } from "./text.js";
 
 const fact = (name, value, ...below) => el("div.card", el("dt", name), el("dd.value", value), el("dd.soft", ...below));
@@ -16,27 +16,31 @@ function lastBackup({ status: { backups: { automatic, manual }, masters }, time:
     return fact(name, age(automatic.time, now), dotted("automatic", manual ? `manual: ${age(manual.time, now)}` : "no manual one"));
   }
   if (manual) return fact(name, age(manual.time, now), dotted("manual", automatic && `automatic: ${age(automatic.time, now)}`));
-  return !masters.some(m => m.version.endsWith("older")) ? fact(name, "none yet", ...prose("'lcfs backup FILE' makes one")) :
+  return !masters.some(m => m.version.endsWith("older")) ? fact(name, "none yet", ...prose("'lcfs backup FILE' saves their metadata, but no file's content")) :
     fact(name, "not known", "recorded once all masters run 0.4");
 }
 
 function offsiteCopy(o, now) {
   const value = o.last_copy ? age(o.last_copy, now) : "none yet";
   return fact("Last offsite copy", o.overdue ? el("span.warn", value) : value,
-    dotted(o.address, o.last_copy && bytes(o.bytes), o.copies > 0 && copies(o.copies)), o.error && el("div.warn", "the last run has failed"));
+    dotted(o.address, o.last_copy && bytes(o.bytes), o.copies > 0 && `${number(o.copies)} ${o.copies === 1 ? "copy" : "copies"}`), o.error && el("div.warn", "the last run has failed"));
 }
 
 function facts(now) {
   const s = now.status, { total, healthy, unknown } = s.chunks, complete = total === healthy || now.local && s.health === "HEALTHY";
   const sum = field => s.chunkservers.reduce((n, c) => n + (c.state === "dead" ? 0 : c[field]), 0);
   return [
-    fact("Space used", el("span", bytes(sum("used")), el("span.soft", ` of ${bytes(sum("capacity"))}`)),
-      bar(sum("used"), sum("capacity") || 1), now.local && "by all files on the disk"),
-    s.space && fact("Free for files", bytes(s.space.free), `with ${copies(s.space.copies)}`),
-    fact(hasShards(s) ? "Chunks as safe as wanted" : "Chunks with all copies",
+    s.contents && fact(now.volumes ? "In the first volume" : "In the volume", bytes(s.contents.bytes),
+      s.contents.files === 1 ? "1 file or directory" : `${number(s.contents.files)} files and directories`),
+    fact("Disks used", el("span", bytes(sum("used")), el("span.soft", ` of ${bytes(sum("capacity"))}`)),
+      bar(sum("used"), sum("capacity") || 1), "by lcfs and all other programs"),
+    s.space && fact("Free for files", bytes(s.space.free), `with ${replicas(s.space.copies)}`),
+    fact(hasShards(s) ? "Chunks as safe as wanted" : "Chunks with all replicas",
       unknown ? "not known yet" : !total ? "none yet" : complete ? `all ${number(total)}` : el("span.warn", `${number(healthy)} of ${number(total)}`),
-      s.coding.chunks > 0 ? `${bytes(s.coding.bytes)} coded, which has freed ${bytes(s.coding.freed)}` : !now.local && `${copies(s.chunks.wanted_copies)} wanted`),
-    lastBackup(now), ...(s.offsite ?? []).map(o => offsiteCopy(o, now))];
+      s.coding.chunks > 0 ? `${bytes(s.coding.bytes)} coded, which has freed ${bytes(s.coding.freed)}` : !now.local && `${replicas(s.chunks.wanted_copies)} wanted`),
+    ...(s.offsite ?? []).map(o => offsiteCopy(o, now)),
+    s.offsite?.length === 0 && fact("Last offsite copy", "none", ...prose("'lcfs offsite add DEST' backs up the files")),
+    lastBackup(now)];
 }
 
 const takeover = t => el(t.recent_crashes > 0 ? "div.warn" : "div.soft", "process replaced ", time(t.at),
@@ -51,7 +55,7 @@ function mount(m) {
   const state = { live: "", late: "silent", lost: "not connected" }[m.state] ?? m.state, t = m.traffic;
   return el("tr",
     el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, volumeOf(m), version(m))),
-      m.oldest_unsettled_s >= 1 && el("div.warn", `changes have waited for the masters for ${Math.floor(m.oldest_unsettled_s)} s`),
+      m.oldest_unsettled_s >= 1 && el("div.warn", `changes have waited for the masters for ${Math.floor(m.oldest_unsettled_s)}s`),
       m.takeover && takeover(m.takeover)),
     ...(t ? [traffic(t.read_bytes_per_second, byteRate, t.read_bytes), traffic(t.written_bytes_per_second, byteRate, t.written_bytes),
       traffic(t.operations_per_second, rate)] : [1, 2, 3].map(() => el("td.soft", "not known"))));
@@ -78,14 +82,14 @@ function project(p, _, all) {
   const outer = p.outer && `in ${all.find(o => o.id === p.outer)?.label ?? p.outer}`, name = el("b", p.label ?? "Unnamed project");
   name.title = p.id;
   return el("tr", el("td", name,
-    el("div.soft", dotted(!p.label && p.id, outer, volumeOf(p), copies(p.replicas), !p.snapshots && "no snapshots"))), ...use(p));
+    el("div.soft", dotted(!p.label && p.id, outer, volumeOf(p), replicas(p.replicas), !p.snapshots && "no snapshots"))), ...use(p));
 }
 
 function volume(v, now) {
   const some = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`, r = v.key_renewal;
   const mounts = v.mounts > 0 ? some(v.mounts, "mount") : v.last_mount ? `last mounted ${age(v.last_mount, now)}` : "never mounted";
   return el("tr", el("td", el("b", v.name), v.destroyed ? el("div.warn", "being destroyed") :
-    el("div.soft", dotted(some(v.members, "member"), mounts, copies(v.replicas), !v.snapshots && "no snapshots")),
+    el("div.soft", dotted(some(v.members, "member"), mounts, replicas(v.replicas), !v.snapshots && "no snapshots")),
     r && el("div.soft", `new key: ${number(r.looked)} of ${some(r.inodes, "file")}`)), ...use(v));
 }
 
@@ -94,9 +98,7 @@ const note = text => el("tr", Object.assign(el("td.soft", ...prose(text)), { col
 const key = (k, now) => el("li", el("div.row", el("span", k.label || "without a label"), k.read_only && badge("quiet", "read-only")),
   el("div.soft", k.mounted ? `mounted on ${k.host} ${age(k.mounted, now)}` : "no mount is known"));
 
-// setting writes "1h0m0s" as "1h", and "168h0m0s" as "7d".
-const setting = ([name, value]) => el("li.row", el("span", name),
-  el("b", value.replace(/m0s$/, "m").replace(/^(\d+)h0m$/, (_, h) => (h % 24 ? `${h}h` : `${h / 24}d`))));
+const setting = ([name, value]) => el("li.row", el("span", name), el("b", value));
 
 // list returns a line for each, or says that there is none.
 const list = (all, line) => (all.length ? all.map(line) : [el("li.soft", "None yet.")]);

@@ -23,7 +23,7 @@ export function show(id, ...content) {
 
 export const number = n => n.toLocaleString("en");
 export const some = (n, what) => `${number(n)} ${what}${n === 1 ? "" : "s"}`;
-export const copies = n => (n === 1 ? "one copy" : `${n} copies`);
+export const replicas = n => (n === 1 ? "one replica" : `${n} replicas`);
 export const version = process => process.version && `lcfs ${process.version}`;
 export const dotted = (...parts) => parts.filter(Boolean).join(" · ");
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
@@ -40,8 +40,8 @@ export const rate = n => scaled(n, 1000, ["/s", "k/s", "M/s"]);
 export const duration = ns => scaled(ns, 1000, [" ns", " µs", " ms", " s"]);
 
 // about writes a number of seconds roughly.
-export const about = s => (s < 90 ? "a minute" : s < 5400 ? `${Math.round(s / 60)} minutes` :
-  s < 172800 ? `${Math.round(s / 3600)} hours` : `${Math.round(s / 86400)} days`);
+export const about = s => (s < 5400 ? `${Math.max(1, Math.round(s / 60))}m` :
+  s < 172800 ? `${Math.round(s / 3600)}h` : `${Math.round(s / 86400)}d`);
 
 export function age(at, now) {
   const seconds = (new Date(now) - new Date(at)) / 1000;
