@@ -1,0 +1,123 @@
+package installed
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"lcfs/test/harness/machine"
+)
+
+// typist types the commands of a page. The laptop's commands without sudo run as a person.
+type typist struct {
+	t        *testing.T
+	machines map[string]*machine.Machine // by the name in a prompt
+	secret   string                      // the token or the invitation that was printed last
+}
+
+var commentedCommand = regexp.MustCompile(`(?m)^(\w+)\$ (.*?)( +#.*)?$`)
+
+// readCommands returns the prompts and the commands below a heading.
+func readCommands(t *testing.T, page, heading string) [][]string {
+	t.Helper()
+	text, err := os.ReadFile("../../" + page)
+	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	commands := commentedCommand.FindAllStringSubmatch(section, -1)
+	if len(commands) == 0 {
+		t.Fatalf("%s has no commands below %q: %v", page, heading, err)
+	}
+	return commands
+}
+
+// typeCommand returns what a command says.
+func (p *typist) typeCommand(prompt, person, command string) string {
+	p.t.Helper()
+	m := p.machines[prompt]
+	command, isRoot := strings.CutPrefix(strings.ReplaceAll(command, "$USER", person), "sudo ")
+	switch {
+	case strings.HasPrefix(command, "apt install"): // see lendPrograms
+	case command == "lcfs cluster create":
+		p.secret = m.Run(p.t, command)
+	case command == "lcfs key invite":
+		p.secret = m.Run(p.t, `rm -f invitation; setsid lcfs key invite >invitation 2>/dev/null </dev/null &
+until grep lcfsinvite invitation 2>/dev/null; do kill -0 $!; sleep 0.1; done`)
+	case isRoot:
+		return succeedsWith(p.t, m, "echo "+p.secret+" | "+command)
+	default:
+		return succeedsWith(p.t, m, fmt.Sprintf("echo %s | su - %s -c '%s'", p.secret, person, command))
+	}
+	return ""
+}
+
+// lendPrograms gives a machine this machine's programs of the packages fuse3 and acl, which saves
+// an image of its own.
+func lendPrograms(t *testing.T, m *machine.Machine) {
+	for _, name := range []string{"fusermount3", "setfacl"} {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		program, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.WriteFile(t, "/usr/bin/"+name, program)
+	}
+	m.Run(t, "chmod 4755 /usr/bin/fusermount3; chmod 755 /usr/bin/setfacl")
+}
+
+// TestTeam types the README's steps for three machines, and then the recipe for a shared directory.
+// One machine stands for the laptops of all five people.
+func TestTeam(t *testing.T) {
+	all := freshMachines(t, "a", "b", "c", "laptop")
+	a, laptop := all[0], all[3]
+	p := &typist{t: t, machines: map[string]*machine.Machine{"a": a, "b": all[1], "c": all[2], "laptop": laptop}}
+	people := []string{"ann", "bob", "cem", "dora", "eve"}
+	lendPrograms(t, a)
+	lendPrograms(t, laptop)
+	laptop.Run(t, "for name in "+strings.Join(people, " ")+" newcomer; do useradd -m $name; done")
+	for _, c := range readCommands(t, "README.md", "Three machines") {
+		if said := p.typeCommand(c[1], "newcomer", c[2]); strings.Contains(said, "nowhere") {
+			t.Errorf("%s says %s", c[2], said)
+		}
+	}
+	a.Run(t, "grep hello /mnt/team/public/hello.txt; rm -r /mnt/team/public")
+	checkUnwritableMount(t, p)
+
+	for i, person := range people {
+		for _, c := range readCommands(t, "docs/04-mounts.md", "Sharing a directory") {
+			isForAll := c[1] == "a" && !strings.Contains(c[2], "invite") || strings.Contains(c[2], "groupadd")
+			if (i == 0 || !isForAll) && !strings.Contains(c[2], "--map-user") {
+				p.typeCommand(c[1], person, c[2])
+			}
+		}
+		p.typeCommand("laptop", person, "mkdir -p ~/team/plans/below/$USER && rmdir ~/team/plans/below/*")
+	}
+	if got := a.Run(t, "cut -d' ' -f1 /mnt/team/plans/visits.txt | xargs"); got != strings.Join(people, " ") {
+		t.Errorf("the shared file has the lines of %q", got)
+	}
+	p.typeCommand("laptop", "newcomer", "! ls ~/team/plans")
+	for _, person := range append(people, "newcomer") {
+		p.typeCommand("laptop", person, "lcfs umount ~/team")
+	}
+	succeedsWith(t, a, "lcfs status", "HEALTHY", "no backup outside the cluster", "volume: 66 B in 4 files and directories")
+}
+
+// checkUnwritableMount follows the advice of a mount whose user can write nowhere.
+func checkUnwritableMount(t *testing.T, p *typist) {
+	const mountAgain = "lcfs umount ~/team && lcfs mount ~/team"
+	said := p.typeCommand("laptop", "newcomer", mountAgain)
+	advice := regexp.MustCompile(`write nowhere.*'(sudo install [^']+)'`).FindStringSubmatch(said)
+	if advice == nil {
+		t.Fatalf("the mount says %s", said)
+	}
+	p.typeCommand("a", "", strings.Replace(advice[1], "MOUNTPOINT", "/mnt/team", 1))
+	if said = p.typeCommand("laptop", "newcomer", mountAgain); strings.Contains(said, "warning") {
+		t.Errorf("with a directory for its user, the mount says %s", said)
+	}
+	p.typeCommand("laptop", "newcomer", "touch ~/team/newcomer/file && rm ~/team/newcomer/file")
+}
