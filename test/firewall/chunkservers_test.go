@@ -59,7 +59,9 @@ func closeDataPorts(c *machines, spare int, mount string) {
 		c.OpenPort(n, 9410)
 	}
 	c.OpenPort(3, 9411)
-	c.WaitUntil(1, "no reason is left", func(s *status.Cluster) bool { return len(s.Reasons) == 0 })
+	c.WaitUntil(1, "only the reminder of a backup is left", func(s *status.Cluster) bool {
+		return len(s.Reasons) == 1 && strings.Contains(s.Reasons[0].What, "no backup")
+	})
 }
 
 func startCopies(c *machines, spare int) {

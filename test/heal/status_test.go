@@ -85,6 +85,9 @@ func TestAdviceForDeadMachine(t *testing.T) {
 		s, err := w.Status()
 		w.Must(err)
 		for _, r := range s.Reasons {
+			if r.Health == "HEALTHY" && strings.Contains(r.What, "no backup") { // a reminder, which needs a DEST
+				continue
+			}
 			for _, advice := range regexp.MustCompile(`'lcfs ([^']*)'`).FindAllStringSubmatch(r.Remedy, -1) {
 				if out, err := w.Command(strings.Fields(advice[1])...).CombinedOutput(); err != nil {
 					t.Fatalf("%s: %s fails: %v\n%s", r.What, advice[0], err, out)
