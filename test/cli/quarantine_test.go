@@ -43,7 +43,7 @@ func TestBackFromQuarantine(t *testing.T) {
 		return nil
 	})
 	restore("with")
-	page, err := os.ReadFile("../../docs/12-repair.md")
+	page, err := os.ReadFile("../../docs/reference/repair.md")
 	must(t, err)
 	script := regexp.MustCompile("(?s)```sh\n(cd /srv/lcfs.*?)```").FindSubmatch(page)[1]
 	for _, change := range [][2]string{{"/srv/lcfs", disk}, {"2026-12-23 01:08:12", since.Format(time.DateTime)}} {
