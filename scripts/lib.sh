@@ -3,9 +3,17 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 # Every script builds with the same flags, so that one build cache serves them all, in any clone. No script needs a C
-# compiler but the race detector.
-export GOFLAGS="${GOFLAGS:+$GOFLAGS }-trimpath"
+# compiler but the race detector. Go need not ask git, which refuses root in the clone of a user.
+export GOFLAGS="${GOFLAGS:+$GOFLAGS }-trimpath -buildvcs=false"
 export CGO_ENABLED="${CGO_ENABLED:-0}"
+
+tool_cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools
+
+# This release of Go builds packages and images, as it has no known vulnerabilities, and serves where Go is missing or
+# too old. Its sums are at https://sum.golang.org/lookup/golang.org/toolchain@v0.0.1-RELEASE.linux-ARCH.
+go_release=go1.26.11
+go_sum_amd64=h1:KyINmJ/FQdKRmDYGuTAAXkumyeR2DyUlSNHZj7XaLFg=
+go_sum_arm64=h1:GFS9FmglLJxMwOSuun3qb8tBjpr8ibzOkt8tBrRLrnk=
 
 die() {
   echo "${0##*/}: $*" >&2
@@ -23,21 +31,103 @@ usage() {
   awk 'NR > 1 && !/^#/ { exit } NR > 1 { sub(/^# ?/, ""); print }' "$0"
 }
 
+# need_go puts a Go that can build this tree on PATH. If the machine has none, it downloads $go_release once.
 need_go() {
-  local want
-  want=$(sed -n 's/^go //p' "$root/go.mod")
-  if ! command -v go >/dev/null && [ -x /usr/local/go/bin/go ]; then
-    PATH=$PATH:/usr/local/go/bin
+  find_go && return
+  # shellcheck disable=SC2046
+  need $(go_download_tools)
+  mkdir -p "$tool_cache" && : >>"$tool_cache/go.lock" || die "cannot write in $tool_cache; set XDG_CACHE_HOME to a folder of yours"
+  (
+    flock 9 # another script may be downloading it
+    find_go || download_go "$tool_cache/$go_release"
+  ) 9<"$tool_cache/go.lock" || exit
+  find_go || die "$tool_cache/$go_release/bin/go does not run here, or is older than go.mod asks; $go_by_hand"
+}
+
+go_minimum=$(sed -n 's/^go //p' "$root/go.mod")
+go_by_hand="install Go $go_minimum or later from https://go.dev/dl/, and put its bin folder on PATH"
+
+# find_go looks for a Go that is new enough: on PATH, in its usual folder, and among the tools.
+find_go() {
+  local bin
+  go_is_new_enough go && return
+  for bin in /usr/local/go/bin "$tool_cache/$go_release/bin"; do
+    if GOROOT='' go_is_new_enough "$bin/go"; then
+      export PATH=$bin:$PATH GOTOOLCHAIN=local
+      unset GOROOT # it belongs to the old Go
+      return
+    fi
+  done
+  return 1
+}
+
+go_is_new_enough() {
+  [[ $(GOTOOLCHAIN=local "$1" version 2>/dev/null) =~ \ go([0-9][^ ]*) ]] &&
+    printf '%s\n' "$go_minimum" "${BASH_REMATCH[1]}" | sort -CV
+}
+
+# go_proxies prints the user's proxies of Go modules up to "off" or "direct", each as a URL without a last slash.
+go_proxies() {
+  local list=${GOPROXY:-$(sed -n 's/^GOPROXY=//p' "${GOENV:-${XDG_CONFIG_HOME:-${HOME-}/.config}/go/env}" 2>/dev/null)}
+  tr ',|' '\n' <<<"${list:-https://proxy.golang.org}" |
+    sed -E '/^ *(off|direct) *$/,$d; s,^ *([^ ]*[^ /])/* *$,\1,; \,://,! s,^.,https://&,'
+}
+
+# go_download_tools prints what download_go lacks, as arguments for need.
+go_download_tools() {
+  command -v wget >/dev/null || echo curl=curl
+  command -v python3 >/dev/null || echo unzip=unzip
+  [[ -n ${SSL_CERT_FILE-} || $(go_proxies) != *https:* ]] || compgen -G '/etc/ssl/certs/*' >/dev/null ||
+    echo /usr/sbin/update-ca-certificates=ca-certificates
+}
+
+# download_go DIR installs $go_release there, from the module golang.org/toolchain. Call it in a subshell.
+download_go() {
+  local arch want got version proxy
+  case $(uname -sm) in
+    'Linux x86_64') arch=amd64 want=$go_sum_amd64 ;;
+    'Linux aarch64') arch=arm64 want=$go_sum_arm64 ;;
+    *) die "the scripts download Go only for Linux on amd64 and arm64; $go_by_hand" ;;
+  esac
+  version=v0.0.1-$go_release.linux-$arch new=$1.new
+  echo "downloading Go ${go_release#go} (70 MB) to $1, as this machine has no Go $go_minimum or later" >&2
+  at_end 'rm -rf "$new"'
+  rm -rf "$new" && mkdir "$new" && cd "$new" || die "cannot create $new; remove it, and run this again"
+  for proxy in $(go_proxies) ''; do
+    [ -n "$proxy" ] ||
+      die "no proxy in GOPROXY delivers golang.org/toolchain@$version; check the network and GOPROXY, or $go_by_hand"
+    download "$proxy/golang.org/toolchain/@v/$version.zip" go.zip && break
+  done
+  if command -v unzip >/dev/null; then unzip -q go.zip </dev/null; else python3 -m zipfile -e go.zip .; fi ||
+    die "cannot unpack the download of Go in $new; check the free space (350 MB) and GOPROXY, and run this again"
+  got=$(module_sum "golang.org/toolchain@$version")
+  [ "$got" = "$want" ] ||
+    die "the download of Go has the sum $got instead of $want, and is deleted; set GOPROXY to another proxy, or $go_by_hand"
+  # A module has no modes, and only one go.mod.
+  cd "golang.org/toolchain@$version" && chmod -R u=rwX,go=rX . && chmod -R +x bin pkg/tool &&
+    find . -name _go.mod -exec sh -c 'cp "$0" "${0%_go.mod}go.mod"' {} \; &&
+    rm -rf "$1" && mv "$PWD" "$1" || die "cannot move Go to $1; remove that folder, and run this again"
+}
+
+# download URL FILE gives up when no byte has come for a minute.
+download() {
+  if command -v curl >/dev/null; then
+    curl --fail --silent --show-error --location --netrc-optional --connect-timeout 60 --speed-time 60 --output "$2" "$1"
+  else
+    wget --no-verbose --tries=1 --timeout=60 --output-document="$2" "$1"
   fi
-  command -v go >/dev/null ||
-    die "Go is missing; install Go $want or newer from https://go.dev/dl/, put its bin folder on PATH and run this again"
-  local why
-  why=$(cd "$root" && go list -m 2>&1) || die "$why; this needs Go $want or newer from https://go.dev/dl/"
+}
+
+# module_sum MODULE@VERSION prints the sum of that folder as go.sum has it. It deletes symlinks, which no sum covers.
+module_sum() {
+  local hex
+  hex=$(find "$1" -type l -delete -o -type f -print0 | LC_ALL=C sort -z | xargs -0r sha256sum | sha256sum)
+  echo "h1:$(printf %b "$(sed 's/ .*//; s/../\\x&/g' <<<"$hex")" | base64)"
 }
 
 # go_tool NAME VERSION PACKAGE prints where a program written in Go is, and builds it the first time.
 go_tool() {
-  local new dir=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools/$1-$2
+  local new dir=$tool_cache/$1-$2
   if [ ! -x "$dir/$1" ]; then
     echo "installing $1 $2" >&2
     mkdir -p "$dir"
@@ -51,12 +141,12 @@ go_tool() {
 
 # lcfs_release COMMIT prints where the lcfs of that commit is, and builds it the first time.
 lcfs_release() {
-  local tree dir=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools/lcfs-$1
+  local tree dir=$tool_cache/lcfs-$1
   if [ ! -x "$dir/lcfs" ]; then
     mkdir -p "$dir"
     tree=$(mktemp -d "$dir.XXXXXX")
     git -C "$root" archive "$1" | tar -x -C "$tree" &&
-      go build -C "$tree" -buildvcs=false -ldflags "-s -w" ./cmd/lcfs &&
+      go build -C "$tree" -ldflags "-s -w" ./cmd/lcfs &&
       mv "$tree/lcfs" "$dir" # whole at once, as another script may look for it
     rm -rf "$tree"
     [ -x "$dir/lcfs" ] || die "$1 does not build"
@@ -66,34 +156,47 @@ lcfs_release() {
 
 # need COMMAND=PACKAGE … installs the Debian packages whose commands are missing, or says what to install.
 need() {
-  local packages
+  local packages sudo=''
+  [ -n "$(missing "$@")" ] || return 0
+  # shellcheck disable=SC2046
+  (find_go) || set -- "$@" $(go_download_tools) # so that one command installs everything
   packages=$(missing "$@")
-  [ -n "$packages" ] || return 0
-  if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-    die "missing: $packages; install them (on Debian or Ubuntu: sudo apt-get install $packages)"
+  command -v apt-get >/dev/null || die "missing: $packages (as Debian names them); install these packages"
+  if [ "$(id -u)" != 0 ]; then
+    sudo=sudo
+    may_sudo "$packages" || die "missing: $packages; run as root: apt-get update && apt-get install -y $packages"
   fi
   (
     flock 9 # another script may be installing the same ones
     packages=$(missing "$@")
     [ -n "$packages" ] || exit 0
-    echo "installing $packages" >&2
+    echo "installing $packages${sudo:+ with sudo}" >&2
     # shellcheck disable=SC2086
-    apt_install $packages >/dev/null 2>&1 || { apt-get update -qq && apt_install $packages; } >/dev/null ||
+    apt_install $packages >/dev/null 2>&1 || { $sudo apt-get update -qq && apt_install $packages; } >/dev/null ||
       die "apt-get could not install $packages; install them by hand"
   ) 9</var/lib/dpkg || exit
+}
+
+# may_sudo PACKAGES tells whether sudo works. It asks only administrators for their password, as sudo reports other users.
+may_sudo() {
+  sudo -n true 2>/dev/null ||
+    { [[ -t 2 && " $(id -nG) " =~ \ (sudo|admin|wheel)\  ]] && command -v sudo >/dev/null &&
+      sudo -v -p "[sudo] password for %p, to install $1: "; }
 }
 
 # missing COMMAND=PACKAGE … prints the packages whose commands are not there.
 missing() {
   local pair packages=()
   for pair in "$@"; do
-    command -v "${pair%%=*}" >/dev/null || packages+=("${pair#*=}")
+    command -v "${pair%%=*}" >/dev/null || [[ " ${packages[*]-} " == *" ${pair#*=} "* ]] || packages+=("${pair#*=}")
   done
   echo "${packages[*]-}"
 }
 
 # apt_install PACKAGE… waits if the system itself is installing something. Services that it starts must not keep the lock of need.
-apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -qq -y ${apt_options-} -o DPkg::Lock::Timeout=600 "$@" 9<&-; }
+apt_install() {
+  $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y ${apt_options-} -o DPkg::Lock::Timeout=600 "$@" 9<&-
+}
 
 # version prints the version of this tree in the form that internal/version describes. Without git, that is the release alone.
 version() {
@@ -124,24 +227,23 @@ need_lcfs() {
 # test_program NAME builds the program in test/NAME, and prints where it is.
 test_program() {
   local new=$root/bin/.$1.$$
-  go build -C "$root" -buildvcs=false '-ldflags=-s -w' -o "$new" "./test/$1" &&
+  go build -C "$root" '-ldflags=-s -w' -o "$new" "./test/$1" &&
     mv "$new" "$root/bin/test-$1" && # whole at once, as another script may start it
     echo "$root/bin/test-$1"
 }
 
 # build_release FILE builds the program for packages and images, for $GOARCH.
 build_release() {
-  local release=go1.26.11 # its standard library has no known vulnerabilities; that of an installed Go may have some
-  GOTOOLCHAIN=$release go version >/dev/null 2>&1 ||
-    die "Go $release cannot be had: packages and images are built with it; see 'go help toolchain'"
-  GOTOOLCHAIN=$release CGO_ENABLED=0 go build -C "$root" -ldflags "-s -w -X main.version=$(version)" -o "$1" ./cmd/lcfs
+  GOTOOLCHAIN=$go_release go version >/dev/null 2>&1 ||
+    die "Go ${go_release#go} cannot be had: packages and images are built with it; see 'go help toolchain'"
+  GOTOOLCHAIN=$go_release CGO_ENABLED=0 go build -C "$root" -ldflags "-s -w -X main.version=$(version)" -o "$1" ./cmd/lcfs
   check_vulnerabilities "$1"
 }
 
-# check_vulnerabilities PROGRAM ends the script if the program has a known vulnerability. The module golang.org/x/vulndb has
-# the data of vuln.go.dev, for machines that reach only a proxy of Go modules.
+# check_vulnerabilities PROGRAM ends the script if the program has a known vulnerability, unless $allow_vulnerabilities
+# is set. The module golang.org/x/vulndb has the data of vuln.go.dev, for machines that reach only a proxy of Go modules.
 check_vulnerabilities() {
-  local tool dir known=${GOVULNDB:-https://vuln.go.dev}
+  local tool dir what known=${GOVULNDB:-https://vuln.go.dev}
   if ! curl --silent --fail --max-time 10 --output /dev/null "$known/index/db.json"; then
     if ! dir=$(module_dir golang.org/x/vulndb@latest); then
       echo "not checked for known vulnerabilities: neither $known nor the module golang.org/x/vulndb can be reached" >&2
@@ -151,8 +253,11 @@ check_vulnerabilities() {
     known=file://$dir/data/osv
   fi
   tool=$(govulncheck_tool)
-  "$tool" -db "$known" -mode binary "$1" >&2 ||
-    die "the program has known vulnerabilities: choose a later release of Go in scripts/lib.sh, or update what go.mod names"
+  "$tool" -db "$known" -mode binary "$1" >&2 && return
+  [ $? = 3 ] && what="the program has known vulnerabilities" || what="the check for known vulnerabilities failed"
+  [ -n "${allow_vulnerabilities-}" ] ||
+    die "$what; update go_release in scripts/lib.sh or the modules in go.mod, or build anyway with --allow-vulnerabilities"
+  echo "${0##*/}: $what; --allow-vulnerabilities lets the build go on" >&2
 }
 
 govulncheck_tool() { GOARCH='' go_tool govulncheck v1.11.0 golang.org/x/vuln/cmd/govulncheck; }
@@ -185,7 +290,7 @@ need_test_tools() {
 
 # need_small_test_tools installs the small programs of the other tests.
 need_small_test_tools() {
-  PATH=$PATH:/usr/sbin need spin=spin mmdebstrap=mmdebstrap nft=nftables
+  PATH=$PATH:/usr/sbin need spin=spin mmdebstrap=mmdebstrap nft=nftables curl=curl unzip=unzip
 }
 
 # need_all_test_tools also installs the large programs. Outside CI, a test is skipped if its large program is missing.

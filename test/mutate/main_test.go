@@ -27,6 +27,9 @@ const oldRules = "package rules\n\nfunc Old(a, b bool) bool { return a && b }\n"
 // newTree makes a module the working directory. Its one commit has oldRules in cmd/rules. The file
 // then gets a function with a condition for each name, from line 4 on. Other files are not added.
 func newTree(t *testing.T, files map[string]string, names ...string) {
+	if _, err := exec.LookPath("git"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip("needs git")
+	}
 	t.Chdir(t.TempDir())
 	writeFile(t, "go.mod", "module toy\n\ngo 1.26\n")
 	writeFile(t, "cmd/rules/rules.go", oldRules)

@@ -83,10 +83,15 @@ func TestVulnerabilitiesFromModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said, err := exec.Command("bash", "-ec", `. ../../scripts/lib.sh; need_go; tool=$(govulncheck_tool)
+	for _, allow := range []string{"", "1"} {
+		said, err := exec.Command("bash", "-ec", `. ../../scripts/lib.sh; need_go; tool=$(govulncheck_tool)
+allow_vulnerabilities=$1
 PATH=$(go env GOROOT)/bin:$PATH GOTOOLCHAIN=local GOVULNDB=file://$0/missing GOPROXY=file://$0/proxy GOSUMDB=off \
-  GOMODCACHE=$0/cache GOFLAGS=-modcacherw check_vulnerabilities "$(go env GOROOT)/bin/gofmt"`, dir).CombinedOutput()
-	if err == nil || !strings.Contains(string(said), id) {
-		t.Errorf("the check ends with %v:\n%s", err, said)
+  GOMODCACHE=$0/cache GOFLAGS=-modcacherw check_vulnerabilities "$(go env GOROOT)/bin/gofmt"`, dir, allow).CombinedOutput()
+		if (err == nil) != (allow != "") || !strings.Contains(string(said), id) ||
+			!strings.Contains(string(said), "has known vulnerabilities") ||
+			!strings.Contains(string(said), "--allow-vulnerabilities") {
+			t.Errorf("with allow_vulnerabilities=%s, the check ends with %v:\n%s", allow, err, said)
+		}
 	}
 }

@@ -94,6 +94,11 @@ func TestGuards(t *testing.T) {
 // runSpin has spin look at all states of lease.pml with these definitions, until it finds an error.
 func runSpin(t *testing.T, definitions string) string {
 	t.Helper()
+	for _, program := range []string{"spin", "gcc"} {
+		if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") != "true" {
+			t.Skip("needs ", program)
+		}
+	}
 	model, err := filepath.Abs("lease.pml")
 	if err != nil {
 		t.Fatal(err)
