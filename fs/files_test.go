@@ -129,8 +129,9 @@ func accessList(users int) []byte {
 // TestInodesWithoutType mounts a volume in which a Go program of the release bc2561e6 has created
 // inodes with bad modes. Programs can list and remove them.
 func TestInodesWithoutType(t *testing.T) {
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
+	needFUSE(t)
+	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("the files of that volume belong to root")
 	}
 	dir, point := t.TempDir(), t.TempDir()
 	unpackArchive(t, filepath.Join("testdata", "bad-modes-bc2561e6.tar.zst"), dir)

@@ -30,9 +30,7 @@ func TestMount(t *testing.T) {
 		storeMapped(t, path)
 		return
 	}
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	cfg, dir := newConfig(t), t.TempDir()
 	cfg.Metrics = NewMetrics()
 	v := openVolume(t, cfg)
@@ -82,9 +80,7 @@ rm d/c && ! rmdir d 2>/dev/null && rm d/b e && rmdir d && ls`
 
 // TestSeizeInHaste leaves no time to write a mapping back. The mount names the file.
 func TestSeizeInHaste(t *testing.T) {
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	v, dir := openVolume(t, newConfig(t)), t.TempDir()
 	m, err := v.Mount(dir, false, false)
 	must(t, err)
@@ -101,9 +97,7 @@ func TestSeizeInHaste(t *testing.T) {
 // TestSeizeBesideWaitingRead has a read wait for the chunkserver, and so keep a page locked. The
 // dirty page of a mapping lies behind that page. No path leads to the file, as in a container.
 func TestSeizeBesideWaitingRead(t *testing.T) {
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	const size = 16 << 20
 	cfg, dir := newConfig(t), t.TempDir()
 	v := openVolume(t, cfg)
@@ -170,4 +164,16 @@ func storeMapped(t *testing.T, path string) {
 	_, err = f.Read(make([]byte, 1))
 	must(t, errors.Join(err, unix.Munmap(mem)))
 	must(t, f.Close())
+}
+
+// needFUSE skips the test if this user cannot mount.
+func needFUSE(t *testing.T) {
+	t.Helper()
+	err := unix.Access("/dev/fuse", unix.R_OK|unix.W_OK)
+	if err == nil && os.Geteuid() != 0 {
+		_, err = exec.LookPath("fusermount3")
+	}
+	if err != nil {
+		t.Skip("nothing can be mounted with /dev/fuse: ", err)
+	}
 }

@@ -1,7 +1,6 @@
 package fs
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 
@@ -27,9 +26,7 @@ func TestReadOnly(t *testing.T) {
 		t.Errorf("a new key: %v", err)
 	}
 
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	dir := t.TempDir()
 	m, err := v.MountWith(dir, MountOptions{Source: "host,other:/", Kernel: []string{"noexec", "noatime"}})
 	must(t, err)

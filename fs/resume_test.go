@@ -53,9 +53,7 @@ const unsynced = "bytes without a sync"
 // directory open, and a locked file with unsynced bytes. One commit has no result, and one change
 // is in no commit yet.
 func busyMemory(t *testing.T) (*Volume, []byte) {
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	cfg, dir, holder := newConfig(t), t.TempDir(), &ownHolder{}
 	cfg.Holder, cfg.Fault = holder, new(fault.Set)
 	v := openVolume(t, cfg)

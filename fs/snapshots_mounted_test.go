@@ -17,9 +17,7 @@ func mountNewVolume(t *testing.T) (v *Volume, dir string, run func(what, script 
 // mountedWith is like mountNewVolume, for a volume that exists.
 func mountedWith(t *testing.T, cfg Config) (v *Volume, dir string, run func(what, script string)) {
 	t.Helper()
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		t.Skip("nothing can be mounted: ", err)
-	}
+	needFUSE(t)
 	v, dir = openVolume(t, cfg), t.TempDir()
 	elsewhere := t.TempDir()
 	m, err := v.Mount(dir, false, false)
@@ -85,6 +83,9 @@ ls d/moved/.snapshots/then/deep >/dev/null`)
 
 // TestPastRefuses has programs look for snapshots, and try to change them.
 func TestPastRefuses(t *testing.T) {
+	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("the kernel refuses users other than root before it asks the mount")
+	}
 	v, _, run := mountNewVolume(t)
 	run("making a tree", `mkdir -p d/sub; echo small >d/sub/small`)
 	takeSnapshot(t, v, "then")
