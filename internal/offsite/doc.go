@@ -28,7 +28,7 @@
 //     lcfs-offsite locks out other clusters. A run confirms both before it writes the copy's file,
 //     and before each batch of deletions.
 //   - A run deletes no object unless it has read every remaining copy. An incomplete or damaged
-//     copy lets no whole one expire. Numbers order the copies, because clocks jump.
+//     copy lets no complete one expire. Numbers order the copies, because clocks jump.
 //   - Lists of objects lie in temporary files (table.go), so the heap does not grow with the
 //     volume.
 //

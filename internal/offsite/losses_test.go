@@ -308,7 +308,7 @@ func TestRotOfOldCopies(t *testing.T) {
 	w.runWithChanges(1)
 	good := maps.Clone(w.bucket.files)
 	reports := 0
-	w.config.ReportRot = func(uint32) { reports++ }
+	w.config.ReportLoss = func(uint32, bool) { reports++ }
 	w.config.ReadBack, w.config.Every, w.config.IsScheduled = time.Hour, time.Hour, true
 	w.bucket.damageFile(first.name(), "changed", "")
 	if r := w.run(); reports != 1 || !r.HasReadAll || r.DamagedCopies != 1 {

@@ -72,8 +72,9 @@ type RunConfig struct {
 	IsScheduled  bool          // the schedule has started this run
 	AcceptLosses bool          // forget the lost copies, and report the damaged ones no more
 
-	Marks     []Mark          // of the disks that have been at this address
-	ReportRot func(id uint32) // called at once, so that the next run knows it if this one dies
+	Marks []Mark // of the disks that have been at this address
+	// ReportLoss is called at once for a loss that the next run cannot find if this one dies.
+	ReportLoss func(id uint32, isRot bool)
 }
 
 // Result says what a run has done.
@@ -93,8 +94,9 @@ type Result struct {
 	IsEmpty        bool // the destination has no marker and no copy, and the run may not begin it
 	HasGoneBack    bool // the destination is behind its mark
 
-	HasCounted    bool // the run has looked at all copies, and the fields below are set
+	HasCounted    bool // the run has looked at all copies, and the ledger has the result
 	HasReadAll    bool
+	HasMetRot     bool // bytes that it has read were wrong
 	DamagedCopies int // that remain damaged or lost
 	StayingCopies int
 }
@@ -134,6 +136,9 @@ func Run(ctx context.Context, c RunConfig) (Result, error) {
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 	}
+	if r.Mark.ID != 0 && !r.HasCounted { // the ledger has not got its new id
+		r.Mark.ID = cmp.Or(r.ledger.ID, r.EarlierID, r.Mark.ID)
+	}
 	if r.endAttempt(); lcfs.KindOf(err) == lcfs.IO {
 		r.DamagedObjects = max(r.DamagedObjects, 1)
 	}
@@ -160,6 +165,7 @@ func (r *run) endAttempt() {
 	r.inherited.reset()
 	for _, s := range r.shelves() {
 		r.SentObjects, r.SentBytes = r.SentObjects+s.sent.count(), r.SentBytes+s.sent.bytes
+		r.HasMetRot = r.HasMetRot || s.bad.count() > 0
 		for _, t := range []*table{&s.listed, &s.trusted, &s.bad, &s.sent} {
 			t.reset()
 		}
@@ -228,7 +234,7 @@ func (r *run) loadCatalog(ctx context.Context) error {
 	if err := r.compareCopies(ctx, r.Destination, r.found, r.knows); err != nil {
 		return err
 	}
-	r.CheckAll = r.CheckAll || slices.ContainsFunc(r.Marks, func(m Mark) bool {
+	r.CheckAll = r.CheckAll || len(r.badLedgers) == 2 || slices.ContainsFunc(r.Marks, func(m Mark) bool {
 		return m.HasRot && (m.ID == r.ledger.ID || m.ID == 0 || r.ledger.ID == 0 && len(r.copies) > 0)
 	})
 	for i := range r.copies {
@@ -237,6 +243,9 @@ func (r *run) loadCatalog(ctx context.Context) error {
 		isOurs := c.Owner == r.Claim.Owner || c.Owner == Owner{} && (c.inLedger || r.knows(*c))
 		isOldOwn := !c.Stays && !c.isRemembered && !c.Time.After(r.Until)
 		c.Stays = !isOurs || c.Incarnation != r.Incarnation || !r.knows(*c) && !isOldOwn
+		if c.Stays && c.hasSpare && c.Err == nil && c.Volume == r.Claim.Volume { // whatever the ledger says
+			c.Kept, c.Deleted = true, false
+		}
 		if r.AcceptLosses && !c.hasFile && !c.hasSpare {
 			c.Kept, c.Deleted = false, true
 		}

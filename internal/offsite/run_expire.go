@@ -19,17 +19,22 @@ const (
 )
 
 // findExpired returns the names of the kept copies that a rule lets go. Only whole copies can make
-// a whole one expire.
+// a complete one expire, even a damaged one: its damage may pass.
 func findExpired(keep retention.Rule, copies []Copy) map[string]bool {
 	copies = slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool {
 		return !c.Kept || c.Stays || c.Err != nil && !c.Deleted
 	})
 	timeOf := func(c Copy) time.Time { return c.Time.UTC() } // the same on each master
 	hasGaps := func(c Copy) bool { return c.MissingChunks+c.BadObjects > 0 }
-	expired := namesOf(retention.ListExpired(keep, slices.DeleteFunc(slices.Clone(copies), hasGaps), timeOf))
+	whole := slices.DeleteFunc(slices.Clone(copies), hasGaps)
+	expired := namesOf(retention.ListExpired(keep, whole, timeOf))
 	for _, c := range retention.ListExpired(keep, copies, timeOf) {
-		if hasGaps(c) {
+		if c.MissingChunks > 0 {
 			expired[c.Name] = true
+		} else if hasGaps(c) {
+			with := append(slices.Clone(whole), c)
+			sortCopies(with)
+			expired[c.Name] = namesOf(retention.ListExpired(keep, with, timeOf))[c.Name]
 		}
 	}
 	return expired
@@ -150,7 +155,21 @@ func (r *run) countBadObjects(ctx context.Context, c Copy) (uint64, error) {
 		}
 		return err
 	})
-	err = cmp.Or(err, s.trusted.sort(), s.bad.sort())
+	if err = cmp.Or(err, s.trusted.sort(), s.bad.sort()); err != nil {
+		return 0, err
+	}
+	err = forEach(ctx, objects.all(), func(ctx context.Context, e entry) error {
+		if s.seemsWhole(e.Ref) || !r.spares.seemsWhole(e.Ref) || r.spares.sent.has(e.Ref) {
+			return nil
+		}
+		err := r.verify(ctx, spareFolder+e.name(), "", e.Ref, true)
+		if isDamage(err) {
+			r.spares.bad.add(e.Ref, 0)
+			return nil
+		}
+		return err
+	})
+	err = cmp.Or(err, r.spares.bad.sort())
 	return objects.countWhere(func(e entry) bool { return !s.seemsWhole(e.Ref) && !r.spares.seemsWhole(e.Ref) }), err
 }
 
@@ -172,17 +191,19 @@ func (r *run) confirmCopies(ctx context.Context) error {
 	return err
 }
 
-// deleteUnneeded deletes the expired copies, and then the listed objects that needed lacks.
+// deleteUnneeded deletes the expired copies, and then the listed objects that needed lacks. It
+// spares all objects while a lost copy may come back.
 func (r *run) deleteUnneeded(ctx context.Context, expired map[string]bool, needed *table) error {
 	r.Progress.beginStep("deleting expired copies", 0)
 	var files, spares []string
 	var ids []uint64
-	remaining := 0
+	remaining, hasLost := 0, false
 	for _, c := range r.copies {
 		if c.Kept && !expired[c.Name] {
 			if c.BadObjects != allObjects {
 				remaining++
 			}
+			hasLost = hasLost || c.BadObjects == allObjects || c.IsLost()
 			continue
 		}
 		if c.hasSpare {
@@ -208,6 +229,9 @@ func (r *run) deleteUnneeded(ctx context.Context, expired map[string]bool, neede
 		if _, err := r.Cluster.RememberCopies(ctx, nil, some); err != nil {
 			return err
 		}
+	}
+	if hasLost {
+		return nil
 	}
 	if err := r.freeObjects(ctx, &r.objects, needed); err != nil {
 		return err

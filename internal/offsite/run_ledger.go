@@ -22,7 +22,9 @@ func (r *run) prepareLedger(ctx context.Context) error {
 		}
 	}
 	if r.HasGoneBack {
-		r.lostFiles.Add(1)
+		if r.lostFiles.Add(1); r.ReportLoss != nil {
+			r.ReportLoss(r.EarlierID, false)
+		}
 	}
 	switch {
 	case r.ledger.Volume != "" && !r.ledger.IsFirst:
@@ -77,7 +79,7 @@ func (r *run) updateLedger(ctx context.Context, expired map[string]bool) error {
 			l.Rotten[e.prefix()] = e.value
 		}
 	}
-	r.HasCounted, r.DamagedCopies, r.StayingCopies = true, 0, 0
+	r.DamagedCopies, r.StayingCopies = 0, 0
 	for _, e := range l.Copies {
 		if e.Bad > e.Accepted {
 			r.DamagedCopies++
@@ -89,5 +91,7 @@ func (r *run) updateLedger(ctx context.Context, expired map[string]bool) error {
 	if err := cmp.Or(r.Destination.Sync(ctx), r.confirmClaim(ctx)); err != nil {
 		return err
 	}
-	return l.write(ctx, r.Destination, withSpare(ledgerName)...)
+	err := l.write(ctx, r.Destination, withSpare(ledgerName)...)
+	r.HasCounted = err == nil
+	return err
 }

@@ -69,8 +69,8 @@ func (r *run) verifyInherited(ctx context.Context) error {
 	r.drawSample(&r.inherited, runSample)
 	r.arc = r.chooseArc()
 	rotten, err := r.readShelvesBack(ctx)
-	if rotten && r.ReportRot != nil {
-		r.ReportRot(r.ledger.ID)
+	if rotten && r.ReportLoss != nil {
+		r.ReportLoss(r.ledger.ID, true)
 	}
 	if err == nil && rotten && !r.CheckAll { // where one file rots, others do
 		r.CheckAll = true

@@ -10138,7 +10138,8 @@ type OffsiteLosses struct {
 	Ledger        uint32                 `protobuf:"varint,6,opt,name=ledger,proto3" json:"ledger,omitempty"`                                    // the id of the destination's ledger; 0: none, or a bucket
 	EarlierLedger uint32                 `protobuf:"varint,9,opt,name=earlier_ledger,json=earlierLedger,proto3" json:"earlier_ledger,omitempty"` // before the run
 	IsAccepted    bool                   `protobuf:"varint,7,opt,name=is_accepted,json=isAccepted,proto3" json:"is_accepted,omitempty"`
-	IsEmpty       bool                   `protobuf:"varint,8,opt,name=is_empty,json=isEmpty,proto3" json:"is_empty,omitempty"` // all copies are lost
+	IsEmpty       bool                   `protobuf:"varint,8,opt,name=is_empty,json=isEmpty,proto3" json:"is_empty,omitempty"`          // all copies are lost
+	HasMetRot     bool                   `protobuf:"varint,10,opt,name=has_met_rot,json=hasMetRot,proto3" json:"has_met_rot,omitempty"` // the run has read wrong bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10232,6 +10233,13 @@ func (x *OffsiteLosses) GetIsAccepted() bool {
 func (x *OffsiteLosses) GetIsEmpty() bool {
 	if x != nil {
 		return x.IsEmpty
+	}
+	return false
+}
+
+func (x *OffsiteLosses) GetHasMetRot() bool {
+	if x != nil {
+		return x.HasMetRot
 	}
 	return false
 }
@@ -15015,7 +15023,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0flacks_read_back\x18\b \x01(\bR\rlacksReadBack\x12\x16\n" +
 	"\x06number\x18\t \x01(\x04R\x06number\x12\x10\n" +
 	"\x03age\x18\n" +
-	" \x01(\x03R\x03age\"\x9d\x02\n" +
+	" \x01(\x03R\x03age\"\xbd\x02\n" +
 	"\rOffsiteLosses\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12%\n" +
 	"\x0edamaged_copies\x18\x02 \x01(\rR\rdamagedCopies\x12\x17\n" +
@@ -15027,7 +15035,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0eearlier_ledger\x18\t \x01(\rR\rearlierLedger\x12\x1f\n" +
 	"\vis_accepted\x18\a \x01(\bR\n" +
 	"isAccepted\x12\x19\n" +
-	"\bis_empty\x18\b \x01(\bR\aisEmpty\"V\n" +
+	"\bis_empty\x18\b \x01(\bR\aisEmpty\x12\x1e\n" +
+	"\vhas_met_rot\x18\n" +
+	" \x01(\bR\thasMetRot\"V\n" +
 	"\vOffsiteDisk\x12\x16\n" +
 	"\x06ledger\x18\x01 \x01(\rR\x06ledger\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x17\n" +

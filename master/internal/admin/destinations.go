@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"time"
@@ -58,7 +59,8 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 	reply := &wire.RecordOffsiteReply{Known: known, Due: next.IsDue(now), Keep: old.Keep, Copies: old.Copies,
 		KeepsLosses: true}
 	for _, d := range old.Disks {
-		reply.Disks = append(reply.Disks, &wire.OffsiteDisk{Ledger: d.Ledger, Number: d.Number, HasRot: d.HasRot})
+		reply.Disks = append(reply.Disks, &wire.OffsiteDisk{Ledger: d.Ledger, Number: d.Number,
+			HasRot: needsFullRead(d)})
 	}
 	switch {
 	case q.Forget:
@@ -99,13 +101,25 @@ func (l *Leader) noteOwnCopies(run *wire.OffsiteOutcome) error {
 	return err
 }
 
+func needsFullRead(d report.DiskRecord) bool { return d.HasRot || d.MayRot }
+
+// diskOfOldRelease stands for a disk without a ledger. The id 0 would match every disk.
+const diskOfOldRelease = math.MaxUint32
+
 // addLosses lets only a run that has looked at all copies take losses back, and only those of its
-// own disk. If rot was found, that run must have read everything. number is that of a new copy.
+// own disk. If rot was found, that run must have read everything; if the disk's id has changed, it
+// must also have met the rot, or it may have been on a twin. number is that of a new copy.
 func addLosses(o *report.DestinationRecord, found *wire.OffsiteLosses, number uint64) {
 	this, others := report.DiskRecord{Ledger: found.Ledger}, []report.DiskRecord{}
 	for _, d := range o.Disks {
 		isOwn := d.Ledger == this.Ledger || d.Ledger == 0 || d.Ledger == found.EarlierLedger
-		isMended := found.IsTotal && isOwn && (found.HasReadAll || !d.HasRot)
+		mayBeTwin := d.Ledger != this.Ledger && !found.HasMetRot && !found.IsAccepted && d.Files > 0
+		isMended := found.IsTotal && isOwn && (!d.HasRot || found.HasReadAll && !mayBeTwin)
+		if d.Ledger == this.Ledger {
+			d.MayRot = d.MayRot && !(found.IsTotal && found.HasReadAll)
+		} else if isMended && d.HasRot {
+			d.Ledger, d.MayRot = cmp.Or(d.Ledger, diskOfOldRelease), true
+		}
 		if isMended || found.IsAccepted {
 			d.Files, d.Copies, d.HasRot = 0, 0, d.HasRot && !isMended
 		}
@@ -168,8 +182,8 @@ func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
 func (l *Leader) forgetDestination(address string, disks []report.DiskRecord) error {
 	var rotten []report.DiskRecord
 	for _, d := range disks {
-		if d.HasRot {
-			rotten = append(rotten, report.DiskRecord{Ledger: d.Ledger, HasRot: true})
+		if needsFullRead(d) {
+			rotten = append(rotten, report.DiskRecord{Ledger: d.Ledger, HasRot: d.HasRot, MayRot: d.MayRot})
 		}
 	}
 	var text []byte

@@ -32,6 +32,8 @@ type DiskRecord struct {
 	Files  uint64 `json:"files,omitempty"`
 	Copies uint32 `json:"copies,omitempty"`
 	HasRot bool   `json:"has_rot,omitempty"`
+	// MayRot is rot whose alarm a run has ended, perhaps on another disk.
+	MayRot bool `json:"may_rot,omitempty"`
 }
 
 // FindDestination returns the record for an address.

@@ -110,9 +110,9 @@ func (r *runner) makeCopy(ctx context.Context, j *job, known *wire.RecordOffsite
 	c := offsite.RunConfig{Claim: r.claim, Lock: time.Duration(j.Lock), CheckAll: r.checkAll,
 		ReadBack: time.Duration(readBack), Every: time.Duration(j.Every), IsScheduled: r.onlyDue,
 		AcceptLosses: r.acceptLosses, Marks: listMarks(known)}
-	c.ReportRot = func(id uint32) { // the outcome has the losses, too
+	c.ReportLoss = func(id uint32, isRot bool) { // the outcome has the losses, too
 		_ = j.recordLosses(ctx, &wire.RecordOffsiteRequest{
-			Check: &wire.OffsiteLosses{Files: 1, HasRot: true, Ledger: id}})
+			Check: &wire.OffsiteLosses{Files: 1, HasRot: isRot, Ledger: id}})
 	}
 	c.Claim.Create = j.Name == "" && !known.GetKnown() // a known destination that is empty has lost its disk
 	if c.Destination, err = j.open(ctx, c.Claim.Create); err != nil {
@@ -148,7 +148,7 @@ func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Resul
 	o := &wire.OffsiteOutcome{IsRemembered: result.IsRemembered, LacksReadBack: !isDecided, Number: result.Copy.Number,
 		Losses: &wire.OffsiteLosses{Files: result.DamagedObjects, DamagedCopies: uint32(result.DamagedCopies),
 			IsTotal: result.HasCounted, HasReadAll: result.HasReadAll, Ledger: result.Mark.ID,
-			EarlierLedger: result.EarlierID, IsEmpty: result.IsEmpty}}
+			EarlierLedger: result.EarlierID, IsEmpty: result.IsEmpty, HasMetRot: result.HasMetRot}}
 	if r.acceptLosses && result.HasCounted {
 		o.Losses.Files, o.Losses.IsAccepted = 0, true
 	}
