@@ -2,6 +2,7 @@ package fs
 
 import (
 	"context"
+	"slices"
 
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
@@ -26,6 +27,8 @@ type Safety struct {
 	Spare  int `json:"spare"`  // the least margin of a chunk; -1: a chunk cannot be read
 	Thin   int `json:"thin"`   // chunks with fewer replicas than they want and could have
 	Faults int `json:"faults"` // paths that cannot be read
+	// Away has the chunkservers with replicas that are dead, or suspected of that.
+	Away []string `json:"away"`
 	// Unsaved says that changes of this mount wait for room; they may be those of other files.
 	Unsaved bool `json:"unsaved"`
 }
@@ -79,7 +82,11 @@ func (s *Safety) addChunk(row *wire.ChunkRow, isSound func(lcfs.ServerID) bool) 
 	var live []erasure.Shard
 	for _, r := range row.Replicas {
 		state := meta.ReplicaState(r.State)
-		if (state == meta.ReplicaWriting || state == meta.ReplicaGood) && isSound(lcfs.ServerID(r.Server)) {
+		if !isSound(lcfs.ServerID(r.Server)) {
+			if !slices.Contains(s.Away, r.Server) {
+				s.Away = append(s.Away, r.Server)
+			}
+		} else if state == meta.ReplicaWriting || state == meta.ReplicaGood {
 			live = append(live, shardOf(r))
 		}
 	}

@@ -48,7 +48,7 @@ func TestSnapshots(t *testing.T) {
 		return nil
 	})
 	got, _ := h.command("status").Output()
-	if !strings.Contains(string(got), "snapshots: 3, with 4 MiB that no file has any more") {
+	if !strings.Contains(string(got), "snapshots: 3, holding 4 MiB of deleted or overwritten data") {
 		t.Errorf("the status is\n%s", got)
 	}
 	h.run(t, "snapshot", "delete", "with big")

@@ -104,7 +104,13 @@ func TestTeam(t *testing.T) {
 	for _, person := range append(people, "newcomer") {
 		p.typeCommand("laptop", person, "lcfs umount ~/team")
 	}
-	succeedsWith(t, a, "lcfs status", "HEALTHY", "no backup outside the cluster", "volume: 66 B in 4 files and directories")
+	a.Run(t, "useradd -m admin; SUDO_USER=admin lcfs mount /home/admin/team; lcfs umount /home/admin/team")
+	succeedsWith(t, a, "lcfs info /mnt/team/plans", "has 1 file with 66 B. It is safe", "any 2 chunkservers")
+	all[2].Run(t, "systemctl stop lcfs-chunkserver")
+	succeedsWith(t, a, "until lcfs info /mnt/team/plans/visits.txt | grep fewer; do sleep 0.2; done; "+
+		"lcfs info /mnt/team/plans/visits.txt", "any one chunkserver", "does not answer")
+	all[2].Run(t, "systemctl start lcfs-chunkserver")
+	succeedsWith(t, a, "until lcfs status; do sleep 0.2; done", "HEALTHY", "no backup outside the cluster", "volume: 66 B in 4 files and directories")
 }
 
 // checkUnwritableMount follows the advice of a mount whose user can write nowhere.

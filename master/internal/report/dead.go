@@ -102,7 +102,7 @@ func (d *diagnosis) describeDeath(id lcfs.ServerID, host string) string {
 func (d *diagnosis) adviseStart(host string) string {
 	switch {
 	case d.isMachineDown(host):
-		return "start the machine"
+		return "start the machine, or if it runs, its services lcfs-master and lcfs-chunkserver"
 	case host != "":
 		return "start it on " + host
 	}

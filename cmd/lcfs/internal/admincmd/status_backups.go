@@ -22,7 +22,7 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 	if s.Snapshots.Temporary > 0 {
 		fmt.Fprintf(w, " and %d temporary", s.Snapshots.Temporary)
 	}
-	fmt.Fprintf(w, ", with %s that no file has any more", cli.Size(uint64(s.Snapshots.Bytes)))
+	fmt.Fprintf(w, ", holding %s of deleted or overwritten data", cli.Size(uint64(s.Snapshots.Bytes)))
 	if s.Snapshots.Garbage > 0 {
 		fmt.Fprintf(w, "; %s of garbage in their chunks waits for them to go", cli.Size(uint64(s.Snapshots.Garbage)))
 	}

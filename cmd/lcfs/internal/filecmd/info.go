@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,7 @@ files below it, and counts them; it stops after 10,000 names. The answer rests o
 'lcfs verify' reads the disks.
 
 The details follow: the extents of a file, the chunks that hold them, and for each chunk its length, root and replicas, or
-its code and shards. An open chunk, whose replicas are "writing", has room for more; the bytes in it are durable.`,
+its code and shards. An open chunk has room for more; the bytes in it are durable.`,
 		Example: "  lcfs info /mnt/data/film.mkv\n  lcfs info /mnt/data/photos", Args: cli.ExactArgs(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, q, err := target.FindFile(cmd.Context(), args[0])
@@ -39,14 +40,15 @@ its code and shards. An open chunk, whose replicas are "writing", has room for m
 			if asJSON {
 				return cli.PrintJSON(cmd.OutOrStdout(), info)
 			}
+			var s fs.Safety
 			if p.IsCopy {
 				fmt.Fprintf(cmd.OutOrStdout(), "This %s is in an offsite copy, which 'lcfs offsite check' checks.\n", info.Type)
-			} else if s, err := p.Safety(cmd.Context(), q); err == nil {
+			} else if s, err = p.Safety(cmd.Context(), q); err == nil {
 				fmt.Fprintln(cmd.OutOrStdout(), describeSafety(info.Type, s))
 			} else if !errors.Is(err, daemon.ErrOlder) {
 				return cli.Fail("look at "+args[0], err, "")
 			}
-			return printInfo(cmd.OutOrStdout(), info)
+			return printInfo(cmd.OutOrStdout(), info, s.Away)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
@@ -87,7 +89,8 @@ func describeSafety(kind string, s fs.Safety) string {
 	return text + " safe: the bytes " + spare + "."
 }
 
-func printInfo(w io.Writer, info fs.Info) error {
+// printInfo prints the details. away has the chunkservers that do not answer.
+func printInfo(w io.Writer, info fs.Info, away []string) error {
 	fmt.Fprintf(w, "inode %d, %s, %d bytes, version %d\n", info.Ino, info.Type, info.Size, info.Version)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(info.Extents) > 0 {
@@ -106,9 +109,15 @@ func printInfo(w io.Writer, info fs.Info) error {
 		}
 		fmt.Fprintln(w)
 		for _, r := range c.Replicas {
+			if r.State == "writing" {
+				r.State = "stored, and open for more"
+			}
 			fmt.Fprintf(w, "  %s: %s", r.Server, r.State)
 			if c.Code != "" {
 				fmt.Fprintf(w, ", %s", cmp.Or(r.Shard, "whole"))
+			}
+			if slices.Contains(away, r.Server) {
+				fmt.Fprint(w, "; but this chunkserver does not answer")
 			}
 			fmt.Fprintln(w)
 		}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -428,8 +429,11 @@ func refuseNestedDirs(point, data string) error {
 func makeMountPoint(path string) bool {
 	parent := filepath.Dir(filepath.Clean(path))
 	home, _ := os.UserHomeDir()
-	return filepath.IsAbs(path) && slices.Contains([]string{"/mnt", "/media", filepath.Clean(home)}, parent) &&
-		os.Mkdir(path, 0o755) == nil
+	parents := []string{"/mnt", "/media", filepath.Clean(home)}
+	if caller, err := user.Lookup(os.Getenv("SUDO_USER")); err == nil { // the shell has expanded ~ for that user
+		parents = append(parents, filepath.Clean(caller.HomeDir))
+	}
+	return filepath.IsAbs(path) && slices.Contains(parents, parent) && os.Mkdir(path, 0o755) == nil
 }
 
 // resolveMountPoint checks that something can be mounted at path, and returns the path that the
