@@ -15,6 +15,9 @@ func TestRecent(t *testing.T) {
 	if fs.Type == unix.TMPFS_MAGIC {
 		t.Skip("a tmpfs keeps everything in memory")
 	}
+	if fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		t.Skip("an overlay, as in a container, does not tell what is cached")
+	}
 	h.recent.limit = 4 << 20
 	// The kernel may reclaim pages at any time. It counts those as evicted, but not the pages that
 	// the store drops.
