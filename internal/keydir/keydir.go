@@ -3,7 +3,6 @@ package keydir
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,7 +20,7 @@ const (
 
 // ReadMasters returns the masters' addresses, or none if dir has no record of them.
 func ReadMasters(dir string) ([]string, error) {
-	b, err := os.ReadFile(filepath.Join(dir, mastersFile))
+	b, err := disk.ReadSmall(filepath.Join(dir, mastersFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -53,7 +53,7 @@ const generationSuffix = ".generation"
 // ReadSeen reads the files that Keep has stored. Its errors are those of LastSeen.
 func ReadSeen(path string, volume lcfs.VolumeID) (s Seen, err error) {
 	if s.Last, err = LastSeen(path, volume); s.Last != nil {
-		text, _ := os.ReadFile(path + generationSuffix) // most machines have no such file
+		text, _ := disk.ReadSmall(path + generationSuffix) // most machines have no such file
 		s.Generation, _ = strconv.ParseUint(string(text), 10, 64)
 	}
 	return s, err
@@ -63,7 +63,7 @@ func ReadSeen(path string, volume lcfs.VolumeID) (s Seen, err error) {
 // is no copy, or a copy of another volume. An error means that the copy is damaged or unreadable.
 func LastSeen(path string, volume lcfs.VolumeID) (*Keyring, error) {
 	const op = "read last keyring"
-	b, err := os.ReadFile(path)
+	b, err := disk.ReadSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -138,7 +138,7 @@ func Load(dir string) (*Identity, error) {
 	if st.Size() > maxIdentityFile {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "%s: %d bytes are no identity", path, st.Size())
 	}
-	b, err := os.ReadFile(path)
+	b, err := disk.ReadSmall(path)
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}

@@ -35,7 +35,7 @@ func (s Setting) line() string {
 // WriteSettings puts settings into the file at path, atomically. It keeps the file's other lines,
 // its owner and its mode. If it cannot do that, it changes nothing.
 func WriteSettings(path string, settings []Setting) error {
-	old, err := os.ReadFile(path)
+	old, err := disk.ReadSmall(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -52,7 +52,7 @@ func WriteSettings(path string, settings []Setting) error {
 // DisableSettings turns some settings of a section into comments, and returns those that the file
 // had. It treats the file as WriteSettings does.
 func DisableSettings(path, section string, keys ...string) (disabled []string, err error) {
-	old, err := os.ReadFile(path)
+	old, err := disk.ReadSmall(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -210,12 +211,18 @@ func keyRestoreCommand(stateDir *string) *cobra.Command {
 has to join with a token first. If a key is there already, the command keeps it under another name.`,
 		Example: "  lcfs key restore lcfs-recovery.txt", Args: cli.ExactArgs(1, "one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := os.ReadFile(args[0])
+			text, err := cli.UntilInterrupted(cmd.Context(), func() (string, error) { // it may be a pipe
+				text, err := disk.ReadSmall(args[0])
+				return string(text), err
+			})
+			if errors.Is(err, disk.ErrTooLarge) || err == nil && !membership.IsRecoveryCopy([]byte(text)) {
+				err = errors.New("it is no recovery copy")
+			}
 			if err != nil {
 				return cli.Fail("read "+args[0], cli.WithoutPath(err), "give the file with the recovery copy")
 			}
 			var passphrase membership.Passphrase
-			id, err := passphrase.OpenRecovery(cmd.Context(), text)
+			id, err := passphrase.OpenRecovery(cmd.Context(), []byte(text))
 			if err != nil {
 				return err
 			}

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"syscall"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -19,11 +19,8 @@ const remedyGiveKey = "give --key with the recovery copy, or the volume.key of t
 
 // loadOwnerKey reads a volume.key, or opens a recovery copy.
 func (p *Passphrase) loadOwnerKey(ctx context.Context, path string) (*keys.Identity, error) {
-	const limit = 1 << 20 // far more than a copy with a letter around it
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
-		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
-		text, _ := os.ReadFile(path)
-		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		if text, _ := disk.ReadSmall(path); IsRecoveryCopy(text) { // LoadIdentity reports a failed read
 			return p.openOwnerKey(ctx, path, text)
 		}
 	}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -72,6 +73,11 @@ func (m *Membership) DescribeStorage() string {
 func joinedWithToken(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, JoinedFile))
 	return err == nil
+}
+
+// IsRecoveryCopy reports whether a text looks like a recovery copy, or like a protected key.
+func IsRecoveryCopy(text []byte) bool {
+	return bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) // UTF-16 has zeros
 }
 
 // OpenRecovery returns the key of a recovery copy. Without a terminal and without p.File, it reads

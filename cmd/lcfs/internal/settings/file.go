@@ -3,8 +3,6 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -12,23 +10,15 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/disk"
 )
-
-const maxFile = 1 << 20 // bytes
 
 // DecodeFile reads a file of settings into v. If a value lacks its quotes, the error is a
 // cli.Failure whose remedy is the corrected line. Other errors of syntax may quote a secret.
 func DecodeFile(path string, v any) (toml.MetaData, error) {
-	f, err := os.Open(path)
+	text, err := disk.ReadSmall(path)
 	if err != nil {
 		return toml.MetaData{}, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err != nil {
-		return toml.MetaData{}, err
-	} else if len(text) > maxFile {
-		return toml.MetaData{}, fmt.Errorf("it has more than %s", cli.Size(maxFile))
 	}
 	found, err := toml.Decode(string(text), v)
 	bad, isSyntax := errors.AsType[toml.ParseError](err)
