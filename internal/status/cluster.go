@@ -135,6 +135,7 @@ func (c *Chunks) Forget() { c.ByReplicas, c.Groups, c.Healthy, c.Unknown = []uin
 type Contents struct {
 	Files uint64 `json:"files"` // with directories and links
 	Bytes uint64 `json:"bytes"` // without holes and replicas; files that share bytes count them each
+	Room         // only beside further volumes
 }
 
 // Space is the room for new data.

@@ -24,10 +24,40 @@ type Volume struct {
 	Replicas  int   `json:"replicas"`
 	Snapshots bool  `json:"snapshots"`
 
+	Room
+
 	Members    int         `json:"members"` // keys that open it; 0 until the first mount
 	Mounts     int         `json:"mounts"`
 	LastMount  time.Time   `json:"last_mount,omitzero"` // when the newest mount of any member began
 	KeyRenewal *KeyRenewal `json:"key_renewal,omitempty"`
+}
+
+// Room tells what a volume holds beside its files, and whether that costs it room.
+type Room struct {
+	// SnapshotBytes counts the bytes that only snapshots keep. Beyond the limit, the volume's
+	// members take no snapshot.
+	SnapshotBytes   Quota `json:"snapshot_bytes,omitzero"`
+	SnapshotGarbage int64 `json:"snapshot_garbage,omitempty"` // that snapshots keep from compaction
+	// Share is the volume's part of the disks, for files, snapshots and that garbage. Only the
+	// operator sees it.
+	Share     int64 `json:"share,omitempty"`
+	OutOfRoom bool  `json:"out_of_room,omitempty"` // the disks are nearly full, and it is beyond its share
+}
+
+// DescribeSnapshots returns a text such as "1 GiB of 5 GiB in snapshots", or "" if they hold
+// nothing.
+func (r *Room) DescribeSnapshots() string {
+	if r.SnapshotBytes.Used+r.SnapshotGarbage == 0 {
+		return ""
+	}
+	text := Size(uint64(r.SnapshotBytes.Used))
+	if r.SnapshotBytes.Limit > 0 {
+		text += " of " + Size(uint64(r.SnapshotBytes.Limit))
+	}
+	if text += " in snapshots"; r.SnapshotGarbage > 0 {
+		text += ", which also keep " + Size(uint64(r.SnapshotGarbage)) + " of garbage"
+	}
+	return text
 }
 
 // Percent returns the Percent of the fullest quota.

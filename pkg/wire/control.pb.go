@@ -11724,6 +11724,7 @@ type SetVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Rules         *SetProject            `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	SnapshotLimit *int64                 `protobuf:"varint,8,opt,name=snapshot_limit,json=snapshotLimit,proto3,oneof" json:"snapshot_limit,omitempty"` // bytes; 0: none; negative: the default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11770,6 +11771,13 @@ func (x *SetVolumeRequest) GetRules() *SetProject {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *SetVolumeRequest) GetSnapshotLimit() int64 {
+	if x != nil && x.SnapshotLimit != nil {
+		return *x.SnapshotLimit
+	}
+	return 0
 }
 
 type SetVolumeReply struct {
@@ -15141,10 +15149,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x1d\n" +
 	"\n" +
-	"no_backups\x18\x03 \x01(\bR\tnoBackups\"U\n" +
+	"no_backups\x18\x03 \x01(\bR\tnoBackups\"\x94\x01\n" +
 	"\x10SetVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12)\n" +
-	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\"\x10\n" +
+	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12*\n" +
+	"\x0esnapshot_limit\x18\b \x01(\x03H\x00R\rsnapshotLimit\x88\x01\x01B\x11\n" +
+	"\x0f_snapshot_limit\"\x10\n" +
 	"\x0eSetVolumeReply\".\n" +
 	"\x14DestroyVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\"\x9c\x01\n" +
@@ -15950,6 +15960,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[118].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[119].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[146].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[152].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -39,6 +39,7 @@ func TestOperatorManagesVolume(t *testing.T) {
 		t.Errorf("a write beyond the lowered quota: %v", err)
 	}
 	shows("status", "HEALTHY", "volume hr: 2 MiB of 1 MiB", "1 member, 1 mount", "'lcfs volume set hr --quota SIZE'")
+	exceedSnapshotLimit(t, h, point, shows)
 
 	address, err := os.ReadFile(h.path("@/data/address"))
 	must(t, err)
@@ -74,4 +75,17 @@ func TestOperatorManagesVolume(t *testing.T) {
 		t.Errorf("the name does not confirm: %s", said)
 	}
 	shows("volume list --json", "[]")
+}
+
+// exceedSnapshotLimit leaves the file a of the volume hr to a snapshot, and follows the status.
+func exceedSnapshotLimit(t *testing.T, h *home, point string, shows func(string, ...string)) {
+	shows("volume set hr --snapshot-limit 1.5M", "SNAPSHOT LIMIT", "1.5 MiB")
+	h.run(t, "snapshot", "create", "it's $mine", "--volume", "hr")
+	must(t, os.Truncate(filepath.Join(point, "a"), 0))
+	h.run(t, "sync", point)
+	h.says(t, h.command("snapshot", "create", "--volume", "hr"), 1, "its limit for them is 1.5 MiB; ask the operator")
+	shows("status", "2 MiB of 1.5 MiB in snapshots", "'lcfs snapshot delete --all-of hr'")
+	h.says(t, h.command("snapshot", "delete", "--all-of", "h"), 1, "no snapshot is named h/NAME")
+	shows("snapshot delete --all-of hr")
+	h.says(t, h.command("snapshot", "delete", "--all-of", "hr"), 1, "no snapshot is named hr/NAME")
 }

@@ -146,6 +146,7 @@ var advice = []struct {
 	{`server remove (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "server", "remove") }},
 	// Outside machine_test.go, all servers share one machine. test/package follows this advice.
 	{`cluster remove (\S+)`, func(r *rig, name string) { r.Fatalf("the status calls machine %s down", name) }},
+	{`(snapshot delete --all-of \S+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
 	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},

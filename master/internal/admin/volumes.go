@@ -67,7 +67,12 @@ func (l *Leader) createVolume(r *wire.CreateVolumeRequest) (lcfs.VolumeNumber, e
 // SetVolume changes the quota or the rules of a further volume.
 func (s *Service) SetVolume(ctx context.Context, r *wire.SetVolumeRequest) (*wire.SetVolumeReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.SetVolume, r, func(l *Leader) (*wire.SetVolumeReply, error) {
-		return &wire.SetVolumeReply{}, l.setVolume(ctx, lcfs.VolumeNumber(r.Number), r.Rules)
+		n := lcfs.VolumeNumber(r.Number)
+		err := l.setVolume(ctx, n, r.Rules)
+		if err == nil && r.SnapshotLimit != nil {
+			_, err = l.Term.Propose(state.SetSnapshotLimit(n, min(*r.SnapshotLimit, lcfs.MaxQuota)))
+		}
+		return &wire.SetVolumeReply{}, err
 	})
 }
 
@@ -122,6 +127,9 @@ func (l *Leader) destroyVolume(n lcfs.VolumeNumber, send func(*wire.DestroyVolum
 	if own, exists := l.readOwnProject(n); exists {
 		l.Term.View(func(v *state.View) { first.Members = listMembers(v.In(n)) })
 		if err := l.Issuer.DestroyVolume(n); err != nil {
+			return err
+		}
+		if _, err := l.Term.Propose(state.SetSnapshotLimit(n, -1)); err != nil {
 			return err
 		}
 		l.Term.Log.Warn("volume destroyed", "name", own.Label)

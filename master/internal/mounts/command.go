@@ -176,7 +176,7 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 		// a repeated command needs no servers: it gets its first result, even if none is up now
 		m.Body = &state.OpenChunk{}
 		if !q.wasApplied(c.Seq) {
-			m.Body, err = q.t.all.cfg.Chunks.OpenChunk(b.OpenChunk, &q.t.doubts)
+			m.Body, err = q.t.all.cfg.Chunks.OpenChunk(q.t.all.number, b.OpenChunk, &q.t.doubts)
 		}
 	case *wire.Command_CloseChunk:
 		m.Body = &state.CloseChunk{Chunk: lcfs.ChunkID(b.CloseChunk.Chunk)}

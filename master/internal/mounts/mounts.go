@@ -58,12 +58,14 @@ type Ports interface {
 
 // Chunks places new chunks and knows the free space.
 type Chunks interface {
-	// OpenChunk chooses the servers for a new chunk.
-	OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error)
+	// OpenChunk chooses the servers for a new chunk of a volume.
+	OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error)
 	// ReportFailures records that writing a chunk failed on the given servers.
 	ReportFailures(chunk lcfs.ChunkID, on []string, d *placement.Doubts)
 	// StatFS returns the volume's used and free space.
 	StatFS(project lcfs.ProjectID) *wire.StatFSReply
+	// LimitToShare lowers the free space to the room that a volume may still take.
+	LimitToShare(n lcfs.VolumeNumber, r *wire.StatFSReply)
 }
 
 // Metrics receives the durations of requests.

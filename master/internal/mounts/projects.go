@@ -155,6 +155,7 @@ func (all *Mounts) hasProjects(v *state.View) bool {
 func (all *Mounts) statFS(id lcfs.ProjectID) *wire.StatFSReply {
 	all.view(func(v *state.View) { id = cmp.Or(v.RulingProject(id), all.project) })
 	reply := all.cfg.Chunks.StatFS(id)
+	all.cfg.Chunks.LimitToShare(all.number, reply)
 	if id != 0 {
 		all.view(func(v *state.View) { reply = projects.StatFS(v, id, reply) })
 	}

@@ -175,7 +175,7 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 	m := d.c.m
 	if tight != d.tight || d.isOver() {
 		m.term.View(func(v *state.View) { d.chunkScan = newGarbageScan(v, tight) })
-		d.tight, d.pinned, d.waiting = tight, 0, 0
+		d.tight, d.pinned, d.waiting, d.byVolume = tight, 0, 0, map[lcfs.VolumeNumber]int64{}
 	}
 	var best []*state.Chunk
 	servers, mounted := m.recentSurvey(), m.mounts.WithWriters()
@@ -191,6 +191,9 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		m.term.View(func(v *state.View) { page, _ = d.nextPage(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
+			if frees, _ := pins.compactionFrees(c); !frees && isWorthCompacting(c, tight) {
+				d.byVolume[c.Volume] += c.Dead()
+			}
 			switch _, asked := but[c.ID]; {
 			case !isWorthCompacting(c, tight), !servers.canRead(c):
 			case !pins.allowsCompaction(c, tight, room):
@@ -203,8 +206,7 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		}
 	}
 	if d.isOver() {
-		m.pinned.Store(d.pinned)
-		m.waiting.Store(d.waiting)
+		d.publishCounts()
 	}
 	gain := func(c *state.Chunk) int64 { // chunks that go at once come first
 		if now, _ := pins.compactionFrees(c); now {
@@ -235,6 +237,15 @@ type garbageScan struct {
 	pinned  int64 // see Pinned
 	waiting int64 // see Waiting
 	live    int64 // upper bound of the live bytes in each chunk chosen last
+
+	byVolume map[lcfs.VolumeNumber]int64 // see Share.Garbage
+}
+
+// publishCounts publishes the counts of a complete scan.
+func (d *garbageScan) publishCounts() {
+	d.c.m.pinned.Store(d.pinned)
+	d.c.m.waiting.Store(d.waiting)
+	d.c.m.garbageOf.Store(new(d.byVolume))
 }
 
 // countPinnedGarbage counts the garbage of a chunk that snapshots keep. fits says that there is

@@ -21,6 +21,7 @@
 //     mount to merge chunks that are too small to become shards.
 //   - freespace.go has snapshots dropped when disks run full. freespace_demand.go decides whether
 //     programs should wait for space; freespace_status.go reports the space that is left.
+//     freespace_share.go divides the disks among the volumes.
 //   - backuphold.go ends the holds of backups when they are old or disks run full, and releases
 //     chunks.
 //   - scrub.go has all replicas read back from the disks.
@@ -39,6 +40,23 @@
 //   - A surplus replica is erased or replaced only after other servers with the wanted margin have
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do
 //     not count.
+//
+// # Shares
+//
+// A volume holds its files, its bytes in snapshots, and the garbage that snapshots pin. Shares
+// exist only beside a further volume, and matter only when room runs out.
+//
+//   - A volume beyond its share gets no new chunk before LowOnSpace is reached, and the one that is
+//     furthest beyond gets none first. That refusal drops no snapshot, and ends no hold.
+//   - A volume within its share is refused only by full disks. If it fills them, scheduled
+//     snapshots go, as in a cluster with one volume.
+//   - Deleting needs no chunk, and compaction gets its chunks, so a volume can always shrink.
+//   - Nothing is stored: a crash, a restore or a repeated request changes no verdict. A new leader
+//     refuses no volume until the chunkservers have attached, and knows no garbage until its first
+//     scan. A leader of 0.4 knows no shares. Mounts of every release know the answer, NoSpace.
+//   - The volume is that of the session, and all bytes are counted by the masters. A member that
+//     lies can still ask for more replicas, keep chunks open, or call a chunk a compaction while
+//     the leader asks for one.
 //
 // # Goroutines and locks
 //

@@ -69,6 +69,9 @@ type Manager struct {
 	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
 	waiting atomic.Int64 // see Waiting; as of the same scan
 
+	garbageOf atomic.Pointer[map[lcfs.VolumeNumber]int64] // see Share.Garbage; as of the same scan
+	shares    shareCache
+
 	compactor  *compactor
 	converter  *converter
 	holds      *holdReleaser

@@ -48,8 +48,8 @@ func (m *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placem
 // lowers the number of replicas. A server that answers but keeps failing is left out for a while,
 // so that the retries end. OpenChunk blocks for at most a second, and only if o avoids servers.
 // Kinds: Busy if there are too few servers, or space is being freed; NoSpace if full servers
-// would cost the chunk a replica.
-func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
+// would cost the chunk a replica, or the volume has to leave the room to others.
+func (m *Manager) OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
 	const op = "open chunk"
 	if len(o.Salt) != 16 || len(o.Vid) != 16 || o.Suite > 255 {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "salt of %d bytes, volume of %d, suite %d", len(o.Salt), len(o.Vid),
@@ -66,10 +66,10 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 		}
 	})
 	wish := placement.Wish{Replicas: state.Rule(asked).Replicas(s), Least: int(s.MinReplicas), Size: lcfs.MaxChunkSize}
-	if n := m.compactor.moving.Load(); o.Compact && n > 0 {
+	if moving := m.compactor.moving.Load(); o.Compact && moving > 0 {
 		// Compaction empties the full servers, and repair then finds room there. Merging and
 		// defragmenting can wait.
-		wish.Size, wish.Thin = min(wish.Size, n+moveMargin), true
+		wish.Size, wish.Thin = min(wish.Size, moving+moveMargin), true
 	}
 	candidates := m.candidatesFor(o)
 	withRoom := 0
@@ -85,7 +85,12 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	m.applyDoubts(candidates, o.Avoid, d, wish)
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
 		Replicas: asked, ForMoves: forMoves}
-	if err := m.chooseServers(open, o, candidates, wish); err != nil {
+	switch err := m.chooseServers(n, open, o, candidates, wish); {
+	case err == errBeyondShare && m.awaitsServers():
+		return nil, lcfs.Errorf(op, lcfs.Busy, "chunkservers are still connecting to the new leader")
+	case err == errBeyondShare: // no snapshot goes for this volume
+		return nil, err
+	case err != nil:
 		m.compactor.demand.noteRefusal(wish.Replicas, time.Now())
 		return nil, m.busyIfRoomMayCome(op, err)
 	}
@@ -94,14 +99,17 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 
 // chooseServers sets the servers of a chunk. It takes only the doubts from doubted, and reads the
 // free space again: other chunks may have taken it meanwhile.
-func (m *Manager) chooseServers(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
-	wish placement.Wish) (err error) {
+func (m *Manager) chooseServers(n lcfs.VolumeNumber, open *state.OpenChunk, o *wire.OpenChunk,
+	doubted []placement.Server, wish placement.Wish) (err error) {
 	doubts := make(map[lcfs.ServerID]placement.Doubt, len(doubted))
 	for i := range doubted {
 		doubts[doubted[i].ID] = doubted[i].Doubt
 	}
 	m.opened.choosing.Lock()
 	defer m.opened.choosing.Unlock()
+	if err := m.checkShare(n); err != nil && !wish.Thin { // compaction may go on
+		return err
+	}
 	candidates := m.candidatesFor(o)
 	for i := range candidates {
 		c := &candidates[i]

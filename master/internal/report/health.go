@@ -26,6 +26,7 @@ type diagnosis struct {
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
 	rollback  []status.Reason // about changes that the masters have lost
+	firstRoom []status.Reason // see addFirstRoom
 	oldMounts []string        // the places of the mounts that cannot decode shards
 	backups   backupFacts
 
@@ -44,7 +45,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
 		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
 		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
-		d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection())
+		d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom)
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})

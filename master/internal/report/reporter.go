@@ -139,7 +139,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		s.Snapshots.Yielded = y.Count
 	}
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
-		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
+		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"

@@ -20,6 +20,7 @@ func (r *Reporter) listVolumes() (all []status.Volume) {
 	var rows []state.Volume
 	r.Term.View(func(v *state.View) { rows = v.Volumes() })
 	slices.SortFunc(rows, func(a, b state.Volume) int { return cmp.Compare(a.Name, b.Name) })
+	shares := r.Replicas.Shares()
 	for page := range slices.Chunk(rows, volumesPerView) {
 		r.Term.View(func(v *state.View) {
 			for _, row := range page {
@@ -27,7 +28,8 @@ func (r *Reporter) listVolumes() (all []status.Volume) {
 				p := projects.Describe(v, &own)
 				all = append(all, status.Volume{Name: row.Name, Number: row.Number, Created: time.Unix(0, row.Created),
 					Destroyed: row.Destroyed || !exists, Bytes: p.Bytes, Files: p.Files, Metadata: p.Metadata,
-					Replicas: p.Replicas, Snapshots: p.Snapshots})
+					Replicas: p.Replicas, Snapshots: p.Snapshots,
+					Room: describeRoom(shares[row.Number], v.SnapshotLimit(row))})
 			}
 		})
 	}
@@ -64,6 +66,15 @@ func (r *Reporter) completeVolumes(s *status.Cluster, mountsOf map[string][]stat
 	}
 	if !r.CanBackUp() {
 		s.Reasons = append(s.Reasons, status.NoBackups)
+	}
+	for _, outOfRoom := range []bool{true, false} { // the text of the status has only the first notes
+		for i := range s.Volumes {
+			if v := &s.Volumes[i]; v.OutOfRoom == outOfRoom && !v.Destroyed {
+				for _, found := range r.checkRoom(v.Number, v.Name, v.Bytes.Used, &v.Room) {
+					s.Reasons = append(s.Reasons, newNote(v.Name, found))
+				}
+			}
+		}
 	}
 	projectsOf := status.GroupProjects(s.Projects)
 	for i := range s.Volumes {
@@ -114,6 +125,11 @@ func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status
 	out.Projects = filter(s.Projects, func(p status.Project) bool { return p.Volume == name })
 	if len(out.Volumes) > 0 {
 		out.KeyRenewal = out.Volumes[0].KeyRenewal
+		out.Volumes[0].Share = 0 // it follows from the other volumes
+	}
+	if out.Contents != nil {
+		out.Contents = new(*out.Contents)
+		out.Contents.Share = 0
 	}
 	out.PlanUpgrade(status.Installation{})
 	return &out

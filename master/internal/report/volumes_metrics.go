@@ -12,6 +12,10 @@ type volumeMetrics struct {
 	bytes, files, metadata              quotaMetrics
 	members, mounts, lastMount, renewal emitter
 	project, client                     emitter
+
+	snapshots                 quotaMetrics
+	garbage, share, outOfRoom emitter
+	firstSnapshots            emitter
 }
 
 func (c *clusterMetrics) describeVolumes() {
@@ -26,6 +30,14 @@ func (c *clusterMetrics) describeVolumes() {
 		metadata: quotaMetrics{
 			gauge("lcfs_cluster_volume_metadata_used_bytes", "Metadata of a further volume."),
 			gauge("lcfs_cluster_volume_metadata_limit_bytes", "Its allowance; missing if the volume has no quota.")},
+		snapshots: quotaMetrics{
+			gauge("lcfs_cluster_volume_snapshot_used_bytes", "Bytes of a further volume that only snapshots keep."),
+			gauge("lcfs_cluster_volume_snapshot_limit_bytes", "Beyond it, members take no snapshot; may be missing.")},
+		garbage:   gauge("lcfs_cluster_volume_snapshot_garbage_bytes", "Garbage of a volume that snapshots pin."),
+		share:     gauge("lcfs_cluster_volume_share_bytes", "A volume's part of the disks, without replicas."),
+		outOfRoom: gauge("lcfs_cluster_volume_out_of_room", "1 if a volume beyond its share gets no more room."),
+		firstSnapshots: c.newGauge("lcfs_cluster_first_volume_snapshot_bytes",
+			"Bytes of the first volume that only snapshots keep; missing without further volumes."),
 		members:   gauge("lcfs_cluster_volume_members", "Keys that open a further volume."),
 		mounts:    gauge("lcfs_cluster_volume_mounts", "Mounts of a further volume, connected or not."),
 		lastMount: gauge("lcfs_cluster_volume_last_mount_timestamp_seconds", "When a volume's newest mount began."),
@@ -39,7 +51,14 @@ func (c *clusterMetrics) describeVolumes() {
 }
 
 func (m *volumeMetrics) collect(ch chan<- prometheus.Metric, s *status.Cluster) {
+	if len(s.Volumes) > 0 && s.Contents != nil {
+		m.firstSnapshots(ch, float64(s.Contents.SnapshotBytes.Used))
+	}
 	for _, v := range s.Volumes {
+		m.snapshots.collect(ch, v.SnapshotBytes, v.Name)
+		m.garbage(ch, float64(v.SnapshotGarbage), v.Name)
+		m.share(ch, float64(v.Share), v.Name)
+		m.outOfRoom(ch, map[bool]float64{true: 1}[v.OutOfRoom], v.Name)
 		m.bytes.collect(ch, v.Bytes, v.Name)
 		m.files.collect(ch, v.Files, v.Name)
 		m.metadata.collect(ch, v.Metadata, v.Name)

@@ -28,11 +28,16 @@ func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 	for _, found := range [][]status.Reason{d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
 		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes()} {
 		if len(found) > 0 {
-			notes = append(notes, status.Reason{Health: status.Healthy, Volume: d.Name,
-				What: "in volume " + d.Name + ", " + found[0].What, Remedy: found[0].Remedy})
+			notes = append(notes, newNote(d.Name, found[0]))
 		}
 	}
 	return notes
+}
+
+// newNote turns a finding into a hint about a further volume.
+func newNote(volume string, found status.Reason) status.Reason {
+	return status.Reason{Health: status.Healthy, Volume: volume, What: "in volume " + volume + ", " + found.What,
+		Remedy: found.Remedy}
 }
 
 // checkFiles tells the operator whom to ask: only a member can name the files of lost chunks.

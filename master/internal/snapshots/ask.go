@@ -71,8 +71,8 @@ func (m *Manager) checkMayTake(scope state.Scope, name string) error {
 		}
 		return err
 	}
-	if name == "" {
-		return nil
+	if err := m.checkBytes(op, scope); err != nil || name == "" {
+		return err
 	}
 	return checkName(name)
 }

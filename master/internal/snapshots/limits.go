@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -56,4 +57,22 @@ func (l *limit) check(op string, all []state.Snapshot, scope state.Scope) *lcfs.
 		return lcfs.Errorf(op, lcfs.Limit, "the cluster's volumes together already have %d %s", further, l.kind)
 	}
 	return nil
+}
+
+// checkBytes returns an error of Kind Limit if snapshots hold more of a further volume than its
+// limit allows. All snapshots count, because the newest one is charged with the bytes of the
+// others.
+func (m *Manager) checkBytes(op string, scope state.Scope) (err error) {
+	m.Term.View(func(v *state.View) {
+		row, further := v.Volume(scope.Owner())
+		if !further {
+			return
+		}
+		if used, most := v.SnapshotBytesByVolume()[row.Number], v.SnapshotLimit(row); most > 0 && used > most {
+			err = lcfs.Errorf(op, lcfs.Limit, "snapshots hold %s of the volume %s, and its limit for them is %s",
+				status.Size(uint64(used)), row.Name, status.Size(uint64(most))).
+				WithRemedy("ask the operator to delete snapshots or to raise the limit; 'lcfs status' names the commands")
+		}
+	})
+	return err
 }

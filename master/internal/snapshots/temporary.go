@@ -46,6 +46,9 @@ func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs
 	if err := m.checkScope(op, scope); err != nil {
 		return "", err
 	}
+	if err := m.checkBytes(op, scope); err != nil {
+		return "", err
+	}
 	_, all := m.readScheduleAndSnapshots()
 	others := 0
 	for _, s := range all {

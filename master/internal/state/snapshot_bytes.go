@@ -2,8 +2,10 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"lcfs/pkg/lcfs"
 )
@@ -69,4 +71,52 @@ func (t *tx) passBytesOn(s Snapshot) {
 		s.Bytes -= bytes
 	}
 	t.addSnapshotBytes(all.nearest(s.Number, lcfs.FirstVolume), lcfs.FirstVolume, s.Bytes)
+}
+
+// BytesInSnapshot returns a volume's part of the Bytes of a snapshot.
+func (v *View) BytesInSnapshot(s Snapshot, n lcfs.VolumeNumber) int64 {
+	if n != lcfs.FirstVolume {
+		return v.r.portion(s.Number, n)
+	}
+	v.r.visitPortions(idKey(tPortion, s.Number), func(_ lcfs.VolumeNumber, bytes int64) { s.Bytes -= bytes })
+	return s.Bytes
+}
+
+// SnapshotBytesByVolume returns the bytes of each volume that only snapshots keep.
+func (v *View) SnapshotBytesByVolume() map[lcfs.VolumeNumber]int64 {
+	kept := map[lcfs.VolumeNumber]int64{lcfs.FirstVolume: v.r.m.totals.Kept}
+	v.r.visitPortions(tableKey(tPortion), func(n lcfs.VolumeNumber, bytes int64) {
+		kept[n] += bytes
+		kept[lcfs.FirstVolume] -= bytes
+	})
+	return kept
+}
+
+func (r *reader) visitPortions(prefix []byte, visit func(n lcfs.VolumeNumber, bytes int64)) {
+	r.scan(prefix, nil, func(key, val []byte) bool {
+		visit(lcfs.VolumeNumber(be.Uint32(key[len(key)-4:])), int64(mustParse(key, val, parseRecord[number])))
+		return true
+	})
+}
+
+// snapshotLimitOption names an option that is no record: it moves to a new cluster with its volume.
+func snapshotLimitOption(n lcfs.VolumeNumber) string { return fmt.Sprint("snapshot-limit/", uint32(n)) }
+
+// SetSnapshotLimit returns the command that stores the SnapshotLimit of a further volume. Negative
+// bytes restore the default.
+func SetSnapshotLimit(n lcfs.VolumeNumber, bytes int64) Command {
+	if bytes < 0 {
+		return &SetOption{Name: snapshotLimitOption(n)}
+	}
+	return &SetOption{Name: snapshotLimitOption(n), Value: fmt.Sprint(bytes)}
+}
+
+// SnapshotLimit returns the bytes in snapshots beyond which the members of a further volume take no
+// snapshot, or 0 for no limit. The default is the volume's quota.
+func (v *View) SnapshotLimit(row Volume) int64 {
+	if bytes, err := strconv.ParseInt(v.Option(snapshotLimitOption(row.Number)), 10, 64); err == nil {
+		return bytes
+	}
+	own, _ := v.Project(row.Project)
+	return own.Quota.Bytes
 }

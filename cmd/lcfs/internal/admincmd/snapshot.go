@@ -190,19 +190,32 @@ func describeSnapshotAge(d time.Duration) string {
 
 func snapshotDeleteCommand() *cobra.Command {
 	a := &target.Master{}
+	var volume string
 	cmd := &cobra.Command{
 		Use: "delete NAME…", Short: "Delete snapshots",
 		Long: `Deletes snapshots, scheduled or not. The present files stay as they are. Data that only these
 snapshots held cannot be brought back. Run this on a master: clients may not delete snapshots, so an intruder on a
 client cannot either. A snapshot that a member of a further volume has taken is named VOLUME/NAME.`,
-		Example: "  lcfs snapshot delete before-the-upgrade\n  lcfs snapshot delete hr/monday",
-		Args:    cli.ArgsBetween(1, 500, "the NAME of a snapshot, or several"),
+		Example: "  lcfs snapshot delete before-the-upgrade\n  lcfs snapshot delete hr/monday\n" +
+			"  lcfs snapshot delete --all-of hr",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("all-of") {
+				return cli.ExactArgs(0, "no NAME beside --all-of")(cmd, args)
+			}
+			return cli.ArgsBetween(1, 500, "the NAME of a snapshot, or several")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, done, err := a.DialLocal()
 			if err != nil {
 				return err
 			}
 			defer done()
+			all := len(args) == 0
+			if all {
+				if args, err = listSnapshotsOf(cmd.Context(), c, volume); err != nil {
+					return cli.Fail("delete the snapshots of a volume", err, "")
+				}
+			}
 			if err := confirmDeletion(cmd, a, args); err != nil {
 				return err
 			}
@@ -210,7 +223,8 @@ client cannot either. A snapshot that a member of a further volume has taken is 
 				ctx, cancel := cli.WithPatience(cmd.Context())
 				_, err := c.DeleteSnapshot(ctx, &wire.DeleteSnapshotRequest{Name: name})
 				cancel()
-				if err = wire.FromStatus(err); err != nil {
+				// a temporary snapshot may have gone since it was listed
+				if err = wire.FromStatus(err); err != nil && (!all || lcfs.KindOf(err) != lcfs.NotFound) {
 					remedy := ""
 					if lcfs.KindOf(err) == lcfs.NotFound {
 						_, remedy = findUnknownSnapshot(cmd.Context(), a, name)
@@ -223,8 +237,32 @@ client cannot either. A snapshot that a member of a further volume has taken is 
 		},
 	}
 	a.DeclareFlags(cmd)
+	cmd.Flags().StringVar(&volume, "all-of", "", "delete all snapshots that the members of this further `VOLUME` have taken")
 	cli.DeclareYes(cmd)
 	return cmd
+}
+
+// listSnapshotsOf returns the names of the snapshots that the members of a further volume have
+// taken, or an error if there is none.
+func listSnapshotsOf(ctx context.Context, c wire.AdminClient, volume string) (names []string, err error) {
+	if volume, err = lcfs.ParseVolumeName(volume); err != nil {
+		return nil, err
+	}
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	r, err := c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
+	if err != nil {
+		return nil, wire.FromStatus(err)
+	}
+	for _, s := range r.GetSnapshots().GetFurther() {
+		if strings.HasPrefix(s.Name, volume+"/") {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		err = lcfs.WithRemedy(fmt.Errorf("no snapshot is named %s/NAME", volume), "%s", snapshotRemedies[lcfs.NotFound])
+	}
+	return names, err
 }
 
 // confirmDeletion asks before snapshots are deleted, once it knows that all of them exist.

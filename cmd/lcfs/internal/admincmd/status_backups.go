@@ -27,6 +27,9 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 		fmt.Fprintf(w, "; %s of garbage in their chunks waits for them to go", cli.Size(uint64(s.Snapshots.Garbage)))
 	}
 	fmt.Fprintln(w)
+	if c := s.Contents; c != nil && c.DescribeSnapshots() != "" {
+		fmt.Fprintf(w, "  the first volume has %s\n", c.DescribeSnapshots())
+	}
 }
 
 // printBackups prints the age of the newest backups of the masters, and the room that they take.

@@ -20,6 +20,9 @@ func (s *statusReport) printVolumes(w io.Writer) {
 	status.SortFullestVolumes(s.Volumes)
 	for _, v := range s.Volumes[:min(len(s.Volumes), namedVolumes)] {
 		fmt.Fprintf(w, "volume %s: %s; %s\n", cli.Escape(v.Name), v.DescribeUse(), describeMembers(&v))
+		if kept := v.DescribeSnapshots(); kept != "" {
+			fmt.Fprintf(w, "  %s\n", kept)
+		}
 		if v.KeyRenewal != nil && s.OnlyVolume == "" { // a member has it in s.KeyRenewal, too
 			fmt.Fprint(w, "  ")
 			printKeyRenewal(w, v.KeyRenewal)

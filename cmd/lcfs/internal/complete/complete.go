@@ -51,6 +51,7 @@ var options = map[string]cobra.CompletionFunc{
 	"snapshots": offerWords("on off"), "projects": offerWords("true own false"), "only": offerWords("controller node"),
 	"data-dir": cli.CompleteDir, "state-dir": cli.CompleteDir, "master-dir": cli.CompleteDir,
 	"disk": cli.CompleteDir, "keys-from": cli.CompleteDir, "cache-dir": cli.CompleteDir,
+	"all-of": offerNames(listClusterVolumes),
 }
 
 // Install gives cmd and all commands below it their completions.

@@ -46,6 +46,17 @@ func DeclareForProject(cmd *cobra.Command, c *fs.ProjectChange) {
 // DeclareForVolume declares the flags that describe a further volume.
 func DeclareForVolume(cmd *cobra.Command, c *fs.ProjectChange) { declare(cmd, c, "volume") }
 
+// DeclareSnapshotLimit declares the limit of a volume's bytes in snapshots. The default is -1.
+func DeclareSnapshotLimit(cmd *cobra.Command, limit **int64) {
+	cmd.Flags().Var(newOptional(limit, "SIZE", func(text string) (int64, error) {
+		if strings.EqualFold(text, "default") {
+			return -1, nil
+		}
+		n, ok := units.ParseSize(text, 1000)
+		return checkLimit(text, n, ok, "want a size such as 500G, none, or default")
+	}), "snapshot-limit", "bytes in snapshots beyond which members can take no more, none, or default: the quota")
+}
+
 func declare(cmd *cobra.Command, c *fs.ProjectChange, noun string) {
 	f := cmd.Flags()
 	f.Var(newOptional(&c.Bytes, "SIZE", parseQuota), "quota",

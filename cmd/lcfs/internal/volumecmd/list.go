@@ -17,6 +17,7 @@ func listCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the further volumes with their use, quotas, members and mounts",
 		Long: `Lists the further volumes. USED counts each byte of the present files once, without replicas and snapshots.
+IN SNAPSHOTS counts the bytes that only snapshots keep; beyond SNAPSHOT LIMIT, the members can take no more of them.
 LAST MOUNT is when the newest mount began. 'lcfs status' shows the mounts themselves.`,
 		Example: "  lcfs volume list\n  lcfs volume list --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -30,6 +31,9 @@ LAST MOUNT is when the newest mount began. 'lcfs status' shows the mounts themse
 				cmd.PrintErrln("The cluster has only its first volume; 'lcfs volume create NAME' makes a further one")
 				return nil
 			}
+			if c := s.Contents; c != nil && c.DescribeSnapshots() != "" {
+				defer cmd.PrintErrf("The first volume has %s.\n", c.DescribeSnapshots())
+			}
 			return printVolumes(cmd.OutOrStdout(), s.Volumes...)
 		},
 	}
@@ -39,11 +43,16 @@ LAST MOUNT is when the newest mount began. 'lcfs status' shows the mounts themse
 
 func printVolumes(out io.Writer, list ...status.Volume) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tMEMBERS\tMOUNTS\tLAST MOUNT")
+	fmt.Fprintln(w, "NAME\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tIN SNAPSHOTS\tSNAPSHOT LIMIT\t"+
+		"MEMBERS\tMOUNTS\tLAST MOUNT")
 	for _, v := range list {
 		quota, files, snapshots, last := "none", "none", "off", "never"
 		if v.Bytes.Limit > 0 {
 			quota = cli.Size(uint64(v.Bytes.Limit))
+		}
+		limit := "none"
+		if v.SnapshotBytes.Limit > 0 {
+			limit = cli.Size(uint64(v.SnapshotBytes.Limit))
 		}
 		if v.Files.Limit > 0 {
 			files = fmt.Sprint(v.Files.Limit)
@@ -56,8 +65,9 @@ func printVolumes(out io.Writer, list ...status.Volume) error {
 		} else if !v.LastMount.IsZero() {
 			last = v.LastMount.Local().Format(time.DateTime)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%d\t%d\t%s\n", cli.Escape(v.Name), cli.Size(uint64(v.Bytes.Used)),
-			quota, v.Files.Used, files, v.Replicas, snapshots, v.Members, v.Mounts, last)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%d\t%d\t%s\n", cli.Escape(v.Name),
+			cli.Size(uint64(v.Bytes.Used)), quota, v.Files.Used, files, v.Replicas, snapshots,
+			cli.Size(uint64(v.SnapshotBytes.Used)), limit, v.Members, v.Mounts, last)
 	}
 	return w.Flush()
 }

@@ -2,6 +2,7 @@ package volumecmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -13,27 +14,31 @@ import (
 	"lcfs/fs"
 	"lcfs/internal/status"
 	"lcfs/internal/units"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 func setCommand() *cobra.Command {
 	o := &options{}
 	var rules fs.ProjectChange
+	var snapshotLimit *int64
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Change the quota or the rules of a volume",
 		Long: `Changes the parts of a volume that the options name, while programs go on working. A quota may be lower
 than the use: the files stay, but the volume cannot grow.`,
-		Example: "  lcfs volume set hr --quota 1T --replicas 3\n  lcfs volume set ci --files none --snapshots off",
+		Example: "  lcfs volume set hr --quota 1T --replicas 3\n  lcfs volume set ci --files none --snapshots off\n" +
+			"  lcfs volume set hr --snapshot-limit 2T",
 	}
-	o.completeCommand(cmd, "change", func(name string) error { return o.changeVolume(name, rules) })
+	o.completeCommand(cmd, "change", func(name string) error { return o.changeVolume(name, rules, snapshotLimit) })
+	ruleflags.DeclareSnapshotLimit(cmd, &snapshotLimit)
 	ruleflags.DeclareForVolume(cmd, &rules)
 	cli.DeclareYes(cmd)
 	return cmd
 }
 
-func (o *options) changeVolume(name string, c fs.ProjectChange) error {
-	if c == (fs.ProjectChange{}) {
-		return cli.UsageError(o.cmd, "expected --quota, --files, --replicas or --snapshots")
+func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *int64) error {
+	if c == (fs.ProjectChange{}) && snapshotLimit == nil {
+		return cli.UsageError(o.cmd, "expected --quota, --files, --replicas, --snapshots or --snapshot-limit")
 	}
 	v, s, err := o.fetchVolume(name)
 	if err == nil {
@@ -41,13 +46,16 @@ func (o *options) changeVolume(name string, c fs.ProjectChange) error {
 	}
 	if err == nil {
 		_, err = target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.SetVolume,
-			&wire.SetVolumeRequest{Number: uint32(v.Number), Rules: encodeRules(c)})
+			&wire.SetVolumeRequest{Number: uint32(v.Number), Rules: encodeRules(c), SnapshotLimit: snapshotLimit})
 	}
 	if err == nil {
 		v, s, err = o.fetchVolume(name)
 	}
 	if err != nil {
 		return err
+	}
+	if snapshotLimit != nil && *snapshotLimit > 0 && v.SnapshotBytes.Limit != *snapshotLimit {
+		return lcfs.WithRemedy(errors.New("the leader has ignored --snapshot-limit"), "upgrade all masters")
 	}
 	if (c.Bytes != nil || c.Files != nil) && v.Percent() > status.Full {
 		o.warn("the volume holds more than its quota allows; the files stay, but the volume cannot grow")

@@ -31,7 +31,8 @@ function facts(now) {
   const sum = field => s.chunkservers.reduce((n, c) => n + (c.state === "dead" ? 0 : c[field]), 0);
   return [
     s.contents && fact(now.volumes ? "In the first volume" : "In the volume", bytes(s.contents.bytes),
-      s.contents.files === 1 ? "1 file or directory" : `${number(s.contents.files)} files and directories`),
+      s.contents.files === 1 ? "1 file or directory" : `${number(s.contents.files)} files and directories`,
+      inSnapshots(s.contents)),
     fact("Disks used", el("span", bytes(sum("used")), el("span.soft", ` of ${bytes(sum("capacity"))}`)),
       bar(sum("used"), sum("capacity") || 1), "by lcfs and all other programs"),
     s.space && fact("Free for files", bytes(s.space.free), `with ${replicas(s.space.copies)}`),
@@ -73,9 +74,14 @@ function quota({ used, limit }, unit) {
     el(`span.${tone || "soft"}`, used >= limit ? "full" : `${percent} %`)), bar(used, limit, tone || "info"));
 }
 
+// inSnapshots shows what snapshots hold of a volume.
+const inSnapshots = v => (v.snapshot_bytes?.used > 0 || v.snapshot_garbage > 0) && el("div", el("div.soft", "in snapshots"),
+  quota(v.snapshot_bytes ?? { used: 0 }, bytes), v.snapshot_garbage > 0 && el("div.soft", `and ${bytes(v.snapshot_garbage)} of garbage`));
+
 // use makes the cells of a project or a volume. Metadata appears only when half of its limit is used.
 const use = p => [
-  el("td", quota(p.bytes, bytes), 2 * p.metadata?.used >= p.metadata?.limit && el("div", el("div.soft", "metadata"), quota(p.metadata, bytes))),
+  el("td", quota(p.bytes, bytes), 2 * p.metadata?.used >= p.metadata?.limit && el("div", el("div.soft", "metadata"), quota(p.metadata, bytes)),
+    inSnapshots(p)),
   el("td", quota(p.files, number))];
 
 function project(p, _, all) {
@@ -90,6 +96,7 @@ function volume(v, now) {
   const mounts = v.mounts > 0 ? some(v.mounts, "mount") : v.last_mount ? `last mounted ${age(v.last_mount, now)}` : "never mounted";
   return el("tr", el("td", el("b", v.name), v.destroyed ? el("div.warn", "being destroyed") :
     el("div.soft", dotted(some(v.members, "member"), mounts, replicas(v.replicas), !v.snapshots && "no snapshots")),
+    v.out_of_room && el("div.warn", "out of room"),
     r && el("div.soft", `new key: ${number(r.looked)} of ${some(r.inodes, "file")}`)), ...use(v));
 }
 
