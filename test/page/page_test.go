@@ -58,6 +58,11 @@ func TestPage(t *testing.T) {
 	runLcfs(t, c, "volume", "create", "hr", "--quota", "1M")
 	b.shows("#volumes td", "never mounted")
 	b.shows("#volumes td:nth-child(2)", "of 1 MiB")
+	runLcfs(t, c, "snapshot", "create")
+	if err := os.Truncate(filepath.Join(c.Mounts[0], "file"), 0); err != nil {
+		t.Fatal(err)
+	}
+	b.shows("#facts", "in snapshots\n1 MiB")
 	b.shows("#mounts", "iB in all")
 	runLcfs(t, c, "offsite", "run", filepath.Join(c.Dir, "<i>usb"))
 	b.shows("#facts", "/<i>usb")
