@@ -18,7 +18,7 @@ func wantCounted(t *testing.T, v *Volume) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		s := v.tally.Sum()
 		if s.Written == 6 && s.Count(tally.Write) == 2 && s.Count(tally.Create) == 4 &&
-			s.Count(tally.Rename) == 1 && s.Count(tally.Remove) == 5 && s.Failed == 0 {
+			s.Count(tally.Rename) == 1 && s.Count(tally.Remove) == 5 && s.Count(tally.Lock) == 4 && s.Failed == 0 {
 			return
 		}
 		if time.Now().After(end) {

@@ -46,7 +46,7 @@ cd "$1"
 mkdir d && printf one >d/a && printf two >>d/a && mv d/a d/b && ln -s b d/c && ln d/b e
 cat d/c && truncate -s 2 e && cat d/b && echo
 chmod 640 e && stat -c '%a %s %h' d/b && ls -a d | tr '\n' ' ' && ls -l d | wc -l
-exec 3<>e && flock -n 3 && ! flock -n d/b true && flock -u 3 && flock -n d/b true
+exec 3<>e && flock 3 && ! flock -n d/b true && flock -u 3 && flock -n d/b true
 rm d/c && ! rmdir d 2>/dev/null && rm d/b e && rmdir d && ls`
 	// Not with Dir: until a new process has its program, this one may stand still, and not answer
 	// it.

@@ -416,6 +416,10 @@ func (v *Volume) CutOff() error {
 	left := v.unsentKiB()
 	before := v.left.Swap(left)
 	switch {
+	case v.session.Suspension() != nil:
+		return lcfs.Errorf("reach the masters", lcfs.Unavailable,
+			"the operator has suspended the volume, and the masters lack the last changes%s", describeUnsentData(left)).
+			WithRemedy("ask the operator to resume it")
 	case v.session.Trust() <= 0:
 		return lcfs.Errorf("reach the masters", lcfs.Unavailable, "no master answers, and none has the last changes%s",
 			describeUnsentData(left)).WithRemedy("start the masters")

@@ -12,7 +12,7 @@ type Mount struct {
 	Client     string `json:"client"` // the machine's name, for 'lcfs server remove'
 	MountPoint string `json:"mount"`
 	Host       string `json:"host"`
-	State      string `json:"state"`            // "live", "late" or "lost"
+	State      string `json:"state"`            // "live", "late", "lost" or Suspended
 	Volume     string `json:"volume,omitempty"` // "": the first
 
 	VolumeLease bool `json:"volume_lease"`    // no other mount works on the volume
@@ -33,6 +33,9 @@ type Mount struct {
 	Began int64 `json:"-"` // start of the session, in Unix nanoseconds
 	Tally Tally `json:"-"`
 }
+
+// Suspended is the state of the mounts of a suspended volume.
+const Suspended = "suspended"
 
 // Place returns HOST:PATH.
 func (m *Mount) Place() string { return m.Host + ":" + m.MountPoint }
@@ -63,11 +66,9 @@ func (t *Takeover) Cause() string {
 // Traffic is the work of programs in one mount, as the mount reports it. The totals count bytes
 // since the leader's term began; the rates cover about ten seconds.
 type Traffic struct {
-	Read          uint64  `json:"read_bytes"`
-	Written       uint64  `json:"written_bytes"`
-	ReadRate      float64 `json:"read_bytes_per_second"`
-	WriteRate     float64 `json:"written_bytes_per_second"`
-	OperationRate float64 `json:"operations_per_second"`
+	Read    uint64 `json:"read_bytes"`
+	Written uint64 `json:"written_bytes"`
+	Rates
 }
 
 // Tally counts the work of programs in one mount since the leader's term began.

@@ -15,7 +15,8 @@ type Volume struct {
 	Name      string            `json:"name"`
 	Number    lcfs.VolumeNumber `json:"number"` // unlike the name, it is never used again
 	Created   time.Time         `json:"created"`
-	Destroyed bool              `json:"destroyed"` // the masters are deleting its rows
+	Destroyed bool              `json:"destroyed"`          // the masters are deleting its rows
+	Suspended time.Time         `json:"suspended,omitzero"` // since when
 
 	// These are as in Project.
 	Bytes     Quota `json:"bytes"`
@@ -28,6 +29,8 @@ type Volume struct {
 
 	Members    int         `json:"members"` // keys that open it; 0 until the first mount
 	Mounts     int         `json:"mounts"`
+	NewMounts  int         `json:"new_mounts"`          // begun in the last minute
+	Rates      Rates       `json:"rates"`               // of all its mounts
 	LastMount  time.Time   `json:"last_mount,omitzero"` // when the newest mount of any member began
 	KeyRenewal *KeyRenewal `json:"key_renewal,omitempty"`
 }

@@ -1964,6 +1964,7 @@ type Welcome struct {
 	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`                                // token with which the mount may open a lane for this stream; empty: it may not
 	Prefetches    bool                   `protobuf:"varint,11,opt,name=prefetches,proto3" json:"prefetches,omitempty"`                   // this master knows Get.if_free, Get.unused and Get.upgrade
 	TimeLimits    bool                   `protobuf:"varint,12,opt,name=time_limits,json=timeLimits,proto3" json:"time_limits,omitempty"` // this master refuses a member whose slot has expired
+	Suspended     bool                   `protobuf:"varint,13,opt,name=suspended,proto3" json:"suspended,omitempty"`                     // with a refusal: the operator has suspended the volume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2078,6 +2079,13 @@ func (x *Welcome) GetPrefetches() bool {
 func (x *Welcome) GetTimeLimits() bool {
 	if x != nil {
 		return x.TimeLimits
+	}
+	return false
+}
+
+func (x *Welcome) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
 	}
 	return false
 }
@@ -11816,6 +11824,102 @@ func (*SetVolumeReply) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
+type SuspendVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Resume        bool                   `protobuf:"varint,2,opt,name=resume,proto3" json:"resume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuspendVolumeRequest) Reset() {
+	*x = SuspendVolumeRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuspendVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuspendVolumeRequest) ProtoMessage() {}
+
+func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
+func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *SuspendVolumeRequest) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *SuspendVolumeRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+type SuspendVolumeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Unflushed     []string               `protobuf:"bytes,1,rep,name=unflushed,proto3" json:"unflushed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuspendVolumeReply) Reset() {
+	*x = SuspendVolumeReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuspendVolumeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuspendVolumeReply) ProtoMessage() {}
+
+func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
+func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *SuspendVolumeReply) GetUnflushed() []string {
+	if x != nil {
+		return x.Unflushed
+	}
+	return nil
+}
+
 // A name can be used again, so a repeated request must have the number.
 type DestroyVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11826,7 +11930,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11838,7 +11942,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11851,7 +11955,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -11874,7 +11978,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11886,7 +11990,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11899,7 +12003,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -11940,7 +12044,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11952,7 +12056,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11965,7 +12069,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -11991,7 +12095,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12003,7 +12107,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12016,7 +12120,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -12035,7 +12139,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12047,7 +12151,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12060,7 +12164,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -12078,7 +12182,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12090,7 +12194,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12103,7 +12207,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 type ListTokensReply struct {
@@ -12115,7 +12219,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12127,7 +12231,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12140,7 +12244,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -12165,7 +12269,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12177,7 +12281,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12190,7 +12294,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ListedToken) GetId() string {
@@ -12247,7 +12351,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12259,7 +12363,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12272,7 +12376,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -12315,7 +12419,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12327,7 +12431,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12340,7 +12444,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -12377,7 +12481,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12389,7 +12493,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12402,7 +12506,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -12443,7 +12547,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12455,7 +12559,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12468,7 +12572,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -12496,7 +12600,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12508,7 +12612,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12521,7 +12625,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -12547,7 +12651,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12559,7 +12663,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12572,7 +12676,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -12591,7 +12695,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12603,7 +12707,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12616,7 +12720,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -12636,7 +12740,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12648,7 +12752,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12661,7 +12765,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -12684,7 +12788,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12696,7 +12800,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12709,7 +12813,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -12743,7 +12847,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12755,7 +12859,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12768,7 +12872,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -12794,7 +12898,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12806,7 +12910,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12819,7 +12923,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -12839,7 +12943,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12851,7 +12955,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12864,7 +12968,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -12889,7 +12993,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12901,7 +13005,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12914,7 +13018,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -12928,7 +13032,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12940,7 +13044,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12953,7 +13057,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -12980,7 +13084,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12992,7 +13096,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13005,7 +13109,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -13032,7 +13136,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13044,7 +13148,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13057,7 +13161,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -13087,7 +13191,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13099,7 +13203,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13112,7 +13216,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -13155,7 +13259,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13167,7 +13271,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13180,7 +13284,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -13208,7 +13312,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13220,7 +13324,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13233,7 +13337,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -13259,7 +13363,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13271,7 +13375,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13284,7 +13388,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -13306,7 +13410,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13318,7 +13422,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13331,7 +13435,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -13375,7 +13479,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13387,7 +13491,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13400,7 +13504,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -13445,7 +13549,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13457,7 +13561,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13470,7 +13574,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -13518,7 +13622,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13530,7 +13634,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13543,7 +13647,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -13573,7 +13677,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13585,7 +13689,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13598,7 +13702,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -13630,7 +13734,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13642,7 +13746,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13655,7 +13759,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 type ScrubRequest struct {
@@ -13666,7 +13770,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13678,7 +13782,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13691,7 +13795,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -13709,7 +13813,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13721,7 +13825,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13734,7 +13838,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -13793,7 +13897,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13805,7 +13909,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13818,7 +13922,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -13860,7 +13964,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13872,7 +13976,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13885,7 +13989,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -13922,7 +14026,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13934,7 +14038,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13947,7 +14051,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -13982,7 +14086,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13994,7 +14098,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14007,7 +14111,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -14045,7 +14149,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14057,7 +14161,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14070,7 +14174,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -14123,7 +14227,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14239,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14252,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -14166,7 +14270,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14178,7 +14282,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14191,7 +14295,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14381,7 +14485,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xac\x02\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xca\x02\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -14398,7 +14502,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"prefetches\x18\v \x01(\bR\n" +
 	"prefetches\x12\x1f\n" +
 	"\vtime_limits\x18\f \x01(\bR\n" +
-	"timeLimits\"\xf1\x02\n" +
+	"timeLimits\x12\x1c\n" +
+	"\tsuspended\x18\r \x01(\bR\tsuspended\"\xf1\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -15155,7 +15260,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12*\n" +
 	"\x0esnapshot_limit\x18\b \x01(\x03H\x00R\rsnapshotLimit\x88\x01\x01B\x11\n" +
 	"\x0f_snapshot_limit\"\x10\n" +
-	"\x0eSetVolumeReply\".\n" +
+	"\x0eSetVolumeReply\"F\n" +
+	"\x14SuspendVolumeRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
+	"\x06resume\x18\x02 \x01(\bR\x06resume\"2\n" +
+	"\x12SuspendVolumeReply\x12\x1c\n" +
+	"\tunflushed\x18\x01 \x03(\tR\tunflushed\".\n" +
 	"\x14DestroyVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\"\x9c\x01\n" +
 	"\x15DestroyVolumeProgress\x12\x1d\n" +
@@ -15330,7 +15440,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x83\x15\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xd0\x15\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
@@ -15339,7 +15449,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"ListTokens\x12\x1a.lcfs.v1.ListTokensRequest\x1a\x18.lcfs.v1.ListTokensReply\x12H\n" +
 	"\fCreateVolume\x12\x1c.lcfs.v1.CreateVolumeRequest\x1a\x1a.lcfs.v1.CreateVolumeReply\x12?\n" +
-	"\tSetVolume\x12\x19.lcfs.v1.SetVolumeRequest\x1a\x17.lcfs.v1.SetVolumeReply\x12P\n" +
+	"\tSetVolume\x12\x19.lcfs.v1.SetVolumeRequest\x1a\x17.lcfs.v1.SetVolumeReply\x12K\n" +
+	"\rSuspendVolume\x12\x1d.lcfs.v1.SuspendVolumeRequest\x1a\x1b.lcfs.v1.SuspendVolumeReply\x12P\n" +
 	"\rDestroyVolume\x12\x1d.lcfs.v1.DestroyVolumeRequest\x1a\x1e.lcfs.v1.DestroyVolumeProgress0\x01\x12@\n" +
 	"\x0eOpenInvitation\x12\x17.lcfs.v1.InviterRequest\x1a\x15.lcfs.v1.InviterReply\x12<\n" +
 	"\n" +
@@ -15388,7 +15499,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 204)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 206)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -15545,56 +15656,58 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*CreateVolumeReply)(nil),        // 152: lcfs.v1.CreateVolumeReply
 	(*SetVolumeRequest)(nil),         // 153: lcfs.v1.SetVolumeRequest
 	(*SetVolumeReply)(nil),           // 154: lcfs.v1.SetVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 155: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 156: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 157: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 158: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 159: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 160: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 161: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 162: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 163: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 164: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 165: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 166: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 167: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 168: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 169: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 170: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 171: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 172: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 173: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 174: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 175: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 176: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 177: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 178: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 179: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 180: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 181: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 182: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 183: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 184: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 185: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 186: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 187: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 188: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 189: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 190: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 191: lcfs.v1.Tally
-	(*Operations)(nil),               // 192: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 193: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 194: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 195: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 196: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 197: lcfs.v1.DashboardReply
-	nil,                              // 198: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 199: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 200: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 201: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 202: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 203: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 204: lcfs.v1.SetReply.ValuesEntry
+	(*SuspendVolumeRequest)(nil),     // 155: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 156: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 157: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 158: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 159: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 160: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 161: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 162: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 163: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 164: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 165: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 166: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 167: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 168: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 169: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 170: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 171: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 172: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 173: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 174: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 175: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 176: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 177: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 178: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 179: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 180: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 181: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 182: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 183: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 184: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 185: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 186: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 187: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 188: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 189: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 190: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 191: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 192: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 193: lcfs.v1.Tally
+	(*Operations)(nil),               // 194: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 195: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 196: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 197: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 198: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 199: lcfs.v1.DashboardReply
+	nil,                              // 200: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 201: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 202: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 203: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 204: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 205: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 206: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -15657,7 +15770,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	90,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	84,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	191, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	193, // 60: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 61: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	18,  // 62: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	19,  // 63: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -15689,7 +15802,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	55,  // 89: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	63,  // 90: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	67,  // 91: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	198, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	200, // 92: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	66,  // 93: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	68,  // 94: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	73,  // 95: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -15731,12 +15844,12 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	116, // 131: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
 	116, // 132: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
 	118, // 133: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	199, // 134: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	201, // 134: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
 	78,  // 135: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	200, // 136: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	201, // 137: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	202, // 136: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	203, // 137: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	80,  // 138: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	202, // 139: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	204, // 139: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	127, // 140: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	128, // 141: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
 	128, // 142: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
@@ -15747,18 +15860,18 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	83,  // 147: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
 	35,  // 148: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
 	35,  // 149: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	157, // 150: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	162, // 151: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	165, // 152: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	165, // 153: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	203, // 154: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	204, // 155: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	185, // 156: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	184, // 157: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	159, // 150: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	164, // 151: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	167, // 152: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	167, // 153: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	205, // 154: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	206, // 155: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	187, // 156: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	186, // 157: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
 	24,  // 158: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
 	83,  // 159: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	192, // 160: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	195, // 161: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	194, // 160: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	197, // 161: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 162: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	2,   // 163: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
 	6,   // 164: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
@@ -15766,89 +15879,91 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	94,  // 166: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
 	147, // 167: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
 	149, // 168: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	158, // 169: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	158, // 170: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	160, // 171: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	160, // 169: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	160, // 170: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	162, // 171: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
 	151, // 172: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
 	153, // 173: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	155, // 174: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	163, // 175: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	163, // 176: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	163, // 177: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	166, // 178: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	135, // 179: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	137, // 180: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	139, // 181: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	141, // 182: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	143, // 183: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	145, // 184: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	168, // 185: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	170, // 186: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	172, // 187: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	174, // 188: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	176, // 189: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	178, // 190: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	189, // 191: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	182, // 192: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	186, // 193: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	186, // 194: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	180, // 195: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	117, // 196: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	120, // 197: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	122, // 198: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	124, // 199: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	196, // 200: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	126, // 201: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	131, // 202: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	133, // 203: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	193, // 204: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	114, // 205: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 206: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 207: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 208: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 209: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	104, // 210: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	148, // 211: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	150, // 212: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	159, // 213: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	159, // 214: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	161, // 215: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	152, // 216: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	154, // 217: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	156, // 218: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	164, // 219: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	164, // 220: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	164, // 221: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	167, // 222: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	136, // 223: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	138, // 224: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	140, // 225: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	142, // 226: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	144, // 227: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	146, // 228: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	169, // 229: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	171, // 230: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	173, // 231: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	175, // 232: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	177, // 233: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	179, // 234: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	190, // 235: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	183, // 236: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	187, // 237: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	188, // 238: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	181, // 239: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	119, // 240: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	121, // 241: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	123, // 242: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	125, // 243: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	197, // 244: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	130, // 245: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	132, // 246: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	134, // 247: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	194, // 248: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	115, // 249: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	206, // [206:250] is the sub-list for method output_type
-	162, // [162:206] is the sub-list for method input_type
+	155, // 174: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	157, // 175: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	165, // 176: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	165, // 177: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	165, // 178: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	168, // 179: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	135, // 180: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	137, // 181: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	139, // 182: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	141, // 183: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	143, // 184: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	145, // 185: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	170, // 186: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	172, // 187: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	174, // 188: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	176, // 189: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	178, // 190: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	180, // 191: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	191, // 192: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	184, // 193: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	188, // 194: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	188, // 195: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	182, // 196: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	117, // 197: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	120, // 198: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	122, // 199: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	124, // 200: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	198, // 201: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	126, // 202: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	131, // 203: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	133, // 204: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	195, // 205: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	114, // 206: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 207: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 208: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 209: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 210: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	104, // 211: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	148, // 212: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	150, // 213: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	161, // 214: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	161, // 215: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	163, // 216: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	152, // 217: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	154, // 218: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	156, // 219: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	158, // 220: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	166, // 221: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	166, // 222: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	166, // 223: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	169, // 224: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	136, // 225: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	138, // 226: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	140, // 227: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	142, // 228: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	144, // 229: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	146, // 230: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	171, // 231: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	173, // 232: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	175, // 233: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	177, // 234: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	179, // 235: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	181, // 236: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	192, // 237: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	185, // 238: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	189, // 239: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	190, // 240: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	183, // 241: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	119, // 242: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	121, // 243: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	123, // 244: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	125, // 245: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	199, // 246: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	130, // 247: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	132, // 248: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	134, // 249: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	196, // 250: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	115, // 251: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	207, // [207:252] is the sub-list for method output_type
+	162, // [162:207] is the sub-list for method input_type
 	162, // [162:162] is the sub-list for extension type_name
 	162, // [162:162] is the sub-list for extension extendee
 	0,   // [0:162] is the sub-list for field type_name
@@ -15967,7 +16082,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   204,
+			NumMessages:   206,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -412,6 +412,7 @@ const (
 	Admin_ListTokens_FullMethodName        = "/lcfs.v1.Admin/ListTokens"
 	Admin_CreateVolume_FullMethodName      = "/lcfs.v1.Admin/CreateVolume"
 	Admin_SetVolume_FullMethodName         = "/lcfs.v1.Admin/SetVolume"
+	Admin_SuspendVolume_FullMethodName     = "/lcfs.v1.Admin/SuspendVolume"
 	Admin_DestroyVolume_FullMethodName     = "/lcfs.v1.Admin/DestroyVolume"
 	Admin_OpenInvitation_FullMethodName    = "/lcfs.v1.Admin/OpenInvitation"
 	Admin_AwaitGuest_FullMethodName        = "/lcfs.v1.Admin/AwaitGuest"
@@ -460,6 +461,7 @@ type AdminClient interface {
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensReply, error)
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeReply, error)
 	SetVolume(ctx context.Context, in *SetVolumeRequest, opts ...grpc.CallOption) (*SetVolumeReply, error)
+	SuspendVolume(ctx context.Context, in *SuspendVolumeRequest, opts ...grpc.CallOption) (*SuspendVolumeReply, error)
 	DestroyVolume(ctx context.Context, in *DestroyVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DestroyVolumeProgress], error)
 	// (c) Only the leader answers the four calls of an invitation.
 	OpenInvitation(ctx context.Context, in *InviterRequest, opts ...grpc.CallOption) (*InviterReply, error)
@@ -571,6 +573,16 @@ func (c *adminClient) SetVolume(ctx context.Context, in *SetVolumeRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetVolumeReply)
 	err := c.cc.Invoke(ctx, Admin_SetVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) SuspendVolume(ctx context.Context, in *SuspendVolumeRequest, opts ...grpc.CallOption) (*SuspendVolumeReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SuspendVolumeReply)
+	err := c.cc.Invoke(ctx, Admin_SuspendVolume_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -983,6 +995,7 @@ type AdminServer interface {
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error)
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeReply, error)
 	SetVolume(context.Context, *SetVolumeRequest) (*SetVolumeReply, error)
+	SuspendVolume(context.Context, *SuspendVolumeRequest) (*SuspendVolumeReply, error)
 	DestroyVolume(*DestroyVolumeRequest, grpc.ServerStreamingServer[DestroyVolumeProgress]) error
 	// (c) Only the leader answers the four calls of an invitation.
 	OpenInvitation(context.Context, *InviterRequest) (*InviterReply, error)
@@ -1050,6 +1063,9 @@ func (UnimplementedAdminServer) CreateVolume(context.Context, *CreateVolumeReque
 }
 func (UnimplementedAdminServer) SetVolume(context.Context, *SetVolumeRequest) (*SetVolumeReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetVolume not implemented")
+}
+func (UnimplementedAdminServer) SuspendVolume(context.Context, *SuspendVolumeRequest) (*SuspendVolumeReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SuspendVolume not implemented")
 }
 func (UnimplementedAdminServer) DestroyVolume(*DestroyVolumeRequest, grpc.ServerStreamingServer[DestroyVolumeProgress]) error {
 	return status.Error(codes.Unimplemented, "method DestroyVolume not implemented")
@@ -1290,6 +1306,24 @@ func _Admin_SetVolume_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).SetVolume(ctx, req.(*SetVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_SuspendVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SuspendVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).SuspendVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_SuspendVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).SuspendVolume(ctx, req.(*SuspendVolumeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1848,6 +1882,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetVolume",
 			Handler:    _Admin_SetVolume_Handler,
+		},
+		{
+			MethodName: "SuspendVolume",
+			Handler:    _Admin_SuspendVolume_Handler,
 		},
 		{
 			MethodName: "OpenInvitation",

@@ -34,6 +34,7 @@ func TestOperatorManagesVolume(t *testing.T) {
 	point := h.mountGuest(t, "hr", "--volume", "hr", "--join", h.run(t, "token", "create", "--volume", "hr"))
 	must(t, os.WriteFile(filepath.Join(point, "a"), make([]byte, 2<<20), 0o644))
 	h.run(t, "sync", point)
+	suspendUnderProgram(t, h, point)
 	h.says(t, h.command("volume", "set", "hr", "--quota", "1M"), 0, "cannot grow")
 	if err := os.WriteFile(filepath.Join(point, "b"), []byte("x"), 0o644); !errors.Is(err, syscall.EDQUOT) {
 		t.Errorf("a write beyond the lowered quota: %v", err)
@@ -88,4 +89,19 @@ func exceedSnapshotLimit(t *testing.T, h *home, point string, shows func(string,
 	h.says(t, h.command("snapshot", "delete", "--all-of", "h"), 1, "no snapshot is named h/NAME")
 	shows("snapshot delete --all-of hr")
 	h.says(t, h.command("snapshot", "delete", "--all-of", "hr"), 1, "no snapshot is named hr/NAME")
+}
+
+// suspendUnderProgram suspends the volume hr, which a program then tries to change.
+func suspendUnderProgram(t *testing.T, h *home, point string) {
+	h.says(t, h.command("volume", "set", "hr", "--suspend", "--resume"), 2, "not both")
+	if out := h.run(t, "volume", "set", "hr", "--suspend"); !strings.Contains(out, "(suspended)") {
+		t.Errorf("the command prints %s", out)
+	}
+	done := make(chan error, 1)
+	go func() { done <- errors.Join(os.Mkdir(point+"/later", 0o755), os.Remove(point+"/later")) }()
+	if out := h.run(t, "status"); !strings.Contains(out, "suspended since") || len(done) > 0 {
+		t.Errorf("%d programs have gone on, and the status is %s", len(done), out)
+	}
+	h.run(t, "volume", "set", "hr", "--resume")
+	must(t, <-done)
 }

@@ -56,6 +56,7 @@ var actions = []action{
 	{"mount a subdirectory", 2, true, inAnyVolume((*rig).mountSubdirectory)},
 
 	{"change a volume", 2, false, (*rig).changeVolume},
+	{"suspend a volume", 1, false, (*rig).suspendVolume},
 	{"replace a volume", 4, false, (*rig).replaceVolume},
 	{"fill the disks", 1, true, (*rig).fillDisks},
 	{"store through mappings on full disks", 2, true, inAnyVolume((*rig).storeOnFullDisks)},

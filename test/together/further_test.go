@@ -102,6 +102,13 @@ func (r *rig) changeVolume() {
 	r.lcfs("volume", "set", v.volume, "--snapshots", "on", "--quota", chooseOne(r, "none", "4G"))
 }
 
+// suspendVolume makes the programs of the lasting volume wait for a moment.
+func (r *rig) suspendVolume() {
+	r.lcfs("volume", "set", lastingVolume, "--suspend")
+	r.rest()
+	r.lcfs("volume", "set", lastingVolume, "--resume")
+}
+
 // mountSubdirectory reads an area through a mount of its own, before and after a takeover.
 func (r *rig) mountSubdirectory() {
 	home, err := os.MkdirTemp(r.Dir, "part-")

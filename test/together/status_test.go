@@ -157,6 +157,7 @@ var advice = []struct {
 	{`offsite list DEST`, func(r *rig, _ string) { r.lcfs("offsite", "list", r.destination()) }},
 	{`offsite run DEST`, func(r *rig, _ string) { r.lcfs(r.offsiteRun()...) }},
 	{`offsite run (--accept-losses|--check-all) DEST`, func(r *rig, o string) { r.lcfs(append(r.offsiteRun(), o)...) }},
+	{`volume set (\S+) --resume`, func(r *rig, name string) { r.lcfs("volume", "set", name, "--resume") }},
 	{`status`, func(*rig, string) {}},
 	{`cluster join`, func(*rig, string) {}}, // for another machine: see addServers
 }

@@ -7,6 +7,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/tally"
 )
 
 // fileLocks answers requests about fcntl and flock locks. It also releases the locks of programs
@@ -74,12 +75,15 @@ func (f *fileLocks) setlk(r *request) error {
 
 func (f *fileLocks) setlkw(r *request) error {
 	if argsOf[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) sends its unlock as a blocking request, too
+		r.kind = tally.Lock
 		return f.setlk(r)
 	}
 	r.eager = true
 	defer func() {
-		if !r.hasWaited() { // after a wait, the next request gets a new call anyway
-			r.eager = false
+		if r.hasWaited() { // the next request gets a new call anyway
+			r.conn.tally.Add(tally.Lock, 0) // the wait may have been for another owner
+		} else {
+			r.eager, r.kind = false, tally.Lock
 		}
 	}()
 	return f.takeLock(r, r.requestedLock(), true)

@@ -143,10 +143,11 @@ type Session struct {
 	}
 
 	// calls.mu guards the fields below
-	stream  *stream       // the present stream, if it takes messages
-	welcome *wire.Welcome // of the last stream
-	failure error         // why there is no welcome yet
-	lease   uint64        // number of the lease on the whole volume, 0 = none
+	stream     *stream       // the present stream, if it takes messages
+	welcome    *wire.Welcome // of the last stream
+	failure    error         // why there is no welcome yet
+	suspension error         // see Suspension
+	lease      uint64        // number of the lease on the whole volume, 0 = none
 	// the newest log position of this session, to show to later leaders
 	position *wire.LogPosition
 	trust    time.Duration // the reading of Config.Clock until which leases may be trusted

@@ -47,6 +47,8 @@
 //     name with pki.MachinePrefix, so its certificate alone opens no session.
 //   - A master makes up an answer, or changes one. The proof is wrong.
 //   - Another client floods the leader with answers. Without the token they reach no mailbox.
+//   - The inviter's machine is shut out. An option names it, so its invitations end first. An
+//     invitation without that option, as from a leader of 0.4, ends with any machine of its volume.
 //
 // # Further volumes
 //

@@ -39,12 +39,13 @@ type Issuer struct {
 	replacing sync.Mutex // held by ReplaceAuthority
 	issuing   wait.Mutex // held by Renew, and while proposeNewAuthority lists the valid certificates
 
-	inviting    wait.Mutex // held while invitations are counted, and one is added
+	inviting    wait.Mutex // held while invitations are counted, and one is added; and by ShutOut
 	invitations mailboxes
 }
 
 // Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist,
-// VersionMismatch; Limit if a token of lcfs.RoleMachine admits no further master.
+// VersionMismatch; Limit if a token of lcfs.RoleMachine admits no further master; Busy if the
+// token's volume is suspended.
 func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	const op = "enrol"
 	role := lcfs.Role(r.Role)
@@ -55,7 +56,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	defer i.enrolling.Unlock()
 	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
 	if err == nil {
-		err = cmp.Or(t.checkRole(role), t.refuseOlderClient(r), i.RefuseOlderMaster(r))
+		err = cmp.Or(t.checkRole(role), t.refuseOlderClient(r), i.RefuseOlderMaster(r), i.refuseSuspended(op, t.Volume))
 	}
 	if err != nil {
 		return nil, err

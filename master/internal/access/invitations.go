@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -103,16 +104,46 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 	}
 	i.inviting.Lock()
 	defer i.inviting.Unlock()
+	if err := cmp.Or(i.Gate.CheckMember(lcfs.RoleClient, client), // ShutOut may have run meanwhile
+		i.refuseSuspended("invite", lcfs.VolumeOfClient(client))); err != nil {
+		return "", err
+	}
 	if len(i.listInvitations(client)) >= maxInvitations {
 		return "", lcfs.Errorf("invite", lcfs.Limit, "%d invitations are open", maxInvitations).
 			WithRemedy("end one with Ctrl-C, or with 'lcfs token revoke ID' on a master")
 	}
 	t, err := i.createToken(lcfs.VolumeOfClient(client), lcfs.RoleClient, time.Duration(r.Ttl), 1, true)
+	if err == nil {
+		_, err = i.Term.Propose(&state.SetOption{Name: state.InviterPrefix + hexHash(t.Hash()), Value: client})
+	}
 	if err != nil {
 		return "", err
 	}
 	i.invitations.open(t.Hash())
 	return t.String(), nil
+}
+
+// ShutOut makes the cluster refuse a client. It first ends the ways by which the machine could come
+// back: its volume's shared tokens, its own invitations, and those whose inviter is unknown. The
+// client gets the row of a master that has left, since older masters know no other kind of row and
+// ignore this kind.
+func (i *Issuer) ShutOut(client lcfs.ServerID) error {
+	volume := lcfs.VolumeOfClient(string(client))
+	i.inviting.Lock()
+	defer i.inviting.Unlock()
+	_, err := i.expireTokens(func(v *state.View, t state.Token) bool {
+		inviter := v.Option(state.InviterPrefix + hexHash(t.Hash))
+		return t.Volume == volume && v.Option(state.UsesPrefix+hexHash(t.Hash)) != "" &&
+			(inviter == "" || inviter == string(client))
+	})
+	row := state.Server{ID: client, Role: lcfs.RoleMaster}
+	if err == nil {
+		err = i.AddServer(row)
+	}
+	if row.State = state.ServerLeft; err == nil {
+		_, err = i.Term.Propose(&state.PutServer{Server: row})
+	}
+	return err
 }
 
 // AwaitGuest returns the next answer to an invitation, or nil after a short wait. Kinds:

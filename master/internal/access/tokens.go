@@ -168,9 +168,11 @@ func (i *Issuer) forgetUsesOfExpiredTokens() error {
 	var stale []string
 	i.Term.View(func(v *state.View) {
 		live := liveTokens(v)
-		for name := range v.Options(state.UsesPrefix) {
-			if _, ok := live[strings.TrimPrefix(name, state.UsesPrefix)]; !ok {
-				stale = append(stale, name)
+		for _, prefix := range []string{state.UsesPrefix, state.InviterPrefix} {
+			for name := range v.Options(prefix) {
+				if _, ok := live[strings.TrimPrefix(name, prefix)]; !ok {
+					stale = append(stale, name)
+				}
 			}
 		}
 		for name, s := range readSeats(v) {

@@ -18,6 +18,12 @@ func hasVolume(self *local.Master, n lcfs.VolumeNumber) (yes bool) {
 	return yes
 }
 
+// refuseSuspended refuses a new member of a suspended volume. Kind Busy.
+func (i *Issuer) refuseSuspended(op string, n lcfs.VolumeNumber) (err error) {
+	i.Term.View(func(v *state.View) { err = v.RefuseSuspended(op, lcfs.Busy, n) })
+	return err
+}
+
 // checkVolumeOf refuses a name that a machine has from another volume than the token's.
 func (a *admission) checkVolumeOf(name string) error {
 	if lcfs.VolumeOfClient(name) == a.Volume {

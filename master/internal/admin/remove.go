@@ -147,8 +147,7 @@ func (l *Leader) RefuseMachine(machine string) bool {
 	return err == nil
 }
 
-// shutOutClient refuses a client from now on, and ends its sessions. The client gets the row of a
-// master that has left, since older masters know no other kind of row and ignore this kind.
+// shutOutClient refuses a client from now on, and ends its sessions.
 func (l *Leader) shutOutClient(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	// A client has no row until it is removed, so only the form of the name can reveal a typo.
 	volume, exists := lcfs.VolumeOfClient(string(id)), false
@@ -156,14 +155,7 @@ func (l *Leader) shutOutClient(id lcfs.ServerID) (*wire.RemoveReply, error) {
 		return nil, lcfs.Errorf("remove", lcfs.NotFound, "there is no server or client %q",
 			state.CleanText(string(id))).WithRemedy("'lcfs status' names servers, and with --json clients")
 	}
-	if err := l.Issuer.RevokeSharedTokens(volume); err != nil {
-		return nil, err
-	}
-	if err := l.Issuer.AddServer(state.Server{ID: id, Role: lcfs.RoleMaster}); err != nil {
-		return nil, err
-	}
-	if _, err := l.Term.Propose(&state.PutServer{Server: state.Server{ID: id, Role: lcfs.RoleMaster,
-		State: state.ServerLeft}}); err != nil {
+	if err := l.Issuer.ShutOut(id); err != nil {
 		return nil, err
 	}
 	l.Term.Log.Info("machine shut out", "client", id)

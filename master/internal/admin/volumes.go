@@ -96,6 +96,34 @@ func (l *Leader) setVolume(ctx context.Context, n lcfs.VolumeNumber, rules *wire
 	return nil
 }
 
+// SuspendVolume suspends a further volume, or resumes it.
+func (s *Service) SuspendVolume(ctx context.Context, r *wire.SuspendVolumeRequest) (*wire.SuspendVolumeReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.SuspendVolume, r, func(l *Leader) (*wire.SuspendVolumeReply, error) {
+		unflushed, err := l.suspendVolume(lcfs.VolumeNumber(r.Number), r.Resume)
+		return &wire.SuspendVolumeReply{Unflushed: unflushed}, err
+	})
+}
+
+func (l *Leader) suspendVolume(n lcfs.VolumeNumber, resume bool) (unflushed []string, err error) {
+	const op = "suspend the volume"
+	if n == lcfs.FirstVolume {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "only a further volume can be suspended")
+	}
+	if !resume && !l.Term.ClusterReaches(state.WithTouches) {
+		return nil, lcfs.Errorf(op, lcfs.VersionMismatch,
+			"%s runs lcfs 0.4, or does not answer: it could lead, and would serve the volume", l.Term.OlderMaster()).
+			WithRemedy("upgrade and start all masters, or shut the volume's machines out with 'lcfs server remove'")
+	}
+	all := l.Mounts.Of(n)
+	switch {
+	case all == nil:
+		return nil, lcfs.Errorf(op, lcfs.NotFound, "the volume is destroyed")
+	case resume:
+		return nil, all.Resume()
+	}
+	return all.Suspend()
+}
+
 // readOwnProject returns the project with the use of a further volume, and reports whether the
 // state has any row of that volume.
 func (l *Leader) readOwnProject(n lcfs.VolumeNumber) (p state.Project, exists bool) {

@@ -90,6 +90,7 @@ func prefixSubjects(list []fact, number string) []fact {
 func (f *facts) addVolume(v *status.Volume) {
 	f.addRulesAndUse(&status.Project{Label: v.Name, Bytes: v.Bytes, Files: v.Files, Metadata: v.Metadata,
 		Snapshots: v.Snapshots}, wholeVolume)
+	f.addSuspension(v)
 	whole := len(f.list)
 	f.addClients()
 	f.addProjects()
@@ -107,6 +108,16 @@ func (f *facts) addVolume(v *status.Volume) {
 		default: // the use has passed a mark
 			e.Kind, e.Object = insideVolume+aboutVolume+e.Kind, v.Name
 		}
+	}
+}
+
+func (f *facts) addSuspension(v *status.Volume) {
+	fact := fact{subject: "suspended", event: newEvent("project-resumed", "", "", "volume %s was resumed", v.Name)}
+	if !v.Suspended.IsZero() {
+		fact.value, fact.event = "yes", newEvent("project-suspended", "", "", "volume %s was suspended", v.Name)
+	}
+	if fact.value != f.known[fact.subject] {
+		f.list = append(f.list, fact)
 	}
 }
 

@@ -37,6 +37,28 @@
 //   - An ended session first loses its open inodes and locks. Then its mount and the chunkservers
 //     are told. Only then can other sessions get its leases (ForgetSession).
 //
+// # Suspended volumes
+//
+// To the mounts of a suspended volume, the cluster has no leader (volumes_suspend.go). Every
+// release waits that out without an error, and reaches no chunkserver once its cached rows are too
+// old. Suspend stores an option, recalls the leases, has the mounts flush, and ends their streams.
+// The leader then holds each hello for some seconds, and refuses it. The sessions keep their locks,
+// open files and reservations, since their table is paused.
+//
+//   - The leader dies, also in the middle of Suspend. The next one reads the option before it
+//     serves a hello. Changes that were not flushed wait in their mounts.
+//   - A master of 0.4 would ignore the option. So the caller needs state.WithTouches, with which no
+//     such master runs. A leader of 0.4 does not know the request.
+//   - A hello is under way. It finds the suspension under Mounts.mu, or its stream is ended.
+//   - A request comes twice, or two cross. They run one after the other, and each says what it
+//     wants.
+//   - A mount ends. It has flushed, and has had no write lease since, so only the bytes of files
+//     that were still open can be pending. Its session ends after the resume, like any silent one.
+//   - A member is removed, or the volume is destroyed. The sessions end as always.
+//   - The masters are restored. The backup's suspensions hold; a new cluster drops them.
+//   - A changed mount ignores all this. It gets no rows, and its capabilities expire within an
+//     hour.
+//
 // # Why reads are not stale
 //
 // The leader answers a Get from memory, without asking the other masters. A deposed leader that
@@ -66,5 +88,5 @@
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock
-// order is Volumes.mu, Mounts.noting, Mounts.mu, outbox.mu.
+// order is Mounts.suspending, Volumes.mu, Mounts.noting, Mounts.mu, outbox.mu.
 package mounts

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
@@ -96,6 +97,8 @@ type Mounts struct {
 	ringing sync.Mutex                   // held while ring is replaced
 	renewal renewalProgress
 
+	suspending wait.Mutex // held by Suspend and Resume; take it before all other locks
+
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
 	opens   *sessions.Opens
@@ -104,6 +107,7 @@ type Mounts struct {
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
 	keyless map[lcfs.SessionID]string // the machine of each session that names no member
+	resumed chan struct{}             // nil unless the volume is suspended; closed by Resume
 	tallies tallies
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
@@ -134,6 +138,9 @@ func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mount
 			all.project, all.log = row.Project, all.log.With("volume", row.Name)
 		}
 		all.table.Projects = all.hasProjects(v)
+		if !v.SuspendedSince(n).IsZero() {
+			all.pause()
+		}
 	})
 	vs.mu.Lock()
 	defer vs.mu.Unlock()

@@ -206,7 +206,7 @@ func (all *Mounts) recallReservations(list []state.Reservation) (done bool) {
 		// Renewed may be by the clock of an earlier leader, and so lie in the future.
 		old := now.Sub(time.Unix(0, r.Renewed)).Abs() > sessions.SilentLimit
 		t := all.byID[r.Session]
-		if old && (all.table.Silent(now, r.Session) || t != nil && !t.reserves) {
+		if old && (all.table.Silent(now, r.Session) && !all.table.IsPausing(now) || t != nil && !t.reserves) {
 			expired = append(expired, r)
 		} else if t != nil && !recalled {
 			all.roomRecalls[r] = now

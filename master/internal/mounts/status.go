@@ -27,7 +27,9 @@ func (all *Mounts) describeSession(row *state.Session) status.Mount {
 	defer all.mu.Unlock()
 	now, sid := time.Now(), row.SID
 	m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
-	m.Leases, m.Recalled = all.table.Leases(sid)
+	if m.Leases, m.Recalled = all.table.Leases(sid); all.resumed != nil {
+		m.State, m.Recalled = status.Suspended, 0 // no mount waits for the leases that Suspend has recalled
+	}
 	m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
 	m.Traffic = &status.Traffic{}
 	if done := all.tallies.of[sid]; done != nil {

@@ -15,11 +15,14 @@ import (
 type tallies struct {
 	all tally.Sum // includes mounts that have gone
 	of  map[lcfs.SessionID]*mountTally
+	// when the latest sessions began, in order; a short mount never reports its activity
+	begun []time.Time
 }
 
 const (
 	tallyEvery = 10 * time.Second // at least between two reports; an idle mount sends none
 	idleAfter  = 2 * tallyEvery
+	maxBegun   = 10_000
 )
 
 // mountTally is the activity in one mount.
@@ -64,8 +67,30 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 		seconds = max(seconds, gap.Seconds())
 	}
 	m.reported = now
-	m.traffic = status.Traffic{Read: m.Read, Written: m.Written, ReadRate: float64(s.Read) / seconds,
-		WriteRate: float64(s.Written) / seconds, OperationRate: float64(s.Count()) / seconds}
+	m.traffic = status.Traffic{Read: m.Read, Written: m.Written, Rates: status.Rates{
+		ReadRate: float64(s.Read) / seconds, WriteRate: float64(s.Written) / seconds,
+		OperationRate: float64(s.Count()) / seconds}}
+}
+
+func (all *Mounts) noteNewMount() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if t := &all.tallies; t.countNewMounts() < maxBegun {
+		t.begun = append(t.begun, time.Now())
+	}
+}
+
+// CountNewMounts returns the number of sessions that have begun in the last minute.
+func (all *Mounts) CountNewMounts() int {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.tallies.countNewMounts()
+}
+
+func (t *tallies) countNewMounts() int {
+	old, _ := slices.BinarySearchFunc(t.begun, time.Now().Add(-time.Minute), time.Time.Compare)
+	t.begun = t.begun[old:]
+	return len(t.begun)
 }
 
 // Tally returns the activity of programs in all mounts since the term began. Mounts report it every

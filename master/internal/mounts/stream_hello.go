@@ -121,12 +121,12 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 	}
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.CleanText(h.Mount)
-	open, fits, late, noted := all.pairWithLeaseDirs(h.Open), true, false, false
+	open, fits, late, noted, suspended := all.pairWithLeaseDirs(h.Open), true, false, false, false
 	blind := !h.Projects && all.claimsWriteLeaseInProject(h)
 	all.updateSessions(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
-		if late = gone || table.Overdue(time.Now(), t.sid); late {
+		if late, suspended = gone || table.Overdue(time.Now(), t.sid), all.resumed != nil; late || suspended {
 			return
 		}
 		if before := all.byID[t.sid]; before != nil {
@@ -145,6 +145,9 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 		all.opens.Replace(t.sid, open)
 		all.sendLockAnswers(all.locks.Replace(t.sid, held))
 	})
+	if suspended {
+		return lcfs.Errorf(op, lcfs.Unavailable, "the operator has just suspended the volume")
+	}
 	if late {
 		return lcfs.Errorf(op, lcfs.Unavailable,
 			"the mount keeps leases from other mounts for too long: its session is about to end")
@@ -190,6 +193,7 @@ func (t *mountStream) beginSession(h *wire.Hello) error {
 		delete(t.all.keyless, t.sid)
 		return err
 	}
+	t.all.noteNewMount()
 	t.all.volumes.scheduleReplacedCheck(own)
 	return nil
 }

@@ -128,6 +128,9 @@ func (vs *Volumes) Serve(stream grpc.BidiStreamingServer[wire.Up, wire.Down], me
 	if all == nil {
 		return stream.Send(errorMessage(up.Id, errDestroyed))
 	}
+	if refusal := all.holdHello(stream.Context(), up); refusal != nil {
+		return stream.Send(refusal)
+	}
 	return all.serve(stream, up, member)
 }
 

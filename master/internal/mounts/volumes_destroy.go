@@ -20,7 +20,11 @@ func (vs *Volumes) freeDestroyedVolumes() {
 		for _, row := range slices.DeleteFunc(rows, func(row state.Volume) bool { return !row.Destroyed }) {
 			began := time.Now()
 			vs.removeMounts(row.Number)
-			if _, err := vs.term.Propose(&state.FreeVolume{Number: row.Number}); err != nil {
+			err := vs.forgetSuspension(row.Number)
+			if err == nil {
+				_, err = vs.term.Propose(&state.FreeVolume{Number: row.Number})
+			}
+			if err != nil {
 				vs.term.Log.Warn("the rows of a destroyed volume are not freed yet", "volume", row.Name, "err", err)
 				continue
 			}

@@ -88,7 +88,8 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.yielded = c.newGauge("lcfs_cluster_yielded_snapshots",
 		"Snapshots that have gone before their time within a day, as disks were full.")
 	c.mounts = c.newGauge("lcfs_cluster_mounts",
-		"Mounts by state: live, late (silent for 10 s or more) or lost (not connected to this leader).", "state")
+		"Mounts by state: live, late (silent for 10 s or more), lost (not connected to this leader) or suspended.",
+		"state")
 	c.leases = c.newGauge("lcfs_master_leases", "Leases on directories. On the master that leads.")
 	c.recalled = c.newGauge("lcfs_master_recalled_leases",
 		"Leases on directories that others wait for. On the master that leads.")

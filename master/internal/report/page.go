@@ -124,20 +124,14 @@ func (p *Page) markOldLeader(own string) {
 // cutLists keeps the mounts that are in trouble or busiest, and the fullest projects and volumes.
 func (p *Page) cutLists() {
 	wait := func(m *status.Mount) int {
-		if m.State != "live" {
+		if m.State != "live" && m.State != status.Suspended {
 			return math.MaxInt
 		}
 		return int(m.Oldest)
 	}
-	rate := func(m *status.Mount) float64 {
-		if m.Traffic == nil {
-			return 0
-		}
-		return m.Traffic.ReadRate + m.Traffic.WriteRate
-	}
 	mounts, projects := p.Status.Mounts, p.Status.Projects
 	slices.SortStableFunc(mounts, func(a, b status.Mount) int {
-		return cmp.Or(cmp.Compare(wait(&b), wait(&a)), cmp.Compare(rate(&b), rate(&a)), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(cmp.Compare(wait(&b), wait(&a)), cmp.Compare(b.Load(), a.Load()), cmp.Compare(a.Host, b.Host))
 	})
 	p.Mounts, p.Status.Mounts = len(mounts), mounts[:min(len(mounts), shownMounts)]
 	status.SortFullest(projects)

@@ -27,6 +27,7 @@ func (r *Reporter) listVolumes() (all []status.Volume) {
 				own, exists := v.Project(row.Project)
 				p := projects.Describe(v, &own)
 				all = append(all, status.Volume{Name: row.Name, Number: row.Number, Created: time.Unix(0, row.Created),
+					Suspended: v.SuspendedSince(row.Number),
 					Destroyed: row.Destroyed || !exists, Bytes: p.Bytes, Files: p.Files, Metadata: p.Metadata,
 					Replicas: p.Replicas, Snapshots: p.Snapshots,
 					Room: describeRoom(shares[row.Number], v.SnapshotLimit(row))})
@@ -84,6 +85,7 @@ func (r *Reporter) completeVolumes(s *status.Cluster, mountsOf map[string][]stat
 			continue
 		}
 		v.Members, v.Mounts, v.LastMount = all.CountMembers(), len(mountsOf[v.Name]), r.findLastMount(v.Number)
+		v.NewMounts, v.Rates = all.CountNewMounts(), status.SumRates(mountsOf[v.Name])
 		v.KeyRenewal = all.KeyRenewal(uint64(v.Files.Used))
 		d := volumeDiagnosis{Volume: v, mounts: mountsOf[v.Name], projects: projectsOf[v.Name],
 			harmed:  r.Replicas.Backlog().Harmed[v.Number],

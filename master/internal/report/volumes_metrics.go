@@ -11,6 +11,7 @@ import (
 type volumeMetrics struct {
 	bytes, files, metadata              quotaMetrics
 	members, mounts, lastMount, renewal emitter
+	suspended                           emitter
 	project, client                     emitter
 
 	snapshots                 quotaMetrics
@@ -38,8 +39,10 @@ func (c *clusterMetrics) describeVolumes() {
 		outOfRoom: gauge("lcfs_cluster_volume_out_of_room", "1 if a volume beyond its share gets no more room."),
 		firstSnapshots: c.newGauge("lcfs_cluster_first_volume_snapshot_bytes",
 			"Bytes of the first volume that only snapshots keep; missing without further volumes."),
-		members:   gauge("lcfs_cluster_volume_members", "Keys that open a further volume."),
-		mounts:    gauge("lcfs_cluster_volume_mounts", "Mounts of a further volume, connected or not."),
+		members: gauge("lcfs_cluster_volume_members", "Keys that open a further volume."),
+		mounts:  gauge("lcfs_cluster_volume_mounts", "Mounts of a further volume, connected or not."),
+		suspended: gauge("lcfs_cluster_volume_suspended_timestamp_seconds",
+			"When the operator suspended a volume; missing unless it is suspended."),
 		lastMount: gauge("lcfs_cluster_volume_last_mount_timestamp_seconds", "When a volume's newest mount began."),
 		renewal: gauge("lcfs_cluster_volume_key_renewal_left_files",
 			"Files that a volume has yet to seal with its new key; missing unless it renews its key."),
@@ -66,6 +69,9 @@ func (m *volumeMetrics) collect(ch chan<- prometheus.Metric, s *status.Cluster) 
 		m.mounts(ch, float64(v.Mounts), v.Name)
 		if !v.LastMount.IsZero() {
 			m.lastMount(ch, unixSeconds(v.LastMount), v.Name)
+		}
+		if !v.Suspended.IsZero() {
+			m.suspended(ch, unixSeconds(v.Suspended), v.Name)
 		}
 		if r := v.KeyRenewal; r != nil {
 			m.renewal(ch, float64(r.Inodes-r.Looked), v.Name)

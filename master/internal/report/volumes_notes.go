@@ -25,7 +25,8 @@ type volumeDiagnosis struct {
 // listNotes returns at most one reason of each kind.
 func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 	own := diagnosis{Cluster: &status.Cluster{Mounts: d.mounts}}
-	for _, found := range [][]status.Reason{d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
+	for _, found := range [][]status.Reason{d.checkSuspension(),
+		d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
 		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes()} {
 		if len(found) > 0 {
 			notes = append(notes, newNote(d.Name, found[0]))
@@ -38,6 +39,14 @@ func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 func newNote(volume string, found status.Reason) status.Reason {
 	return status.Reason{Health: status.Healthy, Volume: volume, What: "in volume " + volume + ", " + found.What,
 		Remedy: found.Remedy}
+}
+
+func (d *volumeDiagnosis) checkSuspension() []status.Reason {
+	if d.Suspended.IsZero() {
+		return nil
+	}
+	return []status.Reason{{What: "programs wait, as the operator has suspended the volume",
+		Remedy: "'lcfs volume set " + d.Name + " --resume' on a master lets them go on"}}
 }
 
 // checkFiles tells the operator whom to ask: only a member can name the files of lost chunks.

@@ -21,6 +21,8 @@ type sessionTotals struct {
 	found   time.Time
 	waiting waiterKinds
 	outages outages
+	paused  bool      // see Pause
+	resumed time.Time // when the last pause ended
 }
 
 // Traits of a session.
@@ -130,6 +132,9 @@ func (c *sessionTotals) setAwake(s *session, awake bool) {
 // Decide returns the actions that the leader must take. It examines the sessions that are due or
 // have changed. Call it after each event, and a few times a second.
 func (t *Table) Decide(now time.Time) []Action {
+	if t.paused {
+		return nil
+	}
 	due := t.popDue(now, nil)
 	switch len(t.awake) {
 	case 0:
@@ -185,18 +190,21 @@ func laterOf(a, b time.Time) time.Time {
 // new leader. As long as hellos keep arriving, however slowly, a session without one may still be
 // on its way.
 func (c *sessionTotals) silentFor(now time.Time, s *session) time.Duration {
-	silent := now.Sub(s.heard)
+	silent := now.Sub(c.silentSince(s))
 	if !s.hello && silent < absentLimit {
 		silent = min(silent, now.Sub(c.found))
 	}
 	return silent
 }
 
+// silentSince returns when a session's silence began. The time of a pause does not count.
+func (c *sessionTotals) silentSince(s *session) time.Time { return laterOf(s.heard, c.resumed) }
+
 // nextTimeout returns the time of the next timeout of a session that was just examined.
 func (c *sessionTotals) nextTimeout(now time.Time, s *session) time.Time {
-	next := now.Add(absentLimit)
-	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), s.heard.Add(noteAfter), s.heard.Add(absentLimit),
-		c.found.Add(SilentLimit), c.outages.graceOf(s),
+	next, since := now.Add(absentLimit), c.silentSince(s)
+	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), since.Add(SilentLimit), since.Add(noteAfter),
+		since.Add(absentLimit), c.found.Add(SilentLimit), c.outages.graceOf(s),
 		s.locked.Add(SilentLimit), s.ending.Add(SilentLimit), s.noted.Add(SilentLimit)} {
 		if at.After(now) && at.Before(next) {
 			next = at

@@ -138,6 +138,9 @@
 //
 // A mount that fell silent at another time gets no delay, so a sleeping laptop holds nobody up.
 //
+// The leader refuses the mounts of a suspended volume, so their silence says nothing. It pauses
+// that volume's table (Pause): no session ends or sleeps, and all timeouts begin anew at Resume.
+//
 // # Upkeep
 //
 // Compaction, merging, defragmentation and key renewal change files that no program has asked for.

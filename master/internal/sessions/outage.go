@@ -51,10 +51,10 @@ func (o *outages) hearSession(now time.Time, s *session) {
 
 func (o *outages) hearsAnybody(now time.Time) bool { return now.Sub(o.lastHeard) < shortestOutage }
 
-// HasGrace reports whether a silent session may be on its way back after an outage.
+// HasGrace reports whether a silent session may be on its way back after an outage or a pause.
 func (t *Table) HasGrace(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
-	return s != nil && now.Before(t.outages.graceOf(s))
+	return s != nil && (now.Before(t.outages.graceOf(s)) || t.IsPausing(now))
 }
 
 // RecordStall records that the leader did not run between two times. A repeated call does nothing.
@@ -77,3 +77,14 @@ func (t *Table) RecordStall(began, ended time.Time) {
 		t.deserted = laterOf(t.deserted, ended) // the deadlines of recalls begin anew
 	}
 }
+
+// Pause stops all timeouts, and all gifts of write leases, until Resume.
+func (t *Table) Pause() { t.paused = true }
+
+// Resume ends a pause. Each session's silence, and each recall's deadline, count from now.
+func (t *Table) Resume(now time.Time) {
+	t.paused, t.resumed, t.found, t.deserted = false, now, now, now
+}
+
+// IsPausing reports whether the table is paused, or the mounts may still be on their way back.
+func (t *Table) IsPausing(now time.Time) bool { return t.paused || isRecent(now, t.resumed) }

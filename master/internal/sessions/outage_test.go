@@ -66,3 +66,21 @@ func TestStallOfNewLeader(t *testing.T) {
 		29   tick         ->
 		30   tick         -> end a`)
 }
+
+func TestPauseEndsNobody(t *testing.T) {
+	run(t, "", twoMounts+`
+		4    pause       ->
+		7200 tick        ->
+		7201 resume      ->
+		7201 hello b     ->
+		7210 tick        ->
+		7211 tick        -> end a`)
+	// The leader is new, and the mounts come back one after another.
+	run(t, "a b c", `
+		0    pause       ->
+		7200 resume      ->
+		7201 hello a     ->
+		7209 hello b     ->
+		7218 tick        ->
+		7219 tick        -> end c`)
+}

@@ -142,7 +142,7 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 func (t *Table) RecordBorders(sid lcfs.SessionID, knows bool) { t.sessions[sid].borders = knows }
 
 // mayGetWriteLease reports whether a session may get a write lease.
-func (t *Table) mayGetWriteLease(s *session) bool { return s.borders || !t.Projects }
+func (t *Table) mayGetWriteLease(s *session) bool { return (s.borders || !t.Projects) && !t.paused }
 
 // grantVolumeLease gives the volume lease to a session.
 func (t *Table) grantVolumeLease(sid lcfs.SessionID, number uint64) {

@@ -107,6 +107,10 @@ func playEvent(tab *Table, now time.Time, event string, who lcfs.SessionID, leas
 		tab.RecordEarlyLockWait(now)
 	case "stalled": // for so many seconds
 		tab.RecordStall(now.Add(-time.Duration(number)*time.Second), now)
+	case "pause":
+		tab.Pause()
+	case "resume":
+		tab.Resume(now)
 	case "tick", "silent":
 	default:
 		return nil, nil, false

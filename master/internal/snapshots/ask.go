@@ -77,7 +77,8 @@ func (m *Manager) checkMayTake(scope state.Scope, name string) error {
 	return checkName(name)
 }
 
-// checkScope returns an error if a snapshot with this scope would be empty.
+// checkScope returns an error if a snapshot with this scope would be empty, or its volume is
+// suspended.
 func (m *Manager) checkScope(op string, scope state.Scope) (err error) {
 	if !m.hasRoot(scope) {
 		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
@@ -86,6 +87,8 @@ func (m *Manager) checkScope(op string, scope state.Scope) (err error) {
 		if row, ok := v.Volume(scope.Owner()); ok && v.Rules(row.Project).NoSnapshots {
 			err = lcfs.Errorf(op, lcfs.NotPermitted, "the snapshots of the volume %s are off", row.Name).
 				WithRemedy("the operator turns them on with 'lcfs volume set %s --snapshots on'", row.Name)
+		} else {
+			err = v.RefuseSuspended(op, lcfs.Busy, scope.Owner())
 		}
 	})
 	return err

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"time"
 
 	"lcfs/internal/clustersetting"
@@ -17,6 +18,8 @@ var (
 	KeyOfPrefix       = defineRecord("key/")           // a client; see access.RecordKey
 	UsesPrefix        = defineRecord("uses/")          // a shared token's hash: its uses
 	SeatPrefix        = defineRecord("seat/")          // a seat's hash: the seat, as JSON
+	InviterPrefix     = defineRecord("inviter/")       // an invitation's hash: the client that opened it
+	suspendedPrefix   = defineRecord("suspended/")     // a volume's number: since when, in Unix seconds
 	DestinationPrefix = offsitePrefix + "destination/" // an address: a report.DestinationRecord
 	OwnCopyPrefix     = offsitePrefix + "copy/"        // the id of an offsite copy, in hex: "1"
 	RotPrefix         = offsitePrefix + "rot/"         // a removed address: its report.DiskRecords with rot
@@ -81,6 +84,36 @@ func SetHost(id lcfs.ServerID, host string) Command {
 
 // Host returns the name of the machine on which a server ran last, or "".
 func (v *View) Host(id lcfs.ServerID) string { return v.Option(hostPrefix + string(id)) }
+
+// SetSuspended returns the command that suspends a further volume, or resumes it if since is zero.
+// Only the leaders of a cluster WithTouches heed it.
+func SetSuspended(n lcfs.VolumeNumber, since time.Time) Command {
+	k := &SetOption{Name: suspendedOption(n)}
+	if !since.IsZero() {
+		k.Value = strconv.FormatInt(since.Unix(), 10)
+	}
+	return k
+}
+
+func suspendedOption(n lcfs.VolumeNumber) string { return fmt.Sprint(suspendedPrefix, uint32(n)) }
+
+// SuspendedSince returns when the operator has suspended a volume, or zero.
+func (v *View) SuspendedSince(n lcfs.VolumeNumber) time.Time {
+	if seconds, err := strconv.ParseInt(v.Option(suspendedOption(n)), 10, 64); err == nil {
+		return time.Unix(seconds, 0)
+	}
+	return time.Time{}
+}
+
+// RefuseSuspended returns an error of the given kind if a volume is suspended.
+func (v *View) RefuseSuspended(op string, kind lcfs.Kind, n lcfs.VolumeNumber) error {
+	if v.SuspendedSince(n).IsZero() {
+		return nil
+	}
+	row, _ := v.Volume(n)
+	return lcfs.Errorf(op, kind, "the operator has suspended the volume %s", row.Name).
+		WithRemedy("try again after the operator has run 'lcfs volume set %s --resume'", row.Name)
+}
 
 // scheduleBeforeOff names the option with the numbers of a schedule that is off.
 const scheduleBeforeOff = "schedule-before-off"

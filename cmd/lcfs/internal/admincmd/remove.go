@@ -33,7 +33,8 @@ func serverRemoveCommand() *cobra.Command {
 		Long: `Shuts out a chunkserver, a master or a client within seconds, whether it runs or not. The masters
 refuse its certificate, close its connections and never reuse its name. A chunkserver's chunks are then repaired from
 their other replicas. If the server still works, use 'lcfs drain' instead, which copies the chunks first. 'lcfs
-status' shows the names of servers, and with --json the client of each mount. Run this on a master.
+status' shows the names of servers, and with --json the client of each mount. A client's open invitations end with it.
+Run this on a master.
 
 'lcfs cluster remove NAME' takes out all servers of a machine.`,
 		Example: "  lcfs server remove chunkserver-2\n  lcfs server remove client-5f0c2a9be1d47386 --json",

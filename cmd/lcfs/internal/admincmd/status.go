@@ -106,6 +106,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printOffsite(w, time.Now())
 	s.printVolumes(w)
 	s.printProjects(w)
+	s.printBusiest(w)
 	printKeyRenewal(w, s.KeyRenewal)
 	s.printUpgrade(w)
 	defer printUnsent(w, s.Unsent)

@@ -38,6 +38,8 @@ func describeMembers(v *status.Volume) string {
 	switch {
 	case v.Destroyed:
 		return "being destroyed"
+	case !v.Suspended.IsZero():
+		return members + ", suspended since " + v.Suspended.Local().Format(time.DateTime)
 	case v.Members == 0:
 		return "waits for its first mount"
 	case v.Mounts == 0 && !v.LastMount.IsZero():

@@ -62,6 +62,8 @@ func printVolumes(out io.Writer, list ...status.Volume) error {
 		}
 		if v.Destroyed {
 			last = "(being destroyed)"
+		} else if !v.Suspended.IsZero() {
+			last = "(suspended)"
 		} else if !v.LastMount.IsZero() {
 			last = v.LastMount.Local().Format(time.DateTime)
 		}

@@ -22,31 +22,49 @@ func setCommand() *cobra.Command {
 	o := &options{}
 	var rules fs.ProjectChange
 	var snapshotLimit *int64
+	var suspend, resume bool
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change the quota or the rules of a volume",
+		Use: "set NAME", Short: "Change the quota or the rules of a volume, or suspend it",
 		Long: `Changes the parts of a volume that the options name, while programs go on working. A quota may be lower
-than the use: the files stay, but the volume cannot grow.`,
+than the use: the files stay, but the volume cannot grow.
+
+--suspend stops all work in the volume, and deletes nothing. Its mounts first get a few seconds to send their changes.
+Then their programs wait, and nobody can mount or join the volume. After --resume the programs go on.`,
 		Example: "  lcfs volume set hr --quota 1T --replicas 3\n  lcfs volume set ci --files none --snapshots off\n" +
-			"  lcfs volume set hr --snapshot-limit 2T",
+			"  lcfs volume set hr --snapshot-limit 2T\n  lcfs volume set ci --suspend\n  lcfs volume set ci --resume",
 	}
-	o.completeCommand(cmd, "change", func(name string) error { return o.changeVolume(name, rules, snapshotLimit) })
+	o.completeCommand(cmd, "change", func(name string) error {
+		return o.changeVolume(name, rules, snapshotLimit, suspend, resume)
+	})
 	ruleflags.DeclareSnapshotLimit(cmd, &snapshotLimit)
+	cmd.Flags().BoolVar(&suspend, "suspend", false, "make the volume's programs wait, and refuse new mounts")
+	cmd.Flags().BoolVar(&resume, "resume", false, "end a suspension")
 	ruleflags.DeclareForVolume(cmd, &rules)
 	cli.DeclareYes(cmd)
 	return cmd
 }
 
-func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *int64) error {
-	if c == (fs.ProjectChange{}) && snapshotLimit == nil {
-		return cli.UsageError(o.cmd, "expected --quota, --files, --replicas, --snapshots or --snapshot-limit")
+func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *int64, suspend, resume bool) error {
+	hasRules := c != (fs.ProjectChange{}) || snapshotLimit != nil
+	if suspend && resume {
+		return cli.UsageError(o.cmd, "expected --suspend or --resume, not both")
+	} else if !hasRules && !suspend && !resume {
+		return cli.UsageError(o.cmd,
+			"expected --quota, --files, --replicas, --snapshots, --snapshot-limit, --suspend or --resume")
 	}
 	v, s, err := o.fetchVolume(name)
 	if err == nil {
 		err = o.confirmChange(v, s, c)
 	}
-	if err == nil {
+	if err == nil && suspend {
+		err = o.suspendVolume(v, false)
+	}
+	if err == nil && hasRules {
 		_, err = target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.SetVolume,
 			&wire.SetVolumeRequest{Number: uint32(v.Number), Rules: encodeRules(c), SnapshotLimit: snapshotLimit})
+	}
+	if err == nil && resume { // last, so that the programs meet the new rules
+		err = o.suspendVolume(v, true)
 	}
 	if err == nil {
 		v, s, err = o.fetchVolume(name)
@@ -67,6 +85,16 @@ func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *i
 		return cli.PrintJSON(o.cmd.OutOrStdout(), v)
 	}
 	return printVolumes(o.cmd.OutOrStdout(), *v)
+}
+
+func (o *options) suspendVolume(v *status.Volume, resume bool) error {
+	r, err := target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.SuspendVolume,
+		&wire.SuspendVolumeRequest{Number: uint32(v.Number), Resume: resume})
+	if late := r.GetUnflushed(); len(late) > 0 {
+		o.warn("%s, such as %s, did not send all changes in time; these wait on their machines until the resume",
+			units.Count(len(late), "mount"), cli.Escape(late[0]))
+	}
+	return err
 }
 
 // confirmChange asks before the files of a volume get fewer replicas or lose their snapshots.

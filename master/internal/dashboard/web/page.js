@@ -63,7 +63,7 @@ function mount(m) {
 }
 
 // compareMounts ignores the traffic, so that rows keep their places.
-const isTroubled = m => m.state !== "live" || m.oldest_unsettled_s >= 5;
+const isTroubled = m => !["live", "suspended"].includes(m.state) || m.oldest_unsettled_s >= 5;
 const compareMounts = (a, b) => isTroubled(b) - isTroubled(a) || compareNames(`${a.host} ${a.mount} ${a.id}`, `${b.host} ${b.mount} ${b.id}`);
 
 // quota shows a project's use of bytes, files or metadata; unit writes their number.
@@ -94,9 +94,15 @@ function project(p, _, all) {
 function volume(v, now) {
   const some = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`, r = v.key_renewal;
   const mounts = v.mounts > 0 ? some(v.mounts, "mount") : v.last_mount ? `last mounted ${age(v.last_mount, now)}` : "never mounted";
+  const t = v.rates ?? {}, work = dotted(v.new_mounts > 0 && `${some(v.new_mounts, "new mount")} in the last minute`,
+    t.read_bytes_per_second >= 1 && `${byteRate(t.read_bytes_per_second)} read`,
+    t.written_bytes_per_second >= 1 && `${byteRate(t.written_bytes_per_second)} written`,
+    t.operations_per_second >= 1 && `${some(Math.floor(t.operations_per_second), "operation")}/s`);
   return el("tr", el("td", el("b", v.name), v.destroyed ? el("div.warn", "being destroyed") :
     el("div.soft", dotted(some(v.members, "member"), mounts, replicas(v.replicas), !v.snapshots && "no snapshots")),
     v.out_of_room && el("div.warn", "out of room"),
+    v.suspended && el("div.warn", `suspended ${age(v.suspended, now)}`),
+    work && el("div.soft", work),
     r && el("div.soft", `new key: ${number(r.looked)} of ${some(r.inodes, "file")}`)), ...use(v));
 }
 
