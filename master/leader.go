@@ -8,6 +8,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/admin"
+	"lcfs/master/internal/capacity"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/events"
@@ -38,6 +39,7 @@ type leader struct {
 	replicas  *replicas.Manager
 	snapshots *snapshots.Manager
 	issuer    *access.Issuer
+	capacity  *capacity.Guard
 	reporter  *report.Reporter
 	admin     *admin.Leader
 	rollback  *rollback
@@ -90,8 +92,9 @@ func (l *leader) createParts() (err error) {
 		Copied: &m.self.Copied, Private: m.cfg.Private})
 	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied,
 		replicas.Config{CodingLeast: m.cfg.CodingLeast, ShardDelay: m.cfg.ShardDelay})
+	l.capacity = capacity.New(l.term, m.self)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		Ports: l.servers, CheckMemory: l.rollback.checkMountPosition, Fault: m.cfg.Fault,
+		Ports: l.servers, CheckMemory: l.rollback.checkMountPosition, Fault: m.cfg.Fault, Capacity: l.capacity,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()
@@ -99,8 +102,8 @@ func (l *leader) createParts() (err error) {
 	}
 	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Mounts: l.mounts, Room: l.replicas})
 	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
-		MasterStarts: make(chan struct{}, 1),
-		Replicas:     l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
+		MasterStarts: make(chan struct{}, 1), Capacity: l.capacity,
+		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
 		Settings: func() map[string]string { return l.admin.Settings() }}
 	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
 		Servers: l.servers, Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.announceServerLeft}
@@ -112,6 +115,7 @@ func (l *leader) startParts() {
 	l.replicas.Start(l.mounts, l.snapshots)
 	l.mounts.Start(l.snapshots)
 	l.snapshots.Start()
+	l.capacity.Start()
 	l.reporter.Start()
 	events.New(events.Config{Term: l.term, Cluster: report.NewObserver(l.reporter)}).Start()
 }

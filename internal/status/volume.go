@@ -111,6 +111,10 @@ func (c *Cluster) CutVolumeNotes() {
 	}
 }
 
+// SeveralVolumes is the Volume of a reason that compares further volumes. No volume has this name,
+// so only the operator reads such a reason, also through an older master.
+const SeveralVolumes = "*"
+
 // WithoutVolumeNames returns the reasons that chunkservers and the first volume's members may read.
 // One reason stands for all faults in further volumes, so that the health keeps its cause.
 func WithoutVolumeNames(all []Reason) []Reason {

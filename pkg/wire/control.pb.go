@@ -4610,6 +4610,7 @@ type Result struct {
 	Leased        bool                   `protobuf:"varint,4,opt,name=leased,proto3" json:"leased,omitempty"`
 	Reservation   *Reservation           `protobuf:"bytes,5,opt,name=reservation,proto3" json:"reservation,omitempty"` // answers ReserveRoom
 	Freed         []uint64               `protobuf:"varint,9,rep,packed,name=freed,proto3" json:"freed,omitempty"`     // inodes that no longer exist: the commit took effect without their changes
+	Scarce        bool                   `protobuf:"varint,10,opt,name=scarce,proto3" json:"scarce,omitempty"`         // the masters may soon refuse commits that add rows: confirm none before its result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4684,6 +4685,13 @@ func (x *Result) GetFreed() []uint64 {
 		return x.Freed
 	}
 	return nil
+}
+
+func (x *Result) GetScarce() bool {
+	if x != nil {
+		return x.Scarce
+	}
+	return false
 }
 
 type Release struct {
@@ -10442,20 +10450,22 @@ func (x *UnderstandsRequest) GetSearches() bool {
 }
 
 type UnderstandsReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Newest        uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
-	DiskFree      uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data; older masters send 0
-	DiskSize      uint64                 `protobuf:"varint,3,opt,name=disk_size,json=diskSize,proto3" json:"disk_size,omitempty"`
-	Kept          string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
-	KeptUntil     int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
-	Parted        string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
-	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
-	Leads         bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
-	MissesCaller  bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
-	SharedTokens  bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
-	Build         string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Newest         uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
+	DiskFree       uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data; older masters send 0
+	DiskSize       uint64                 `protobuf:"varint,3,opt,name=disk_size,json=diskSize,proto3" json:"disk_size,omitempty"`
+	Kept           string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
+	KeptUntil      int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
+	Parted         string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
+	Host           string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
+	Leads          bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
+	MissesCaller   bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
+	SharedTokens   bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
+	Build          string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
+	OwnBytes       uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
+	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UnderstandsReply) Reset() {
@@ -10563,6 +10573,20 @@ func (x *UnderstandsReply) GetBuild() string {
 		return x.Build
 	}
 	return ""
+}
+
+func (x *UnderstandsReply) GetOwnBytes() uint64 {
+	if x != nil {
+		return x.OwnBytes
+	}
+	return 0
+}
+
+func (x *UnderstandsReply) GetStateFileBytes() uint64 {
+	if x != nil {
+		return x.StateFileBytes
+	}
+	return 0
 }
 
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
@@ -11673,6 +11697,7 @@ type CreateVolumeReply struct {
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	NoBackups     bool                   `protobuf:"varint,3,opt,name=no_backups,json=noBackups,proto3" json:"no_backups,omitempty"`
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11726,6 +11751,13 @@ func (x *CreateVolumeReply) GetNoBackups() bool {
 		return x.NoBackups
 	}
 	return false
+}
+
+func (x *CreateVolumeReply) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type SetVolumeRequest struct {
@@ -11790,6 +11822,7 @@ func (x *SetVolumeRequest) GetSnapshotLimit() int64 {
 
 type SetVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Warning       string                 `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11822,6 +11855,13 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *SetVolumeReply) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type SuspendVolumeRequest struct {
@@ -14708,14 +14748,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
 	"\bProjects\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"\xb5\x01\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\xcd\x01\n" +
 	"\x06Result\x12!\n" +
 	"\x04rows\x18\x01 \x01(\v2\r.lcfs.v1.RowsR\x04rows\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\f\n" +
 	"\x01v\x18\x03 \x01(\x04R\x01v\x12\x16\n" +
 	"\x06leased\x18\x04 \x01(\bR\x06leased\x126\n" +
 	"\vreservation\x18\x05 \x01(\v2\x14.lcfs.v1.ReservationR\vreservation\x12\x14\n" +
-	"\x05freed\x18\t \x03(\x04R\x05freed\"5\n" +
+	"\x05freed\x18\t \x03(\x04R\x05freed\x12\x16\n" +
+	"\x06scarce\x18\n" +
+	" \x01(\bR\x06scarce\"5\n" +
 	"\aRelease\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\"\"\n" +
@@ -15163,7 +15205,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xb9\x02\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\x80\x03\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -15176,7 +15218,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05leads\x18\x10 \x01(\bR\x05leads\x12#\n" +
 	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\x12#\n" +
 	"\rshared_tokens\x18\a \x01(\bR\fsharedTokens\x12\x14\n" +
-	"\x05build\x18\x12 \x01(\tR\x05build\"\xa6\x01\n" +
+	"\x05build\x18\x12 \x01(\tR\x05build\x12\x1b\n" +
+	"\town_bytes\x18\x13 \x01(\x04R\bownBytes\x12(\n" +
+	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
@@ -15249,18 +15293,20 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x13CreateVolumeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12\x10\n" +
-	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"`\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"z\n" +
 	"\x11CreateVolumeReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x1d\n" +
 	"\n" +
-	"no_backups\x18\x03 \x01(\bR\tnoBackups\"\x94\x01\n" +
+	"no_backups\x18\x03 \x01(\bR\tnoBackups\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\"\x94\x01\n" +
 	"\x10SetVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12)\n" +
 	"\x05rules\x18\x02 \x01(\v2\x13.lcfs.v1.SetProjectR\x05rules\x12*\n" +
 	"\x0esnapshot_limit\x18\b \x01(\x03H\x00R\rsnapshotLimit\x88\x01\x01B\x11\n" +
-	"\x0f_snapshot_limit\"\x10\n" +
-	"\x0eSetVolumeReply\"F\n" +
+	"\x0f_snapshot_limit\"*\n" +
+	"\x0eSetVolumeReply\x12\x18\n" +
+	"\awarning\x18\x01 \x01(\tR\awarning\"F\n" +
 	"\x14SuspendVolumeRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
 	"\x06resume\x18\x02 \x01(\bR\x06resume\"2\n" +

@@ -35,6 +35,7 @@ func TestOperatorManagesVolume(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(point, "a"), make([]byte, 2<<20), 0o644))
 	h.run(t, "sync", point)
 	suspendUnderProgram(t, h, point)
+	h.says(t, h.command("volume", "set", "hr", "--quota", "1000T"), 0, "warning: the volumes' quotas allow 125 TiB")
 	h.says(t, h.command("volume", "set", "hr", "--quota", "1M"), 0, "cannot grow")
 	if err := os.WriteFile(filepath.Join(point, "b"), []byte("x"), 0o644); !errors.Is(err, syscall.EDQUOT) {
 		t.Errorf("a write beyond the lowered quota: %v", err)

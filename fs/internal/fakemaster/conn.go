@@ -218,7 +218,7 @@ func (c *Conn) commit(k *wire.Command) (*wire.Result, error) {
 		return nil, err
 	}
 	var refused *meta.Refusal
-	r := &wire.Result{}
+	r := &wire.Result{Scarce: c.m.Scarce}
 	if k.After != 0 && !c.applied[k.After] {
 		refused = &meta.Refusal{Kind: lcfs.Conflict, Text: "an earlier commit was refused"}
 	} else if c.m.Refuse != nil {

@@ -21,6 +21,8 @@ type Master struct {
 	Answer func(*wire.Get, *wire.Rows)
 	// Refuse may refuse a Commit: Kind 0 lets it pass.
 	Refuse func(*meta.Commit) lcfs.Kind
+	// Scarce is the value of wire.Result.Scarce.
+	Scarce bool
 	// MaxExtents bounds the extents in one answer; 0 = no limit.
 	MaxExtents int
 	// Forgets makes the masters forget which windows have changed recently.

@@ -30,8 +30,8 @@ type journal struct {
 	sent     int                 // number of inodes that the batches in flight touch
 	lost     lostBatches
 	order    batchOrder
-	// the masters had no space for the last batch: changes bypass the journal, so that callers get
-	// the error
+	// the masters had little or no space for the last batch that adds rows: changes bypass the
+	// journal, so that callers get the error, and no deletion is undone with a refused change
 	full bool
 
 	draft     recordDraft
@@ -86,7 +86,7 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	if !b.alone {
 		err = j.propagateRefusal(b, err)
 	}
-	j.full = lcfs.KindOf(err) == lcfs.NoSpace
+	j.full = lcfs.KindOf(err) == lcfs.NoSpace || r.GetScarce() || j.full && !b.addsRows()
 	if err != nil {
 		j.cache.checkRefusalRecords(r.GetRows(), b.sent) // before dropRefusedNodes drops the cached records
 		j.dropRefusedNodes(b, err)

@@ -92,6 +92,18 @@ func newBatch() *batch {
 		xattrs: map[xattrKey]change[meta.Xattr]{}, done: make(chan struct{})}
 }
 
+// addsRows reports whether the batch stores a name, an extent or an attribute.
+func (b *batch) addsRows() bool { return addsRow(b.names) || addsRow(b.extents) || addsRow(b.xattrs) }
+
+func addsRow[K comparable, T any](changes map[K]change[T]) bool {
+	for _, c := range changes {
+		if c.has {
+			return true
+		}
+	}
+	return false
+}
+
 // putNameChange records the change of a name in dir. Ino 0 means that the name does not exist.
 func (b *batch) putNameChange(dir lcfs.Ino, name string, before, after meta.Dentry) {
 	k := nameKey{dir, name}

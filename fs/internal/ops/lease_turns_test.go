@@ -195,8 +195,18 @@ func testLoss(t *testing.T) {
 	must(t, m.SyncNames(bg, other))
 	_, err = m.Lookup(bg, root, "b")
 	wantKind(t, "lookup", err, lcfs.NotFound)
+
+	must(t, m.Rmdir(bg, root, "other")) // the masters take deletions without room, too
+	refuse.Store(int32(lcfs.NoSpace))
+	_, err = m.Create(bg, root, "b", meta.TypeFile, 0, ops.Caller{})
+	wantKind(t, "create after a deletion", err, lcfs.NoSpace)
+	refuse.Store(0)
+	w.Scarce = true
 	m.create(t, root, "b", meta.TypeFile)
 	must(t, m.SyncNames(bg, root))
+	refuse.Store(int32(lcfs.NoSpace))
+	_, err = m.Create(bg, root, "c", meta.TypeFile, 0, ops.Caller{})
+	wantKind(t, "create after the masters' warning", err, lcfs.NoSpace)
 }
 
 // TestLargeDirectory lists more names than one answer has, while another mount changes the

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/master/internal/projects"
+	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -31,7 +32,8 @@ func (s *Service) CreateVolume(ctx context.Context, r *wire.CreateVolumeRequest)
 		if err != nil {
 			return nil, err
 		}
-		reply := &wire.CreateVolumeReply{Number: uint32(n), NoBackups: !l.Reporter.CanBackUp()}
+		reply := &wire.CreateVolumeReply{Number: uint32(n), NoBackups: !l.Reporter.CanBackUp(),
+			Warning: l.warnOfAllowances(r.Rules)}
 		reply.Token, err = l.Issuer.CreateToken(n, lcfs.RoleClient, ttl, 1)
 		return reply, err
 	})
@@ -72,8 +74,18 @@ func (s *Service) SetVolume(ctx context.Context, r *wire.SetVolumeRequest) (*wir
 		if err == nil && r.SnapshotLimit != nil {
 			_, err = l.Term.Propose(state.SetSnapshotLimit(n, min(*r.SnapshotLimit, lcfs.MaxQuota)))
 		}
-		return &wire.SetVolumeReply{}, err
+		return &wire.SetVolumeReply{Warning: l.warnOfAllowances(r.Rules)}, err
 	})
+}
+
+// warnOfAllowances returns a warning if a change has set a quota, and the quotas now allow more
+// metadata than the masters' disks hold.
+func (l *Leader) warnOfAllowances(change *wire.SetProject) string {
+	r, found := report.CheckAllowances(l.Reporter.Capacity.Outlook())
+	if found && change.GetBytes()|change.GetFiles() != 0 {
+		return r.What + "; " + r.Remedy
+	}
+	return ""
 }
 
 func (l *Leader) setVolume(ctx context.Context, n lcfs.VolumeNumber, rules *wire.SetProject) error {

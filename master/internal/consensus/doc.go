@@ -44,6 +44,17 @@
 //   - Raft saves the term of a vote and its candidate one after the other, and the power may fail
 //     in between. The vote file writes them together.
 //
+// # A disk that is short of room
+//
+// The log and the two snapshots can be several times as large as the state. While the disk is
+// short, each master gives that room back by itself (trim.go): it keeps only the newest snapshot,
+// and takes one whenever that frees a segment. A rehearsal shows first whether the snapshot fits,
+// so that no attempt fills the disk. The snapshot may take the room of the spare, and of the
+// ballast, a file that exists only for this. A full state gets the spare's room, too, if an old
+// segment can later take the spare's place. The log keeps the entries after the newest snapshot and
+// after the saved state, so a restart after a crash needs no room. The price is that a damaged
+// snapshot has no older one behind it, and that a lagging follower needs a snapshot sooner.
+//
 // # Starting
 //
 // A new process does not trust data just because it can read it: after a kill or a failed sync, the

@@ -145,18 +145,26 @@ func (n *Node) runLeaderChecks() {
 	}
 }
 
-// compactLog takes a snapshot whenever the log has grown enough since the last one.
+// compactLog takes a snapshot whenever the log has grown enough since the last one, and
+// runs the trimmer.
 func (n *Node) compactLog() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var index uint64 // of the newest snapshot that is known here
 	var size int64
 	grown := func() bool { return n.log.SizeAfter(index) >= max(n.cfg.SnapshotBytes, size/2) }
+	machine, trimmable := n.applier.machine.(Trimmable)
+	trimmer := &trimmer{n: n, machine: machine}
 	for pause := 0; ; pause-- {
 		select {
 		case <-n.ctx.Done():
 			return
 		case <-tick.C:
+		}
+		if trimmable {
+			if err := trimmer.runRound(); err != nil {
+				n.cfg.Log.Warn("the log gives no room back to its disk", "err", err)
+			}
 		}
 		if pause > 0 || !grown() {
 			continue

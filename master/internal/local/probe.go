@@ -3,10 +3,15 @@ package local
 import (
 	"context"
 	"crypto/tls"
+	"os"
+	"path/filepath"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"lcfs/internal/status"
 	"lcfs/internal/version"
+	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -76,6 +81,41 @@ func (m *Master) diskSpace() status.Disk {
 	return status.Disk{Free: st.Bavail * uint64(st.Bsize), Size: (st.Blocks - st.Bfree + st.Bavail) * uint64(st.Bsize)}
 }
 
+// DiskUse describes a master's disk, in bytes.
+type DiskUse struct {
+	Free      int64
+	Own       int64 // of the state, the log with its snapshots, and the backups
+	StateFile int64
+}
+
+// MeasureDisk describes this master's disk, and reports whether the filesystem tells its room.
+func (m *Master) MeasureDisk() (u DiskUse, known bool) {
+	const tries, noise = 3, 1 << 20
+	space := m.diskSpace()
+	for range tries { // a file that comes or goes meanwhile would count twice, or not at all
+		u = DiskUse{Free: int64(space.Free), StateFile: m.State.FileSize()}
+		u.Own = u.StateFile + sumFiles(m.Dir.File(datadir.LogDir)) + sumFiles(m.Dir.File(datadir.BackupDir))
+		if space = m.diskSpace(); max(u.Free-int64(space.Free), int64(space.Free)-u.Free) < noise {
+			break
+		}
+	}
+	return u, space.Size > 0
+}
+
+// sumFiles returns the bytes that the files below dir take on the disk.
+func sumFiles(dir string) (sum int64) {
+	entries, _ := os.ReadDir(dir) // a missing directory takes none
+	for _, e := range entries {
+		var st unix.Stat_t
+		if path := filepath.Join(dir, e.Name()); e.IsDir() {
+			sum += sumFiles(path)
+		} else if unix.Lstat(path, &st) == nil {
+			sum += st.Blocks * 512
+		}
+	}
+	return sum
+}
+
 // Ask asks another master for its version and its condition.
 func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, error) {
 	return callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
@@ -99,8 +139,10 @@ func (m *Master) AskVersions(ctx context.Context, probed []status.Master) []stat
 // Answer returns this master's reply to Ask.
 func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
+	use, _ := m.MeasureDisk()
 	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), SharedTokens: true,
-		DiskFree: space.Free, DiskSize: space.Size,
+		DiskFree: uint64(use.Free), DiskSize: space.Size,
+		OwnBytes: uint64(use.Own), StateFileBytes: uint64(use.StateFile),
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {

@@ -28,6 +28,7 @@ type proposal struct {
 	commit  *meta.Commit        // nil unless the command is a commit
 	access  *sessions.Access    // set for a commit that was proposed
 	leased  bool                // the commit was refused because of other sessions' leases or turns
+	scarce  bool                // see wire.Result.Scarce; set by lacksRoomFor
 	wait    func() (any, error) // returns the result from consensus; call it once
 }
 
@@ -123,12 +124,15 @@ func (q *commandPipeline) wasApplied(seq uint64) (yes bool) {
 	return yes
 }
 
-// lacksRoomFor reports whether the master's disk is too full for a command. While snapshots are
-// protected, deletions may free nothing. So commits leave half of each reserve to the operator, who
-// has to remove an intruder's key or to delete snapshots.
+// lacksRoomFor reports whether the master's disk is too full for a command, or for more metadata of
+// a further volume. While snapshots are protected, deletions may free nothing. So commits leave
+// half of each reserve to the operator, who has to remove an intruder's key or to delete snapshots.
 func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
 	if !p.mayUseReserve() {
-		return q.term.State.IsFull()
+		if p.commit != nil || p.command.GetOpenChunk() != nil {
+			lacks, p.scarce = q.t.all.cfg.Capacity.Judge(q.t.all.number, int64(q.proposed.reserved()))
+		}
+		return lacks || q.term.State.IsFull()
 	}
 	if p.commit != nil && (q.term.State.IsReserveHalfUsed() || q.term.Node.IsReserveHalfUsed()) {
 		q.term.View(func(v *state.View) { lacks = len(snapshots.ListProtected(v)) > 0 })
@@ -335,7 +339,7 @@ func (q *commandPipeline) awaitAndSendResult(p *proposal) {
 // buildResultMessage builds the message that tells the mount a result.
 func (q *commandPipeline) buildResultMessage(p *proposal, r *state.Result) *wire.Down {
 	d := &wire.Down{Id: p.id}
-	result := &wire.Result{V: r.Index, First: uint64(r.First)}
+	result := &wire.Result{V: r.Index, First: uint64(r.First), Scarce: p.scarce}
 	if err := r.Err(); err != nil {
 		if r.Full != 0 {
 			err = lcfs.Errorf("apply", r.Kind, "project %s is full", r.Full)

@@ -25,11 +25,12 @@ import (
 
 // Config holds the parts of the leader that Mounts needs.
 type Config struct {
-	Term    *term.Term
-	Servers Servers
-	Ports   Ports
-	Chunks  Chunks
-	Metrics Metrics
+	Term     *term.Term
+	Servers  Servers
+	Ports    Ports
+	Chunks   Chunks
+	Metrics  Metrics
+	Capacity Capacity
 	// ShutOut makes the cluster refuse a machine's certificate, and reports whether that succeeded.
 	ShutOut func(machine string) bool
 	// CheckMemory refuses a mount that has seen log entries which the masters have lost. Kinds:
@@ -37,6 +38,13 @@ type Config struct {
 	// the entries. The position is nil if the mount has seen nothing or is of an older release.
 	CheckMemory func(context.Context, *wire.LogPosition) error
 	Fault       *fault.Set
+}
+
+// Capacity shares the masters' disks among the volumes.
+type Capacity interface {
+	// Judge reports whether a volume must add no metadata, and whether that may soon be so.
+	// underWay is the size of the caller's commands that are not applied yet.
+	Judge(n lcfs.VolumeNumber, underWay int64) (refused, scarce bool)
 }
 
 // Servers is the leader's interface to the chunkservers.

@@ -57,6 +57,13 @@ func (b *byteBudget) reserve(n int) {
 	}
 }
 
+// reserved returns the bytes that are taken.
+func (b *byteBudget) reserved() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
 // tryReserve takes n if there is room.
 func (b *byteBudget) tryReserve(n int) bool {
 	b.mu.Lock()

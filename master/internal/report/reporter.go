@@ -10,6 +10,7 @@ import (
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/master/internal/access"
+	"lcfs/master/internal/capacity"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/local"
@@ -38,6 +39,7 @@ type Reporter struct {
 	Servers   *chunkservers.Servers
 	Replicas  *replicas.Manager
 	Snapshots *snapshots.Manager
+	Capacity  *capacity.Guard
 	Rollback  Rollback
 	// Certificate describes the certificates of a connected member.
 	Certificate func(role lcfs.Role, id string) status.Certificate
@@ -73,6 +75,7 @@ func (r *Reporter) askMasters() {
 			if answer, err := r.Self.Ask(r.Term.Context(), s.Addr); err == nil { // a dead master keeps its last answer
 				known[s.ID] = answer
 				r.Term.NoteHost(s.ID, answer.Host)
+				r.Capacity.NoteAnswer(s.ID, answer)
 			}
 		}
 		now := maps.Clone(known)

@@ -68,6 +68,7 @@ func (r *Reporter) completeVolumes(s *status.Cluster, mountsOf map[string][]stat
 	if !r.CanBackUp() {
 		s.Reasons = append(s.Reasons, status.NoBackups)
 	}
+	s.Reasons = append(s.Reasons, checkCapacity(r.Capacity.Outlook())...)
 	for _, outOfRoom := range []bool{true, false} { // the text of the status has only the first notes
 		for i := range s.Volumes {
 			if v := &s.Volumes[i]; v.OutOfRoom == outOfRoom && !v.Destroyed {

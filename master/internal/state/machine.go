@@ -174,6 +174,9 @@ type Machine struct {
 	servers  atomic.Pointer[[]Server]
 	timeline timeline // guarded by mu: see history.timeline; nil: not cached
 
+	disk       disk.Room
+	noHeadroom atomic.Bool // see mostHeadroom; set under mu
+
 	writing sync.Mutex // held while store is written or replaced; lock it before mu
 
 	mu      sync.RWMutex
@@ -187,6 +190,10 @@ type Machine struct {
 	recent    recentWindows   // guarded by mu
 	checksums recentChecksums // guarded by mu
 	written   bytesWritten    // guarded by mu
+
+	saved      uint64 // guarded by mu: Applied as of the store
+	stored     int64  // guarded by mu: bytes of the store's pages in use
+	mostStored int64  // guarded by mu: bytes for which the disk has room
 }
 
 var _ consensus.Machine = (*Machine)(nil)
@@ -219,6 +226,7 @@ func Open(cfg Config) (*Machine, error) {
 	if err := m.useStore(s); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	m.measureDisk()
 	m.running.Go(m.runFlusher)
 	if intact {
 		m.running.Go(func() { m.verifyRows(s) })
@@ -253,6 +261,7 @@ func (m *Machine) useStore(s store) error {
 		}
 	}
 	m.store, m.totals, m.kept = s, next, next.Applied
+	m.saved, m.stored = next.Applied, s.Used()
 	m.gens = []*generation{newGeneration()}
 	m.checksums = recentChecksums{}
 	m.checksums.add(StateChecksum{next.Applied, next.Sum})
@@ -330,6 +339,7 @@ func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 	m.totals.Applied = index
 	m.checksums.add(StateChecksum{index, m.totals.Sum})
 	m.flushSoon()
+	m.checkHeadroom()
 	return r
 }
 
@@ -341,9 +351,9 @@ func (m *Machine) flushSoon() {
 	}
 }
 
-// IsFull reports whether the disk has no room for the latest changes. The leader should still
-// propose commands that free space.
-func (m *Machine) IsFull() bool { return m.noRoom.Load() }
+// IsFull reports whether the disk has no room for the latest changes, or only for deletions. The
+// leader should still propose commands that free space.
+func (m *Machine) IsFull() bool { return m.noRoom.Load() || m.noHeadroom.Load() }
 
 // overlayLimit returns the number of rows and the bytes of values at which Apply waits, for a
 // process with this much memory. A row takes about 250 bytes beside its value.
@@ -412,6 +422,7 @@ func (m *Machine) runFlusher() {
 		if err != nil && !boltstore.IsFull(err) {
 			m.fatal(err)
 		}
+		m.measureDisk()
 		if full := err != nil; m.noRoom.Swap(full) != full {
 			m.cfg.Log.Warn("disk of the masters' state", "full", full, "err", err)
 		}
@@ -423,7 +434,7 @@ func (m *Machine) runFlusher() {
 func (m *Machine) freezeGeneration() []*generation {
 	g := m.gens[len(m.gens)-1]
 	if m.totals.Applied != m.kept {
-		m.kept = m.totals.Applied
+		m.kept, g.applied = m.totals.Applied, m.totals.Applied
 		g.findOrAddNode(tableKey(tTotals)).val = m.totals.encode()
 		m.gens = append(m.gens[:len(m.gens):len(m.gens)], newGeneration())
 	} else { // the generation is empty
@@ -465,7 +476,7 @@ func (m *Machine) writeFrozen() error {
 			return lcfs.E("write state", lcfs.Other, err) // keeps the cause's kind, such as NoSpace
 		}
 		m.mu.Lock()
-		m.gens = m.gens[1:]
+		m.gens, m.saved, m.stored = m.gens[1:], g.applied, s.Used()
 		m.flushes++
 		m.flushed.Broadcast()
 		m.mu.Unlock()

@@ -8,12 +8,13 @@ import (
 // generation is a sorted set of rows that are newer than the store's. Changes exclude all readers.
 // A frozen generation never changes.
 type generation struct {
-	nodes  map[string]*node // all, for gets
-	head   node             // of the skip list, for scans
-	height int
-	seed   uint32
-	size   int       // bytes of all values that were ever put
-	since  time.Time // no row is older; guarded by Machine.mu
+	nodes   map[string]*node // all, for gets
+	head    node             // of the skip list, for scans
+	height  int
+	seed    uint32
+	size    int       // bytes of all values that were ever put
+	since   time.Time // no row is older; guarded by Machine.mu
+	applied uint64    // the last entry of a frozen generation
 }
 
 const maxHeight = 16

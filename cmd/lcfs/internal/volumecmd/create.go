@@ -52,6 +52,9 @@ func (o *options) createVolume(name string, rules fs.ProjectChange, ttl time.Dur
 	if reply.NoBackups {
 		o.warn("%s; %s", status.NoBackups.What, status.NoBackups.Remedy)
 	}
+	if reply.Warning != "" {
+		o.warn("%s", reply.Warning)
+	}
 	if rules.Replicas != nil {
 		if v, s, err := o.fetchVolume(name); err == nil {
 			o.warnOfReplicas(v, s, *rules.Replicas)

@@ -59,8 +59,9 @@ func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *i
 	if err == nil && suspend {
 		err = o.suspendVolume(v, false)
 	}
+	var reply *wire.SetVolumeReply
 	if err == nil && hasRules {
-		_, err = target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.SetVolume,
+		reply, err = target.CallOwnMaster(o.cmd.Context(), &o.master, wire.AdminClient.SetVolume,
 			&wire.SetVolumeRequest{Number: uint32(v.Number), Rules: encodeRules(c), SnapshotLimit: snapshotLimit})
 	}
 	if err == nil && resume { // last, so that the programs meet the new rules
@@ -77,6 +78,9 @@ func (o *options) changeVolume(name string, c fs.ProjectChange, snapshotLimit *i
 	}
 	if (c.Bytes != nil || c.Files != nil) && v.Percent() > status.Full {
 		o.warn("the volume holds more than its quota allows; the files stay, but the volume cannot grow")
+	}
+	if reply.GetWarning() != "" {
+		o.warn("%s", reply.Warning)
 	}
 	if c.Replicas != nil {
 		o.warnOfReplicas(v, s, *c.Replicas)

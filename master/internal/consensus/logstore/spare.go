@@ -204,6 +204,40 @@ func (s *spares) recycleSegment(old *segment) (bool, error) {
 	return true, nil
 }
 
+// SpareBytes returns the size of the spare, or 0 if none is ready.
+func (l *Store) SpareBytes() int64 {
+	s := l.spares
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ready == nil {
+		return 0
+	}
+	return s.ready.size
+}
+
+// DropSpare gives the spare's room back to the disk. For some seconds, the log then makes a spare
+// only if a write waits for it.
+func (l *Store) DropSpare() error {
+	const pause = 5 * time.Second
+	s := l.spares
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.ready
+	if old == nil || s.making != nil {
+		return nil
+	}
+	s.ready, s.err, s.tried = nil, lcfs.NoSpace, time.Now().Add(pause)
+	return errors.Join(old.file.Close(), s.fs.Remove(s.path()))
+}
+
+// RetrySpare tries again to make a spare for which the disk had no room. A log that refuses
+// commands would not try by itself.
+func (l *Store) RetrySpare() {
+	if l.spares.lacksSpare() {
+		l.spares.ensureInBackground(l.cfg.SegmentSize)
+	}
+}
+
 // lastError returns the error of the last attempt.
 func (s *spares) lastError() error {
 	s.mu.Lock()

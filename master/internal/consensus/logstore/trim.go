@@ -96,6 +96,35 @@ func (l *Store) dropSegmentsUpTo(index uint64) error {
 	return l.discardSegments(gone)
 }
 
+// DropSegmentsBefore removes the segments that end before index and before the newest snapshot's
+// entry.
+func (l *Store) DropSegmentsBefore(index uint64) error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	snapshot, term := l.cfg.Snapshot()
+	at, err := l.IDAt(snapshot)
+	// if the terms differ, a leader's snapshot is about to replace the whole log
+	if index = min(index, snapshot); err != nil || index == 0 || at.Term != term {
+		return err
+	}
+	if err = l.dropSegmentsUpTo(index - 1); err != nil {
+		l.MarkBroken(err)
+	}
+	return err
+}
+
+// SealedBytesFrom returns the size of the segments before the last that reach at least to index.
+func (l *Store) SealedBytesFrom(index uint64) (sum int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for i, s := range l.segments {
+		if i < len(l.segments)-1 && s.lastIndex() >= index {
+			sum += s.size
+		}
+	}
+	return sum
+}
+
 // discardSegments removes detached segments, or keeps one for re-use. It goes in the given order,
 // so that a crash leaves no gap.
 func (l *Store) discardSegments(gone []*segment) error {
@@ -164,15 +193,15 @@ func (l *Store) SizeAfter(index uint64) (sum int64) {
 
 // IsInReserve reports whether the disk is full and the log has reached the last quarter of its last
 // segment. That quarter is reserved for commands that free space and for raft's own entries.
-func (l *Store) IsInReserve() bool { return l.isInLastPart(4) }
+func (l *Store) IsInReserve() bool { return l.spares.lacksSpare() && !l.HasReserveLeft() }
+
+// HasReserveLeft reports whether the last quarter of the last segment is unused.
+func (l *Store) HasReserveLeft() bool { return !l.isInLastPart(4) }
 
 // IsReserveHalfUsed is IsInReserve for the last eighth.
-func (l *Store) IsReserveHalfUsed() bool { return l.isInLastPart(8) }
+func (l *Store) IsReserveHalfUsed() bool { return l.spares.lacksSpare() && l.isInLastPart(8) }
 
 func (l *Store) isInLastPart(parts int64) bool {
-	if !l.spares.lacksSpare() {
-		return false
-	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := len(l.segments)

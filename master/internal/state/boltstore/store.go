@@ -134,6 +134,17 @@ func (s *Store) Close() error { return errors.Join(s.db.Close(), s.file.Close())
 // Size returns the bytes of the file that are or were in use, as of the last transaction.
 func (s *Store) Size() int64 { return s.size.Load() }
 
+// Used returns the bytes of the pages that the current rows need.
+func (s *Store) Used() int64 {
+	tx, err := s.db.Begin(false)
+	if err != nil {
+		return 0
+	}
+	defer tx.Rollback()
+	stats := s.db.Stats()
+	return tx.Size() - int64(stats.FreePageN+stats.PendingPageN)*int64(s.page)
+}
+
 // Read opens a view of the current rows. Later writes do not change the view.
 func (s *Store) Read() (View, error) {
 	tx, err := s.db.Begin(false)

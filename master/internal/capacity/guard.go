@@ -1,0 +1,248 @@
+package capacity
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	images      = 5        // of the state on a master's disk; see the package comment
+	fileGrowth  = 16 << 20 // bytes by which the state's file may be ahead of its rows
+	weightRatio = 2        // of a volume's greatest weight to the room that is left
+	// Room is scarce if a volume would be refused with so many times its weight less room, or with
+	// mostWarning bytes less: that covers the commits which its mounts have confirmed already.
+	warningRatio = 4
+	mostWarning  = 64 << 20
+
+	measureEvery = time.Second
+	countEvery   = 2 * time.Second
+	countShare   = 5 // counting takes at most one part in so many of the time
+	answerLife   = time.Minute
+)
+
+// Guard decides which further volumes may add metadata during one term. It is safe for concurrent
+// use.
+type Guard struct {
+	term *term.Term
+	self *local.Master
+
+	mu      sync.Mutex
+	answers map[lcfs.ServerID]answer
+	disks   [2]disk  // the smallest one at the last two measurements
+	first   [2]int64 // the last two estimates of the first volume's bytes in the state
+	kept    weights  // of the rows that only snapshots keep
+	// the highest metadata since the running count began, and in the round before until it ends
+	peak, formerPeak weights
+}
+
+type weights map[lcfs.VolumeNumber]int64
+
+type answer struct {
+	local.DiskUse
+	at time.Time
+}
+
+// disk describes the room of one master. The zero value stands for an unknown disk.
+type disk struct {
+	master lcfs.ServerID
+	size   int64 // bytes that the master uses or could use
+	limit  int64 // bytes of the state at which all further volumes stop
+}
+
+// New returns a Guard that knows the leader's own disk.
+func New(t *term.Term, self *local.Master) *Guard {
+	g := &Guard{term: t, self: self, answers: map[lcfs.ServerID]answer{}, peak: weights{}}
+	g.measureDisks()
+	g.weighVolumes(nil)
+	g.first[1] = g.first[0]
+	return g
+}
+
+// Start keeps the Guard's figures current until the term ends.
+func (g *Guard) Start() {
+	g.term.Go(func() {
+		for g.term.Sleep(measureEvery) {
+			g.measureDisks()
+		}
+	})
+	g.term.Go(func() {
+		for pause := time.Duration(0); g.term.Sleep(pause); {
+			began := time.Now()
+			g.weighVolumes(g.countKeptRows())
+			pause = max(countEvery, (countShare-1)*time.Since(began))
+		}
+	})
+}
+
+// NoteAnswer records another master's description of its disk.
+func (g *Guard) NoteAnswer(id lcfs.ServerID, r *wire.UnderstandsReply) {
+	if r.DiskSize == 0 {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.answers[id] = answer{local.DiskUse{Free: int64(r.DiskFree), Own: int64(r.OwnBytes),
+		StateFile: int64(r.StateFileBytes)}, time.Now()}
+}
+
+func (g *Guard) measureDisks() {
+	own, known := g.self.MeasureDisk()
+	segment, members := g.term.Node.SegmentSize(), g.term.Node.Members()
+	var smallest disk
+	if known {
+		smallest = describeDisk(g.self.ID, own, segment)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, m := range members {
+		a, answered := g.answers[m.ID]
+		if !m.Voter || !answered || time.Since(a.at) > answerLife {
+			continue
+		}
+		if a.Own == 0 { // an older master
+			a.Own, a.StateFile = own.Own, own.StateFile
+		}
+		if d := describeDisk(m.ID, a.DiskUse, segment); smallest.master == "" || d.limit < smallest.limit {
+			smallest = d
+		}
+	}
+	g.disks = [2]disk{smallest, g.disks[0]}
+}
+
+func describeDisk(id lcfs.ServerID, u local.DiskUse, segment int64) disk {
+	room := u.Free + u.Own - 2*segment
+	capacity := min((room-fileGrowth)/(1+images), (room-u.StateFile)/images) // the state's file never shrinks
+	// a small state needs only its own pages: the log's ballast has room for its snapshots
+	capacity = max(capacity, min(u.Free+u.StateFile, segment/8))
+	return disk{master: id, size: u.Free + u.Own, limit: capacity - capacity/8}
+}
+
+// smallestDisk returns the better one of the last two measurements. The caller holds mu.
+func (g *Guard) smallestDisk() disk {
+	if g.disks[1].limit > g.disks[0].limit {
+		return g.disks[1]
+	}
+	return g.disks[0]
+}
+
+// roomLeft returns the bytes that further volumes may yet add to a state of this size. The first
+// volume counts half, because the rows of ordinary files shrink in an image. A further volume may
+// have rows that do not. The caller holds mu.
+func (g *Guard) roomLeft(stored int64) int64 {
+	return g.smallestDisk().limit - stored + min(g.first[0], g.first[1], stored)/2
+}
+
+// countKeptRows returns the bytes that snapshots keep of each further volume. It reads nothing
+// while the room is ample.
+func (g *Guard) countKeptRows() weights {
+	stored, _ := g.term.State.Size()
+	present := weights{}
+	for _, v := range g.listVolumes() {
+		present[v.number] = v.Metadata
+	}
+	g.mu.Lock()
+	g.peak, g.formerPeak = present, g.peak
+	ample := stored < g.smallestDisk().limit/4
+	g.mu.Unlock()
+	kept := weights{}
+	for from, more := []byte(nil), !ample; more && !g.term.Over(); more = from != nil {
+		g.term.View(func(v *state.View) { from = v.AddKeptMetadata(kept, from, term.PageSize) })
+	}
+	return kept
+}
+
+// weighVolumes puts a count of the snapshots' rows into effect.
+func (g *Guard) weighVolumes(kept weights) {
+	stored, unsaved := g.term.State.Size()
+	first := stored + unsaved // too much just after a deletion
+	for _, v := range g.listVolumes() {
+		first -= v.Metadata + kept[v.number]
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.kept, g.formerPeak, g.first = kept, nil, [2]int64{max(first, 0), g.first[0]}
+}
+
+// Judge reports whether a volume must add no metadata, and whether that may soon be so. underWay is
+// the size of the caller's commands that are not applied yet.
+func (g *Guard) Judge(n lcfs.VolumeNumber, underWay int64) (refused, scarce bool) {
+	if n == lcfs.FirstVolume {
+		return false, false
+	}
+	var own state.Project
+	g.term.View(func(v *state.View) {
+		row, _ := v.Volume(n)
+		own, _ = v.Project(row.Project)
+	})
+	stored, unsaved := g.term.State.Size()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.peak[n] = max(g.peak[n], own.Metadata)
+	weight := max(g.peak[n], g.formerPeak[n]) + g.kept[n] + underWay
+	// Unsaved rows may replace stored ones, so those of a heavy volume must not stop a light one.
+	left, known := g.roomLeft(stored)-min(unsaved+underWay, weight), g.smallestDisk().master != ""
+	warning := min(mostWarning, warningRatio*weight)
+	return known && weight > weightRatio*left, known && weight > weightRatio*(left-warning)
+}
+
+// Volume describes the metadata of a further volume, in bytes.
+type Volume struct {
+	Name      string
+	Metadata  int64
+	Kept      int64 // only by snapshots
+	Allowance int64 // 0 without a quota
+	Refused   bool
+
+	number    lcfs.VolumeNumber
+	destroyed bool
+}
+
+func (g *Guard) listVolumes() (all []Volume) {
+	var rows []state.Volume
+	g.term.View(func(v *state.View) { rows = v.Volumes() })
+	for page := range slices.Chunk(rows, term.PageSize) {
+		g.term.View(func(v *state.View) {
+			for _, row := range page {
+				own, _ := v.Project(row.Project)
+				all = append(all, Volume{Name: row.Name, Metadata: own.Metadata, Allowance: v.Allowance(&own),
+					number: row.Number, destroyed: row.Destroyed})
+			}
+		})
+	}
+	return all
+}
+
+// Outlook describes the room of the voter that has the least.
+type Outlook struct {
+	Master  lcfs.ServerID // "" if no disk is known
+	Disk    int64         // bytes that the master uses or could use
+	Short   bool          // further volumes have less than half of their room left
+	Volumes []Volume      // the heaviest first, without destroyed ones
+}
+
+// Outlook returns the facts for the status.
+func (g *Guard) Outlook() Outlook {
+	stored, _ := g.term.State.Size()
+	g.mu.Lock()
+	d, left, kept := g.smallestDisk(), g.roomLeft(stored), maps.Clone(g.kept)
+	g.mu.Unlock()
+	o := Outlook{Master: d.master, Disk: d.size, Short: left < d.limit/2,
+		Volumes: slices.DeleteFunc(g.listVolumes(), func(v Volume) bool { return v.destroyed })}
+	for i := range o.Volumes {
+		v := &o.Volumes[i]
+		v.Kept = kept[v.number]
+		v.Refused, _ = g.Judge(v.number, min(v.Metadata+v.Kept, lcfs.MaxCommand))
+		o.Short = o.Short || v.Refused
+	}
+	slices.SortStableFunc(o.Volumes, func(a, b Volume) int { return cmp.Compare(b.Metadata+b.Kept, a.Metadata+a.Kept) })
+	return o
+}
