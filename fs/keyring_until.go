@@ -2,6 +2,7 @@ package fs
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/internal/wait"
@@ -26,8 +27,8 @@ func (v *Volume) AdmitUntil(ctx context.Context, until time.Time, rights uint8, 
 	})
 }
 
-// removeExpiredSlots removes each member whose time is over, until ctx ends. It goes by this
-// machine's clock, which hostile masters cannot hold back.
+// removeExpiredSlots removes each member whose time is over, until ctx ends. A removal cannot be
+// taken back, so both this machine's clock and the masters' confirmed time must say so.
 func (v *Volume) removeExpiredSlots(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
@@ -49,11 +50,22 @@ func (v *Volume) removeExpiredSlots(ctx context.Context) {
 
 // rotateForExpiredSlots removes the members whose time is over now, if there are any.
 func (v *Volume) rotateForExpiredSlots(ctx context.Context) error {
-	if v.old.Load() != nil || len(v.Keyring().ListExpired(time.Time{}, time.Now())) == 0 {
+	own, confirmed := time.Now(), v.session.ConfirmedTime()
+	listExpired := func(k *keys.Keyring) []uint64 {
+		return k.ListExpired(time.Time{}, slices.MinFunc([]time.Time{own, confirmed}, time.Time.Compare))
+	}
+	switch k := v.Keyring(); {
+	case v.old.Load() != nil:
+		return nil
+	case len(listExpired(k)) > 0:
+	case confirmed.Unix() > 0 && len(k.ListExpired(confirmed, own.Add(-time.Minute))) > 0:
+		return lcfs.Errorf("remove expired keys", lcfs.Unavailable, "the masters confirm only the time %s",
+			confirmed.Format(time.DateTime)).WithRemedy("correct the clocks, or run 'lcfs key remove LABEL'")
+	default:
 		return nil
 	}
 	err := v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
-		expired := k.ListExpired(time.Time{}, time.Now())
+		expired := listExpired(k)
 		if len(expired) == 0 {
 			return nil, lcfs.NotFound
 		}

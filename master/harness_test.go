@@ -22,6 +22,7 @@ import (
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
+	"lcfs/test/harness/oldkeys"
 )
 
 const patience = harness.Patience
@@ -291,14 +292,15 @@ func commit(c *meta.Commit) *wire.Command {
 	return &wire.Command{Body: &wire.Command_Commit{Commit: c.Append(nil)}}
 }
 
-// format makes the volume, with its keyring and the root directory, and returns its owner.
+// format makes the volume, with its keyring and the root directory, and returns its owner. The
+// keyring is that of 0.4, so mounts need no key.
 func (f *fakeMount) format() *keys.Identity {
 	f.t.Helper()
 	id, err := keys.NewIdentity()
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	ring, err := keys.Format(id, keys.DefaultParams())
+	ring, err := oldkeys.Format(id)
 	if err != nil {
 		f.t.Fatal(err)
 	}

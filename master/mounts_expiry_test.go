@@ -1,6 +1,7 @@
 package master
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,45 @@ func TestKeyExpiresAtChangeOfLeader(t *testing.T) {
 			}
 			if !isServed(t, m, owner.identity) {
 				t.Error("the owner is shut out")
+			}
+		})
+	}
+}
+
+// TestLeadersClockShutsNobodyOut lets the leader's clock pass the time of a key, and corrects it.
+func TestLeadersClockShutsNobodyOut(t *testing.T) {
+	t.Parallel()
+	const wrong = 30 * time.Minute
+	for name, jumps := range map[string]bool{"a lone master's clock jumps": true, "other masters disagree": false} {
+		runCase(t, name, func(t *testing.T) {
+			var ahead atomic.Int64
+			setClock := func(c *Config) {
+				c.now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+			}
+			var m *Master
+			if c := testConfig(t); jumps {
+				setClock(&c)
+				m, _ = startNew(t, c)
+			} else {
+				m, _, _ = startThree(t, nil, setClock) // the answers to the leader have the true time
+			}
+			newServer(t, m, "cs-1", 1)
+			owner, mount := newHousehold(t, m, ""), newMount(t, m)
+			guest := mustGet(keys.NewIdentity())
+			owner.must(putKeyring(mustGet(owner.ring.AdmitUntil(owner.id, time.Now().Add(wrong/2), keys.RightRead, "guest",
+				guest.Recipient(), guest.MemberKey()))))
+			mount.helloAs(guest)
+			time.Sleep(15 * time.Second)
+			for ahead.Load() < int64(wrong) && !jumps {
+				ahead.Add(int64(30 * time.Second))
+				m.leading.Load().term.ConfirmedNow() // such a step is no jump
+			}
+			ahead.Store(int64(wrong))
+			mount.fencedSoon()
+			time.Sleep(15 * time.Second)
+			ahead.Store(0)
+			if d := newMountAs(t, m, mount.identity).helloAs(guest); d.Kind != 0 {
+				t.Errorf("with the right time, the member gets %v", d)
 			}
 		})
 	}

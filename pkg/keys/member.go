@@ -58,9 +58,12 @@ func (k *Keyring) ProjectRight(key [32]byte) uint8 {
 	}
 }
 
-// Closed reports whether only members may have sessions. A keyring is closed once the volume's key
-// has been changed, or while a member may only read or has a time limit. Until then the masters
-// accept mounts without a claim, because mounts of the first releases send none.
+// Closed reports whether only members may have sessions. Format marks the first epoch, which closes
+// the keyring for ever. A keyring that a release up to 0.4 has begun is closed once the volume's
+// key has been changed, or while a member may only read or has a time limit. Until then the masters
+// accept mounts without a claim, because mounts of 0.1 send none.
 func (k *Keyring) Closed() bool {
-	return len(k.domains[0].epochs) > 1 || slices.ContainsFunc(k.slots, Slot.OnlyReads) || k.HasTimeLimits()
+	epochs := k.domains[0].epochs
+	return len(epochs) > 1 || !epochs[0].mayFollowRemoval() ||
+		slices.ContainsFunc(k.slots, Slot.OnlyReads) || k.HasTimeLimits()
 }

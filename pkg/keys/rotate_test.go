@@ -132,7 +132,7 @@ func TestRotateRefuses(t *testing.T) {
 	wantKind(t, "the slot of the root key's holder", err, lcfs.Invalid)
 	_, err = k.RetireEpochs(root, 2)
 	wantKind(t, "an epoch that has not begun", err, lcfs.Invalid)
-	if got := k.Slots(); len(got) != 2 || k.Closed() {
+	if got := k.Slots(); len(got) != 2 || len(k.domains[0].epochs) != 1 {
 		t.Errorf("the keyring itself has changed: %+v", got)
 	}
 }

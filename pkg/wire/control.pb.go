@@ -2312,7 +2312,8 @@ type Alive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Now           int64                  `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
-	ProbeRound    uint32                 `protobuf:"varint,3,opt,name=probe_round,json=probeRound,proto3" json:"probe_round,omitempty"`
+	ProbeRound    uint32                 `protobuf:"varint,3,opt,name=probe_round,json=probeRound,proto3" json:"probe_round,omitempty"` // ms between two probes of a chunkserver's port (package reach); 0: no probes
+	Doubt         int64                  `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2364,6 +2365,13 @@ func (x *Alive) GetNow() int64 {
 func (x *Alive) GetProbeRound() uint32 {
 	if x != nil {
 		return x.ProbeRound
+	}
+	return 0
+}
+
+func (x *Alive) GetDoubt() int64 {
+	if x != nil {
+		return x.Doubt
 	}
 	return 0
 }
@@ -9664,7 +9672,8 @@ func (x *ListSnapshotsReply) GetPartial() bool {
 type TakeSnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Volume        *uint32                `protobuf:"varint,2,opt,name=volume,proto3,oneof" json:"volume,omitempty"`
+	Volume        *uint32                `protobuf:"varint,2,opt,name=volume,proto3,oneof" json:"volume,omitempty"` // name "": the time
+	Client        *string                `protobuf:"bytes,3,opt,name=client,proto3,oneof" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9711,6 +9720,13 @@ func (x *TakeSnapshotRequest) GetVolume() uint32 {
 		return *x.Volume
 	}
 	return 0
+}
+
+func (x *TakeSnapshotRequest) GetClient() string {
+	if x != nil && x.Client != nil {
+		return *x.Client
+	}
+	return ""
 }
 
 // without: mounts that have not confirmed their flush in time
@@ -10464,6 +10480,7 @@ type UnderstandsReply struct {
 	Build          string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
 	OwnBytes       uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
 	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
+	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"` // by this master's clock; masters up to 0.4 send 0
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -10585,6 +10602,13 @@ func (x *UnderstandsReply) GetOwnBytes() uint64 {
 func (x *UnderstandsReply) GetStateFileBytes() uint64 {
 	if x != nil {
 		return x.StateFileBytes
+	}
+	return 0
+}
+
+func (x *UnderstandsReply) GetNow() int64 {
+	if x != nil {
+		return x.Now
 	}
 	return 0
 }
@@ -14566,12 +14590,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05crash\x18\x03 \x01(\bR\x05crash\x12\x18\n" +
 	"\acrashes\x18\x04 \x01(\rR\acrashes\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04text\"N\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\"d\n" +
 	"\x05Alive\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1f\n" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
-	"probeRound\"\xde\x03\n" +
+	"probeRound\x12\x14\n" +
+	"\x05doubt\x18\x04 \x01(\x03R\x05doubt\"\xde\x03\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -15141,11 +15166,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x16ScheduleBeforeOffEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
-	"\a_doomed\"Q\n" +
+	"\a_doomed\"y\n" +
 	"\x13TakeSnapshotRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
-	"\x06volume\x18\x02 \x01(\rH\x00R\x06volume\x88\x01\x01B\t\n" +
-	"\a_volume\"\\\n" +
+	"\x06volume\x18\x02 \x01(\rH\x00R\x06volume\x88\x01\x01\x12\x1b\n" +
+	"\x06client\x18\x03 \x01(\tH\x01R\x06client\x88\x01\x01B\t\n" +
+	"\a_volumeB\t\n" +
+	"\a_client\"\\\n" +
 	"\x11TakeSnapshotReply\x12-\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x11.lcfs.v1.SnapshotR\bsnapshot\x12\x18\n" +
 	"\awithout\x18\x02 \x03(\tR\awithout\"+\n" +
@@ -15205,7 +15232,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\x80\x03\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\x92\x03\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -15220,7 +15247,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rshared_tokens\x18\a \x01(\bR\fsharedTokens\x12\x14\n" +
 	"\x05build\x18\x12 \x01(\tR\x05build\x12\x1b\n" +
 	"\town_bytes\x18\x13 \x01(\x04R\bownBytes\x12(\n" +
-	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\"\xa6\x01\n" +
+	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\x12\x10\n" +
+	"\x03now\x18\x15 \x01(\x03R\x03now\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"lcfs/pkg/client"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -80,7 +81,10 @@ func TestRemoveClient(t *testing.T) {
 	}
 	chunk, err := lcfs.ParseChunkID(strings.TrimSuffix(filepath.Base(files[0]), ".chunk"))
 	must(err)
-	row := provideTickets(t, identity, joined.Masters[0], chunk, lost)
+	key, err := keys.NewIdentity()
+	must(err)
+	c.MustRun(t, "key", "add", "--mount", c.Mounts[0], key.Recipient(), key.MemberKey())
+	row := provideTickets(t, identity, key, joined.Masters[0], chunk, lost)
 	read := func() error {
 		return lost.Read(t.Context(), row, 0, make([]byte, lcfs.ChunkHeaderSize), func([]byte) error { return nil })
 	}
@@ -102,7 +106,7 @@ func TestRemoveClient(t *testing.T) {
 
 // provideTickets opens a session and has data take its tickets. It gives the row of the chunk, with
 // the capability to read it.
-func provideTickets(t *testing.T, identity *pki.Identity, master string, chunk lcfs.ChunkID,
+func provideTickets(t *testing.T, identity *pki.Identity, key *keys.Identity, master string, chunk lcfs.ChunkID,
 	data *client.Data) (row *wire.ChunkRow) {
 	t.Helper()
 	conn, err := client.Network{}.DialMaster(master, identity)
@@ -115,7 +119,9 @@ func provideTickets(t *testing.T, identity *pki.Identity, master string, chunk l
 		t.Fatal(err)
 	}
 	sid := lcfs.NewSessionID()
-	err = errors.Join(s.Send(&wire.Up{Id: 1, Body: &wire.Up_Hello{Hello: &wire.Hello{Sid: sid[:]}}}),
+	hello := &wire.Hello{Sid: sid[:]}
+	hello.Member, hello.Proof = key.Sign(keys.Claim{CID: identity.CID, Session: sid, Machine: identity.ID})
+	err = errors.Join(s.Send(&wire.Up{Id: 1, Body: &wire.Up_Hello{Hello: hello}}),
 		s.Send(&wire.Up{Id: 2, Body: &wire.Up_Get{Get: &wire.Get{Chunks: []uint64{uint64(chunk)}}}}))
 	for told := false; err == nil && (row == nil || !told); {
 		var d *wire.Down

@@ -149,6 +149,7 @@ var advice = []struct {
 	{`(snapshot delete --all-of \S+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
 	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
+	{`key rotate`, func(r *rig, _ string) { r.lcfs("key", "rotate", "--mount", r.Mounts[0]) }},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},

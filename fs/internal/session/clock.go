@@ -72,6 +72,8 @@ func bootTime() time.Duration {
 type masterClock struct {
 	zero int64 // the masters' time, in nanoseconds since 1970, when this machine's clock was at 0
 	last int64
+
+	confirmed int64 // see Session.ConfirmedTime
 }
 
 const clockLeap = 10 * time.Second

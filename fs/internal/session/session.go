@@ -251,6 +251,14 @@ func (s *Session) Now() time.Time {
 	return s.time.at(now)
 }
 
+// ConfirmedTime returns a recent time that has surely come, by the leader's last answer to a
+// keep-alive. Before the first answer, it is the year 1970.
+func (s *Session) ConfirmedTime() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Unix(0, s.time.confirmed)
+}
+
 // ObserveTime records the change time of an inode that this mount has just read. Now returns later
 // times from then on.
 func (s *Session) ObserveTime(change int64) {

@@ -40,10 +40,11 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 	return err
 }
 
-// HasShownKey reports whether the client of a server's machine is known to have a key that opens
-// the volume. An older leader does not call RecordKey, so mounts count, too.
+// HasShownKey reports whether a client is known to have a key that opens its volume. RecordKey
+// covers only the machines of servers, and an older leader does not call it, so mounts count, too.
+// The answer holds only for a client that gets no session without a key.
 func HasShownKey(v *state.View, client string) bool {
-	row, _ := v.Keyring()
+	row, _ := v.In(lcfs.VolumeOfClient(client)).Keyring()
 	ring, err := keys.ParseKeyring(row.Data)
 	return err == nil && isMember(ring, v.Option(state.KeyOfPrefix+client)) ||
 		MountedLast(v, client) || HasSession(v, client)

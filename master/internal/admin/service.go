@@ -283,9 +283,9 @@ func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsReques
 // TakeSnapshot takes a snapshot of the volume.
 func (s *Service) TakeSnapshot(ctx context.Context, r *wire.TakeSnapshotRequest) (*wire.TakeSnapshotReply, error) {
 	r.Volume = s.confineToCaller(ctx, r.Volume)
-	scope := scopeOf(r.Volume)
+	scope, by := scopeOf(r.Volume), s.identifyTaker(ctx, r)
 	return askLeader(ctx, s, wire.AdminClient.TakeSnapshot, r, func(l *Leader) (*wire.TakeSnapshotReply, error) {
-		snapshot, without, err := l.Snapshots.Take(ctx, scope, r.Name)
+		snapshot, without, err := l.Snapshots.TakeFor(ctx, by, scope, r.Name)
 		return &wire.TakeSnapshotReply{Snapshot: snapshot, Without: without}, err
 	})
 }

@@ -174,7 +174,7 @@ func TestSnapshotsOverAndOver(t *testing.T) {
 	const days = 3
 	s := cluster(status.Alive)
 	for i := range uint64(days * 24 * 60) {
-		s.Named = []Snapshot{{i, fmt.Sprint("s", i)}}
+		s.Named = []Snapshot{{i, fmt.Sprint("s", i), ""}}
 		leader.see(s, time.Minute)
 	}
 	if n := len(l.events); n > state.MaxEvents/4/30*days || n < 24*days {
@@ -302,7 +302,7 @@ func TestPeople(t *testing.T) {
 	s.Keys = map[uint64]string{1: "creator", 2: "lost"}
 	expect(t, leader.see(s, time.Second))
 	s.Settings["replicas"], s.Keyring, s.Keys, s.Authority = "3", "1.2", map[uint64]string{1: "a", 3: "new"}, "b"
-	s.Named = []Snapshot{{7, "before the upgrade"}}
+	s.Named = []Snapshot{{7, "before the upgrade", ""}}
 	expect(t, leader.see(s, time.Second), `the snapshot "before the upgrade" was taken`,
 		"the setting replicas is 3 now, and was 2",
 		`the volume's keys have changed: 2 open it now; "creator" is "a" now; "new" was added; "lost" was removed`,

@@ -45,6 +45,7 @@ type ClusterView struct {
 type Snapshot struct {
 	Number uint64
 	Name   string
+	By     string // who has taken it; "": unknown
 }
 
 // facts derives the list of facts from a view and from the recorded values.
@@ -311,8 +312,12 @@ func (f *facts) addSnapshots() {
 	for _, s := range f.Named {
 		subject := fmt.Sprint("snapshot ", s.Number)
 		there[subject] = true
+		verb := "taken"
+		if s.By != "" {
+			verb += " by " + s.By
+		}
 		f.list = append(f.list, fact{subject: subject, value: here + s.Name,
-			event: newSnapshotEvent("snapshot-taken", s.Name, "taken")})
+			event: newSnapshotEvent("snapshot-taken", s.Name, verb)})
 	}
 	for _, subject := range f.recordedSubjects("snapshot") {
 		if _, name, _ := strings.Cut(f.known[subject], "\n"); !there[subject] {

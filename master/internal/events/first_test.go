@@ -17,7 +17,7 @@ func newLeader() *leader { return (&log{told: map[string]string{}}).lead(noon) }
 // older than the first round.
 func TestBeforeFirstRound(t *testing.T) {
 	for want, change := range map[string]func(*ClusterView){
-		`the snapshot "early" was taken`: func(s *ClusterView) { s.Named = []Snapshot{{1, "early"}} },
+		`the snapshot "early" was taken`: func(s *ClusterView) { s.Named = []Snapshot{{1, "early", ""}} },
 		"chunkserver-1 is dead":          func(s *ClusterView) { s.Chunkservers[0].State = status.Dead },
 		"disk /d of chunkserver-1 has failed: EIO": func(s *ClusterView) {
 			s.Chunkservers[0].Reported = true

@@ -143,7 +143,8 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), SharedTokens: true,
 		DiskFree: uint64(use.Free), DiskSize: space.Size,
 		OwnBytes: uint64(use.Own), StateFileBytes: uint64(use.StateFile),
-		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version}
+		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version,
+		Now: time.Now().UnixNano()}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()

@@ -32,6 +32,8 @@
 //   - Checks that need keys or clocks happen before a command is proposed: receipts, rights, and
 //     whether a keyring succeeds the current one. Applying a command checks only rows and numbers,
 //     in the same way in all versions.
+//   - The leader's clock alone ends the sessions of an expired member, but shuts out no machine:
+//     that needs Term.ConfirmedNow. A new leader shuts out none before it has asked the masters.
 //   - A decision about leases or locks enters the outbox in the same step in which it is made, so
 //     no recall overtakes its grant.
 //   - An ended session first loses its open inodes and locks. Then its mount and the chunkservers

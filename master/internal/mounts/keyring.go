@@ -15,7 +15,7 @@ import (
 
 // The keyring lists the members that may open the volume. Masters cannot decrypt it, but they can
 // verify that a session belongs to a member, and they serve no other session. Mounts of the first
-// release name no member; they are served until the volume's key has been changed once.
+// release name no member; they are served only while the keyring is not closed.
 
 // readKeyring loads the keyring from the state.
 func (all *Mounts) readKeyring() error {
@@ -51,11 +51,16 @@ func (all *Mounts) applyNewKeyring() {
 	})
 }
 
-// evictExpiredMembers starts evictRemovedMembers if a slot has expired between two times.
-func (all *Mounts) evictExpiredMembers(since, now time.Time) {
-	if k := all.ring.Load(); k != nil && len(k.ListExpired(since, now)) > 0 {
-		all.term.Go(all.evictRemovedMembers)
-	}
+// hasExpiryBetween reports whether a slot expires between two times.
+func (all *Mounts) hasExpiryBetween(since, now time.Time) bool {
+	k := all.ring.Load()
+	return k != nil && len(k.ListExpired(since, now)) > 0
+}
+
+// isOutForGood reports whether a member is removed, or has expired by more than the leader's clock
+// alone. Only then is its machine shut out, which no correction of the clock takes back.
+func (all *Mounts) isOutForGood(k *keys.Keyring, key *[32]byte) bool {
+	return key != nil && checkMember(k, "", key, all.term.ConfirmedNow()) != nil
 }
 
 // evictRemovedMembers ends the sessions of members whose slot is removed or has expired. It also
@@ -68,24 +73,27 @@ func (all *Mounts) evictRemovedMembers() {
 	all.mu.Lock()
 	var out []*mountStream
 	for _, t := range all.byID {
-		if checkMember(k, t.client, t.memberKey) != nil {
+		if checkMember(k, t.client, t.memberKey, all.term.Now()) != nil {
 			out = append(out, t)
 		}
 	}
 	all.mu.Unlock()
 	shared := all.listSharedMachines()
 	for _, t := range out {
-		if t.memberKey != nil && !shared[t.client] {
+		if all.isOutForGood(k, t.memberKey) && !shared[t.client] {
 			all.cfg.ShutOut(t.client)
 		}
 		all.End(t.sid, removedKey)
 	}
 	all.shutOutAbsentRemovedMembers(shared)
+	if k.Closed() {
+		all.endKeylessSessions()
+	}
 }
 
 // checkMember returns an error unless the mount may have a session. key is the member key that the
 // mount has proven to hold, or nil.
-func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
+func checkMember(k *keys.Keyring, client string, key *[32]byte, now time.Time) error {
 	const op = "open session"
 	if k == nil {
 		return nil // no volume yet: its creator becomes the first member
@@ -98,18 +106,24 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 		}
 		if k.Closed() {
 			return lcfs.Errorf(op, lcfs.VersionMismatch,
-				"the key of this volume has been changed, after which mounts have to show that they hold a key: install this release of lcfs")
+				"mounts of this volume have to show that they hold a key: install this release of lcfs")
 		}
 		return nil
 	}
 	switch s, ok := k.Member(*key); {
 	case !ok:
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key does not open the volume")
-	case s.HasExpired(time.Now()):
+	case s.HasExpired(now):
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key expired at %s UTC",
 			s.Until.UTC().Format(time.DateTime)).WithRemedy("ask the volume's owner for a new invitation")
 	}
 	return nil
+}
+
+// IsOpen reports whether a client without a key can get a session by posing as a mount of 0.1.
+func (all *Mounts) IsOpen() bool {
+	k := all.ring.Load()
+	return k != nil && !k.Closed()
 }
 
 // RefusingKeyring returns the sorted places of the mounts that have seen a later keyring than the
@@ -175,7 +189,7 @@ func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	if k != nil {
 		w.Keyring = k.Bytes()
 	}
-	return k, checkMember(k, t.client, t.memberKey)
+	return k, checkMember(k, t.client, t.memberKey, t.term.Now())
 }
 
 // sendNewKeyring sends the current keyring if the mount lacks it. It does nothing before the
@@ -258,7 +272,9 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 			"%s is older or does not answer: it could lead, and would serve expired members", t.term.OlderMaster()).
 			WithRemedy("upgrade and start all masters")
 	}
-	if next.Closed() && version < state.WithSnapshots && !repeated {
+	epoch, _ := next.Epochs()
+	restrictsMembers := epoch > 1 || slices.ContainsFunc(next.Slots(), keys.Slot.OnlyReads)
+	if restrictsMembers && version < state.WithSnapshots && !repeated {
 		// ask the other masters, so that the next try can succeed
 		t.term.Go(t.term.RaiseVersion)
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,

@@ -51,14 +51,14 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 	all.view(func(v *state.View) { lastMounts = v.LastMounts() })
 	machines := map[string]bool{}
 	for _, v := range lastMounts {
-		if checkMember(k, v.Client, &v.MemberKey) == nil {
+		if !all.isOutForGood(k, &v.MemberKey) {
 			machines[v.Client] = true
 		}
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, t := range all.byID {
-		if t.memberKey != nil && checkMember(k, t.client, t.memberKey) == nil {
+		if t.memberKey != nil && !all.isOutForGood(k, t.memberKey) {
 			machines[t.client] = true
 		}
 	}
@@ -74,7 +74,7 @@ func (all *Mounts) shutOutAbsentRemovedMembers(shared map[string]bool) {
 	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
 	k := all.ring.Load() // after the rows: an earlier keyring may lack their newest member
 	for _, v := range lastMounts {
-		if checkMember(k, v.Client, &v.MemberKey) == nil {
+		if !all.isOutForGood(k, &v.MemberKey) {
 			continue
 		}
 		for _, s := range known {

@@ -20,14 +20,14 @@ func TestExpiredMember(t *testing.T) {
 		_, k := newKeyringsWithGuest(t)
 		key := k.Slots()[1].Member()
 		time.Sleep(time.Hour - 1)
-		if err := checkMember(k, "client-1", &key); err != nil {
+		if err := checkMember(k, "client-1", &key, time.Now()); err != nil {
 			t.Errorf("before its time: %v", err)
 		}
 		time.Sleep(time.Nanosecond)
-		if err := checkMember(k, "client-1", &key); !errors.Is(err, lcfs.Unauthenticated) {
+		if err := checkMember(k, "client-1", &key, time.Now()); !errors.Is(err, lcfs.Unauthenticated) {
 			t.Errorf("at its time: %v", err)
 		}
-		if checkMember(k, "client-1", nil) == nil {
+		if checkMember(k, "client-1", nil, time.Now()) == nil {
 			t.Error("a mount without a key is served")
 		}
 	})

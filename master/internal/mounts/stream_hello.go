@@ -43,10 +43,10 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	cid := all.term.CID
 	w := &wire.Welcome{Term: all.term.Number, Cid: cid[:], Masters: all.term.Masters(),
 		Replicas: uint32(all.term.Cluster().Settings.Replicas), Members: true, Prefetches: true, TimeLimits: true}
-	_, refused := t.checkKeyring(w)
+	ring, refused := t.checkKeyring(w)
 	if refused != nil && known {
 		all.End(t.sid, removedKey)
-		if known = false; t.memberKey != nil && !all.listSharedMachines()[t.client] {
+		if known = false; all.isOutForGood(ring, t.memberKey) && !all.listSharedMachines()[t.client] {
 			all.cfg.ShutOut(t.client)
 		}
 	}

@@ -51,8 +51,9 @@ func (vs *Volumes) answerKeepAlives(beats []pendingKeepAlive) {
 		b.from.beats.Add(-1)
 		switch {
 		case err == nil:
+			now := time.Now()
 			b.from.out.push(&wire.Down{Id: b.id, Body: &wire.Down_Alive{Alive: &wire.Alive{Term: vs.term.Number,
-				Now: time.Now().UnixNano(), ProbeRound: round}}})
+				Now: now.UnixNano(), ProbeRound: round, Doubt: int64(max(now.Sub(vs.term.ConfirmedNow()), 0))}}})
 		case !errors.Is(err, lcfs.Interrupted):
 			b.from.out.push(errorMessage(b.id, err))
 		}

@@ -1,6 +1,11 @@
 package mounts
 
-import "lcfs/pkg/lcfs"
+import (
+	"maps"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+)
 
 // MaxKeyless is the most sessions of one machine that name no member: those of the first release,
 // or of a client that poses as one. A session keeps its leases, locks and open inodes without a
@@ -26,6 +31,17 @@ func (t *mountStream) admitKeylessSession() error {
 	}
 	t.all.keyless[t.sid] = t.client
 	return nil
+}
+
+// endKeylessSessions ends the sessions that name no member, also the disconnected ones: in a closed
+// volume, a session counts as proof of a key (access.HasShownKey).
+func (all *Mounts) endKeylessSessions() {
+	all.mu.Lock()
+	sids := slices.Collect(maps.Keys(all.keyless))
+	all.mu.Unlock()
+	for _, sid := range sids {
+		all.End(sid, removedKey)
+	}
 }
 
 // chargeQueuesToCertificate makes the stream's queues count toward the limit of its certificate.

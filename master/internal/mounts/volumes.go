@@ -161,7 +161,7 @@ func (vs *Volumes) TellMasters() {
 func (vs *Volumes) watchTimeouts() {
 	tick := time.NewTicker(decideEvery)
 	defer tick.Stop()
-	var before, now time.Time
+	var before, now, confirmedBefore, confirmed time.Time
 	for {
 		select {
 		case <-vs.term.Done():
@@ -170,9 +170,12 @@ func (vs *Volumes) watchTimeouts() {
 		}
 		notes := false
 		vs.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.WithSnapshots })
-		before, now = now, time.Now()
+		before, now = now, vs.term.Now()
+		confirmedBefore, confirmed = confirmed, vs.term.ConfirmedNow()
 		for _, all := range vs.list() {
-			all.evictExpiredMembers(before, now)
+			if all.hasExpiryBetween(before, now) || all.hasExpiryBetween(confirmedBefore, confirmed) {
+				vs.term.Go(all.evictRemovedMembers)
+			}
 			all.updateSessions(func(t *sessions.Table) {
 				t.Notes = notes
 				all.dropLateLockHolders()

@@ -62,12 +62,10 @@ func (o *Observer) View() *events.ClusterView {
 		MountEvents: incidents[lcfs.FirstVolume], Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
 		Authority: hex.EncodeToString(authority[:]), Room: sumDiskSpace(s, r.Self.Private),
 		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
+	for _, s := range r.Snapshots.ListManual() {
+		out.Named = append(out.Named, events.Snapshot(s))
+	}
 	r.Term.View(func(v *state.View) {
-		for _, s := range v.Snapshots() {
-			if s.IsManual() && !s.Going {
-				out.Named = append(out.Named, events.Snapshot{Number: s.Number, Name: v.QualifiedName(s)})
-			}
-		}
 		if row, ok := v.Keyring(); ok {
 			if k, err := keys.ParseKeyring(row.Data); err == nil {
 				out.Keyring, out.Keys = fmt.Sprint(k.Generation(), ".", k.Serial()), map[uint64]string{}

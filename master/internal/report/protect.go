@@ -5,6 +5,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/internal/units"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 )
 
 // findIdleProtection returns the arguments that start the schedule, if it is off while the setting
@@ -32,4 +33,15 @@ func (d *diagnosis) checkProtection() (out []status.Reason) {
 			"run 'lcfs snapshot schedule "+d.idleProtection+"'"))
 	}
 	return out
+}
+
+// checkOpenVolume gives a hint if the first volume still serves mounts without a key. A further
+// volume serves none, and a local volume has no other clients.
+func (r *Reporter) checkOpenVolume() []status.Reason {
+	if r.Self.Private || !r.Mounts.Of(lcfs.FirstVolume).IsOpen() {
+		return nil
+	}
+	return []status.Reason{newReason("", status.Healthy,
+		"the first volume still admits mounts of lcfs 0.1, so a client without a key can delete its files",
+		"run 'lcfs key rotate' once on the machine that made the volume")}
 }

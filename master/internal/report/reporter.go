@@ -68,16 +68,18 @@ func (r *Reporter) Start() { r.Term.Go(r.askMasters) }
 func (r *Reporter) askMasters() {
 	known := map[lcfs.ServerID]*wire.UnderstandsReply{}
 	for {
+		var latest int64
 		for _, s := range r.Self.Servers() {
 			if s.Role != lcfs.RoleMaster || s.State != state.ServerAlive || s.ID == r.Self.ID {
 				continue
 			}
 			if answer, err := r.Self.Ask(r.Term.Context(), s.Addr); err == nil { // a dead master keeps its last answer
-				known[s.ID] = answer
+				known[s.ID], latest = answer, max(latest, answer.Now)
 				r.Term.NoteHost(s.ID, answer.Host)
 				r.Capacity.NoteAnswer(s.ID, answer)
 			}
 		}
+		r.Term.NoteClocks(latest)
 		now := maps.Clone(known)
 		r.answers.Store(&now)
 		select {
@@ -160,6 +162,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	}
 	s.Health, s.Reasons = d.judgeHealth()
 	s.Reasons = append(s.Reasons, r.checkWatchers()...)
+	s.Reasons = append(s.Reasons, r.checkOpenVolume()...)
 	hideUnconfirmedCounts(s)
 	return s
 }

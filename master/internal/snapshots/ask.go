@@ -24,14 +24,21 @@ const (
 	flushFor = 8 * time.Second // time for mounts to flush before a snapshot
 )
 
-// Take takes a manual snapshot, which stays until a person deletes it. An empty name stands for the
-// current time. The snapshot includes all changes that programs were told are done, except those of
-// the mounts in without, which did not flush in time. Kinds: Exist; Invalid, the name is impossible
-// or misleading; Limit, there are too many snapshots; NotFound, there is no volume yet;
-// Unsupported, a master is of an older release; NotPermitted, the volume's snapshots are off.
-func (m *Manager) Take(ctx context.Context, scope state.Scope,
+// Take is TakeFor the operator.
+func (m *Manager) Take(ctx context.Context, scope state.Scope, name string) (*wire.Snapshot, []string, error) {
+	return m.TakeFor(ctx, Taker{IsOperator: true}, scope, name)
+}
+
+// TakeFor takes a manual snapshot, which stays until a person deletes it. An empty name stands for
+// the current time. The snapshot includes all changes that programs were told are done, except
+// those of the mounts in without, which did not flush in time.
+//
+// Kinds: Exist; Invalid, the name is impossible or misleading; Limit, there are too many snapshots;
+// NotFound, there is no volume yet; Unsupported, a master is of an older release; NotPermitted, the
+// volume's snapshots are off.
+func (m *Manager) TakeFor(ctx context.Context, by Taker, scope state.Scope,
 	name string) (taken *wire.Snapshot, without []string, err error) {
-	if err := m.checkMayTake(scope, name); err != nil {
+	if err := m.checkMayTake(by, scope, name); err != nil {
 		return nil, nil, err
 	}
 	if err := m.checkVersion(); err != nil {
@@ -40,10 +47,13 @@ func (m *Manager) Take(ctx context.Context, scope state.Scope,
 	without = m.Flush(ctx, scope)
 	m.requests.Lock()
 	defer m.requests.Unlock()
-	if err := m.checkMayTake(scope, name); err != nil { // other requests have gone on meanwhile
+	if err := m.checkMayTake(by, scope, name); err != nil { // other requests have gone on meanwhile
 		return nil, nil, err
 	}
 	s, err := m.takeSnapshot(state.TakeSnapshot{Name: name, Scope: scope}, time.Now())
+	if err == nil {
+		m.recordTaker(s, by)
+	}
 	return snapshotToWire(s), without, err
 }
 
@@ -56,7 +66,7 @@ func (m *Manager) Flush(ctx context.Context, scope state.Scope) (without []strin
 }
 
 // checkMayTake returns an error if a manual snapshot of this name is not allowed.
-func (m *Manager) checkMayTake(scope state.Scope, name string) error {
+func (m *Manager) checkMayTake(by Taker, scope state.Scope, name string) error {
 	const op = "take snapshot"
 	if err := m.checkScope(op, scope); err != nil {
 		return err
@@ -65,8 +75,12 @@ func (m *Manager) checkMayTake(scope state.Scope, name string) error {
 		return lcfs.Errorf(op, lcfs.Exist, "there is a snapshot of this name")
 	}
 	_, all := m.readScheduleAndSnapshots()
-	if err := manualLimit.check(op, all, scope); err != nil {
-		if scope.IsFurther() {
+	places := &clientLimit
+	if by.IsOperator {
+		places = &manualLimit
+	}
+	if err := places.check(op, all, scope); err != nil {
+		if !by.IsOperator {
 			return err.WithRemedy("ask the operator to delete some")
 		}
 		return err

@@ -13,6 +13,9 @@
 //     a day after the damage. Protection follows from the state alone, without a clock.
 //   - A snapshot from before a restore does not go merely to keep spare room.
 //   - Only a person deletes a manual snapshot.
+//   - Clients never get the last places for manual snapshots, so the operator can always take one.
+//     The state does not store who took a snapshot. The leader remembers that for the event
+//     (takers.go); if the leader changes before the event is recorded, the event names nobody.
 //   - A session drops only its own temporary snapshots (temporary.go). They are no part of the
 //     volume's history: they have a limit and a list of their own, and go first if disks run full.
 //   - A client's snapshot includes only its own volume. Further volumes have names and limits of
@@ -27,5 +30,5 @@
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
 // term ends. All requests run in their callers' goroutines, and the log orders their commands. The
 // one lock makes the requests for snapshots take turns, so that their limits are exact.
-// Only these requests wait for it, and none holds it while mounts flush.
+// Only these requests and ListManual wait for it, and none holds it while mounts flush.
 package snapshots

@@ -15,6 +15,8 @@ const (
 	maxTemporary = 32
 	maxOfSession = 8 // temporary snapshots of one session
 
+	operatorPlaces = 10 // the last places of maxAsked, which no client gets
+
 	// maxWithProtected limits the scheduled snapshots together with those that only "protect"
 	// keeps. Some of these fit beside the largest schedule.
 	maxWithProtected = maxScheduled + 8
@@ -32,6 +34,8 @@ type limit struct {
 var (
 	manualLimit = limit{kind: "snapshots that stay until they are deleted", counts: (*state.Snapshot).IsManual,
 		first: maxAsked, further: 32, allFurther: state.MaxFurtherSnapshots * 4 / 5}
+	clientLimit = limit{kind: manualLimit.kind, counts: manualLimit.counts, first: manualLimit.first - operatorPlaces,
+		further: manualLimit.further, allFurther: manualLimit.allFurther}
 	temporaryLimit = limit{kind: "temporary snapshots", counts: (*state.Snapshot).IsTemporary,
 		first: maxTemporary, further: 16, allFurther: state.MaxFurtherSnapshots / 5}
 )

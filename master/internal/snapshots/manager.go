@@ -40,6 +40,8 @@ type Manager struct {
 
 	requests wait.Mutex // held while a request counts and takes snapshots, or drops a temporary one
 
+	takers map[uint64]string // who has taken the manual snapshots of this term; guarded by requests
+
 	refused atomic.Bool             // an allocation has failed for lack of space since the last check
 	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
 	yielded atomic.Pointer[Yielded] // nil until a snapshot is dropped early
@@ -53,7 +55,8 @@ type Manager struct {
 
 // New returns a Manager that is not started yet.
 func New(c Config) *Manager {
-	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1)}
+	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1),
+		takers: map[uint64]string{}}
 }
 
 // Start follows the schedule and frees dropped snapshots until the term ends.

@@ -55,6 +55,8 @@ type Term struct {
 	hosts    hosts
 	stalls   wait.Stopwatch
 
+	witnesses witnesses
+
 	running sync.WaitGroup
 	mu      sync.Mutex
 	over    bool // nothing may be added to running; guarded by mu
@@ -66,6 +68,7 @@ func New(ctx context.Context, c Config) *Term {
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.hosts.byID, t.hosts.unstored = map[lcfs.ServerID]string{}, map[lcfs.ServerID]string{}
 	t.Began = t.Now()
+	t.witnesses.began, t.witnesses.own = time.Now(), time.Duration(t.Began.UnixNano())
 	t.ReadCluster()
 	return t
 }

@@ -42,7 +42,7 @@ func snapshotCreateCommand() *cobra.Command {
 mounts are first asked to flush the data that programs have written; the command lists the mounts that do not answer
 within a few seconds. Programs keep running meanwhile. The snapshot stays until you delete it. Until then, data that
 is deleted or overwritten keeps using space. On a master, the snapshot includes all volumes; on a client, or with
---volume, only that volume.`,
+--volume, only that volume. A client needs a key that may write, and must have mounted with it.`,
 		Example: "  lcfs snapshot create\n  lcfs snapshot create before-the-upgrade", Args: cli.ArgsBetween(0, 1, "one NAME, or none"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := cli.WithPatience(cmd.Context())

@@ -41,7 +41,7 @@ func keyRemoveCommand() *cobra.Command {
 		Long: `Removes machines or people from the volume. Their mounts end within seconds, and the cluster refuses
 the machines of those mounts, unless other members use the machines, too. LABEL is a label from 'lcfs key list', or
 the beginning of a recipient. A removed member keeps the data that it has read, and the key to data that was sealed
-earlier.` + rotationText,
+earlier. Use this, too, if a member's key has leaked: 'lcfs key rotate' does not shut that key out.` + rotationText,
 		Example: "  lcfs key remove laptop\n  lcfs key remove age1l7eyd59z",
 		Args:    cli.ArgsBetween(1, 1000, "the LABEL of each slot, as 'lcfs key list' has it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +103,9 @@ func keyRotateCommand() *cobra.Command {
 	r := &rotation{}
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Change the key of the volume",
-		Long:    "Changes the key of the volume for all its members; they need not do anything." + rotationText,
+		Long: `Changes the key of the volume for all its members; they need not do anything. This shuts out no leaked
+key: a copy of a member's key file gets the new key, too. Run 'lcfs key remove' for that member, and invite it again.` +
+			rotationText,
 		Example: "  lcfs key rotate", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, q, err := r.mount.FindProcess(cmd.Context())
