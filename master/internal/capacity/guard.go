@@ -200,7 +200,7 @@ type Volume struct {
 	Metadata  int64
 	Kept      int64 // only by snapshots
 	Allowance int64 // 0 without a quota
-	Refused   bool
+	Refused   bool  // or it will be after a little growth
 
 	number    lcfs.VolumeNumber
 	destroyed bool
@@ -240,7 +240,7 @@ func (g *Guard) Outlook() Outlook {
 	for i := range o.Volumes {
 		v := &o.Volumes[i]
 		v.Kept = kept[v.number]
-		v.Refused, _ = g.Judge(v.number, min(v.Metadata+v.Kept, lcfs.MaxCommand))
+		v.Refused, _ = g.Judge(v.number, (v.Metadata+v.Kept)/8) // its unsaved rows stop a volume a little early
 		o.Short = o.Short || v.Refused
 	}
 	slices.SortStableFunc(o.Volumes, func(a, b Volume) int { return cmp.Compare(b.Metadata+b.Kept, a.Metadata+a.Kept) })

@@ -22,8 +22,8 @@ func checkCapacity(o capacity.Outlook) (out []status.Reason) {
 	for i := range o.Volumes {
 		if v := &o.Volumes[i]; v.Refused {
 			out = append(out, status.Reason{Health: status.Healthy, Volume: v.Name,
-				What: fmt.Sprintf("in volume %s, programs find no space: the masters have no room for more than its "+
-					"metadata of %s", v.Name, describeMetadata(v)),
+				What: fmt.Sprintf("in volume %s, programs may find no space: the masters have hardly room for more than "+
+					"its metadata of %s", v.Name, describeMetadata(v)),
 				Remedy: "delete files there; the operator can delete snapshots, or give the masters more room"})
 		}
 	}
