@@ -105,7 +105,7 @@ func (n *neighbours) listJobs() []runaway {
 				return err
 			}
 			return unix.Setxattr(name(i), "user.note", value, 0)
-		}, `volume ci, programs find no space: the masters`},
+		}, `volume ci, programs (may )?find no space: the masters`},
 		{"bytes", 100, func(i int) error { return writeSynced(name(i), content) },
 			`volume ci, programs find no space: the disks`},
 		{"snapshots", 100, func(i int) error {

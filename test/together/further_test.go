@@ -99,7 +99,8 @@ func (r *rig) changeVolume() {
 	})
 	r.takeSnapshotOf(r.volumes[:1])
 	r.rest()
-	r.lcfs("volume", "set", v.volume, "--snapshots", "on", "--quota", chooseOne(r, "none", "4G"))
+	r.lcfs("volume", "set", v.volume, "--snapshots", "on", "--quota", chooseOne(r, "none", "4G"),
+		"--snapshot-limit", chooseOne(r, "none", "default", "20G"))
 }
 
 // suspendVolume makes the programs of the lasting volume wait for a moment.

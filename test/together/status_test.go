@@ -151,6 +151,7 @@ var advice = []struct {
 	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`key rotate`, func(r *rig, _ string) { r.lcfs("key", "rotate", "--mount", r.Mounts[0]) }},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
+	{`volume set (\S+) --snapshot-limit SIZE`, func(r *rig, v string) { r.lcfs("volume", "set", v, "--snapshot-limit=none") }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},
 	{`notify test`, func(*rig, string) {}},            // for another machine: see callForHelp

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 // more than the free space at which mounts begin to report a lack of room from close.
 const nearStop = 2 << 30
 
+// freeOpenBytes is the room of open chunks that does not count, as even the smallest volume needs it.
+const freeOpenBytes = 2 * lcfs.MaxChunkSize
+
 var errBeyondShare = lcfs.Errorf("open chunk", lcfs.NoSpace,
 	"the disks are nearly full, and the volume holds more than its share of them")
 
@@ -23,6 +27,7 @@ type Share struct {
 	Files     int64
 	Snapshots int64 // that no file has any more
 	Garbage   int64 // that snapshots keep from compaction
+	Open      int64 // by which its open chunks may grow, beyond freeOpenBytes
 	Limit     int64 // the share itself
 	// Room is what the volume can still write before it has to leave the rest to other volumes.
 	Room int64
@@ -31,7 +36,7 @@ type Share struct {
 }
 
 // Held returns all bytes that count against the share.
-func (s Share) Held() int64 { return s.Files + s.Snapshots + s.Garbage }
+func (s Share) Held() int64 { return s.Files + s.Snapshots + s.Garbage + s.Open }
 
 // Shares returns the share of each volume, or nil if there is no further volume.
 func (m *Manager) Shares() map[lcfs.VolumeNumber]Share {
@@ -63,13 +68,18 @@ func readUse(v *state.View, shares map[lcfs.VolumeNumber]Share) {
 		return
 	}
 	kept, first := v.SnapshotBytesByVolume(), v.Counters().Live
+	open := map[lcfs.VolumeNumber]int64{}
+	for _, c := range v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList) {
+		open[c.Volume] += lcfs.MaxChunkSize - int64(c.Length)
+	}
 	for _, row := range volumes {
 		own, _ := v.Project(row.Project)
 		shares[row.Number] = Share{Files: own.Used.Bytes, Snapshots: max(0, kept[row.Number]), quota: own.Quota.Bytes,
-			snapshotLimit: v.SnapshotLimit(row)}
+			snapshotLimit: v.SnapshotLimit(row), Open: max(0, open[row.Number]-freeOpenBytes)}
 		first -= own.Used.Bytes
 	}
-	shares[lcfs.FirstVolume] = Share{Files: max(0, first), Snapshots: max(0, kept[lcfs.FirstVolume])}
+	shares[lcfs.FirstVolume] = Share{Files: max(0, first), Snapshots: max(0, kept[lcfs.FirstVolume]),
+		Open: max(0, open[lcfs.FirstVolume]-freeOpenBytes)}
 }
 
 // divideDisks sets the Limit of each share. A volume gets its quota and its limit for snapshots.
@@ -77,6 +87,7 @@ func readUse(v *state.View, shares map[lcfs.VolumeNumber]Share) {
 // cannot hold would stop nobody. The volumes without a quota get equal parts of the rest, or of
 // half of the disks if that is more.
 func divideDisks(shares map[lcfs.VolumeNumber]Share, capacity int64) {
+	dropLargestQuotas(shares, capacity)
 	forSnapshots := func(s Share) float64 {
 		if s.snapshotLimit == 0 {
 			return float64(capacity)
@@ -100,6 +111,23 @@ func divideDisks(shares map[lcfs.VolumeNumber]Share, capacity int64) {
 			s.Limit = s.quota + int64(granted/snapshots*forSnapshots(s))
 		}
 		shares[n] = s
+	}
+}
+
+// dropLargestQuotas makes the quotas count as none that the disks cannot hold beside the smaller
+// ones. Equal quotas share their fate.
+func dropLargestQuotas(shares map[lcfs.VolumeNumber]Share, capacity int64) {
+	var quotas []int64
+	for _, s := range shares {
+		quotas = append(quotas, s.quota)
+	}
+	slices.Sort(quotas)
+	i := slices.IndexFunc(quotas, func(quota int64) bool { capacity -= quota; return capacity < 0 })
+	for n, s := range shares {
+		if i >= 0 && s.quota >= quotas[i] {
+			s.quota = 0
+			shares[n] = s
+		}
 	}
 }
 
