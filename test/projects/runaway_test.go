@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/status"
 	"lcfs/test/cluster"
 	"lcfs/test/heal"
 )
@@ -53,6 +54,7 @@ func TestRunawayJobs(t *testing.T) {
 	n.Must(n.Write("report", 80*mib, 0, nil))
 	n.End("master-1") // its next term takes the first scheduled snapshot sooner
 	n.Up(t)
+	n.MustRun(t, "set", "erase-after=5s")
 	n.ci, n.db = n.mountVolume("ci", "--quota", "500G"), n.mountVolume("db", "--quota", "100M")
 	commit, stop := n.startSQLite()
 	defer stop()
@@ -66,6 +68,7 @@ func TestRunawayJobs(t *testing.T) {
 				}
 				return nil
 			})
+			n.MustRun(t, "snapshot", "schedule", "off") // a further one would keep the files of a job
 			scheduled = n.listScheduled()
 			n.Must(os.Remove(n.Mounts[0] + "/report"))
 		}
@@ -120,6 +123,7 @@ func (n *neighbours) listJobs() []runaway {
 // runJob has SQLite commit all the time, until the job has done its worst and the status blames it.
 // It then removes the job's files and mounts.
 func (n *neighbours) runJob(job runaway, commit func()) {
+	n.AwaitStatus("the room of the last job", func(s *status.Cluster) bool { return s.Space != nil && s.Space.Free > 1100*mib })
 	cluster.Wait(n, "room for the job", func() error {
 		if err := os.MkdirAll(n.ci+"/job", 0o755); err != nil {
 			return err

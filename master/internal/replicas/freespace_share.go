@@ -16,7 +16,7 @@ import (
 // more than the free space at which mounts begin to report a lack of room from close.
 const nearStop = 2 << 30
 
-// freeOpenBytes is the room of open chunks that does not count, as even the smallest volume needs it.
+// freeOpenBytes is the room for open chunks that does not count: every volume needs it.
 const freeOpenBytes = 2 * lcfs.MaxChunkSize
 
 var errBeyondShare = lcfs.Errorf("open chunk", lcfs.NoSpace,
