@@ -115,7 +115,7 @@ func (n *neighbours) listJobs() []runaway {
 			if err := writeSynced(name(0), append(content, content...)); err != nil {
 				return err
 			}
-			return n.Command("snapshot", "create", "--mount", n.ci).Run()
+			return n.Command("snapshot", "create", "--volume", "ci").Run()
 		}, `volume ci, programs find no space: the disks.*--all-of ci`},
 	}
 }
