@@ -19,6 +19,8 @@ type Offsite struct {
 	LastCopy time.Time `json:"last_copy,omitzero"` // the moment of the newest complete copy
 	Bytes    uint64    `json:"bytes"`              // of that copy
 	Copies   uint32    `json:"copies"`
+	// IsOnMastersDisk says that the last copy went to a filesystem with the data of a master.
+	IsOnMastersDisk bool `json:"on_masters_disk,omitempty"`
 
 	LastRun       time.Time `json:"last_run,omitzero"` // its end
 	Error         string    `json:"error,omitempty"`   // of that run

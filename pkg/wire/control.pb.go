@@ -10044,19 +10044,20 @@ func (x *RecordOffsiteRequest) GetBegins() bool {
 
 // copy_time is in Unix nanoseconds, and 0 if the run has made no copy.
 type OffsiteOutcome struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CopyTime      int64                  `protobuf:"varint,1,opt,name=copy_time,json=copyTime,proto3" json:"copy_time,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	MissingChunks uint64                 `protobuf:"varint,3,opt,name=missing_chunks,json=missingChunks,proto3" json:"missing_chunks,omitempty"`
-	Copies        uint32                 `protobuf:"varint,4,opt,name=copies,proto3" json:"copies,omitempty"`
-	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	Losses        *OffsiteLosses         `protobuf:"bytes,6,opt,name=losses,proto3" json:"losses,omitempty"`
-	IsRemembered  bool                   `protobuf:"varint,7,opt,name=is_remembered,json=isRemembered,proto3" json:"is_remembered,omitempty"`      // HoldOffsite has taken the copy
-	LacksReadBack bool                   `protobuf:"varint,8,opt,name=lacks_read_back,json=lacksReadBack,proto3" json:"lacks_read_back,omitempty"` // the settings do not say whether runs read the objects back
-	Number        uint64                 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`                                      // of the copy
-	Age           int64                  `protobuf:"varint,10,opt,name=age,proto3" json:"age,omitempty"`                                           // of the copy, in nanoseconds
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	CopyTime        int64                  `protobuf:"varint,1,opt,name=copy_time,json=copyTime,proto3" json:"copy_time,omitempty"`
+	Bytes           uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	MissingChunks   uint64                 `protobuf:"varint,3,opt,name=missing_chunks,json=missingChunks,proto3" json:"missing_chunks,omitempty"`
+	Copies          uint32                 `protobuf:"varint,4,opt,name=copies,proto3" json:"copies,omitempty"`
+	Error           string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	Losses          *OffsiteLosses         `protobuf:"bytes,6,opt,name=losses,proto3" json:"losses,omitempty"`
+	IsRemembered    bool                   `protobuf:"varint,7,opt,name=is_remembered,json=isRemembered,proto3" json:"is_remembered,omitempty"`               // HoldOffsite has taken the copy
+	LacksReadBack   bool                   `protobuf:"varint,8,opt,name=lacks_read_back,json=lacksReadBack,proto3" json:"lacks_read_back,omitempty"`          // the settings do not say whether runs read the objects back
+	Number          uint64                 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`                                               // of the copy
+	Age             int64                  `protobuf:"varint,10,opt,name=age,proto3" json:"age,omitempty"`                                                    // of the copy, in nanoseconds
+	IsOnMastersDisk bool                   `protobuf:"varint,11,opt,name=is_on_masters_disk,json=isOnMastersDisk,proto3" json:"is_on_masters_disk,omitempty"` // the destination
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *OffsiteOutcome) Reset() {
@@ -10157,6 +10158,13 @@ func (x *OffsiteOutcome) GetAge() int64 {
 		return x.Age
 	}
 	return 0
+}
+
+func (x *OffsiteOutcome) GetIsOnMastersDisk() bool {
+	if x != nil {
+		return x.IsOnMastersDisk
+	}
+	return false
 }
 
 // OffsiteLosses has the fields of status.Offsite.
@@ -15193,7 +15201,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aoutcome\x18\x05 \x01(\v2\x17.lcfs.v1.OffsiteOutcomeR\aoutcome\x12,\n" +
 	"\x05check\x18\x06 \x01(\v2\x16.lcfs.v1.OffsiteLossesR\x05check\x12\x12\n" +
 	"\x04keep\x18\a \x01(\tR\x04keep\x12\x16\n" +
-	"\x06begins\x18\b \x01(\bR\x06begins\"\xbf\x02\n" +
+	"\x06begins\x18\b \x01(\bR\x06begins\"\xec\x02\n" +
 	"\x0eOffsiteOutcome\x12\x1b\n" +
 	"\tcopy_time\x18\x01 \x01(\x03R\bcopyTime\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12%\n" +
@@ -15205,7 +15213,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0flacks_read_back\x18\b \x01(\bR\rlacksReadBack\x12\x16\n" +
 	"\x06number\x18\t \x01(\x04R\x06number\x12\x10\n" +
 	"\x03age\x18\n" +
-	" \x01(\x03R\x03age\"\xbd\x02\n" +
+	" \x01(\x03R\x03age\x12+\n" +
+	"\x12is_on_masters_disk\x18\v \x01(\bR\x0fisOnMastersDisk\"\xbd\x02\n" +
 	"\rOffsiteLosses\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12%\n" +
 	"\x0edamaged_copies\x18\x02 \x01(\rR\rdamagedCopies\x12\x17\n" +

@@ -82,5 +82,6 @@ lcfs offsite list ./usb | grep '^4 .*stays until you delete'
 $old offsite check --all ./usb; run $old 9; lcfs offsite check --all ./usb
 run $old 4; lcfs offsite check ./usb 2>&1 | grep 'lost or changed.*copies/000002'; run lcfs 1; ls usb/copies/000002*
 run $old 9; rm usb/{,spare/}copies/00000[24]*; lcfs offsite run ./usb --keep last=2 --accept-losses; expectCopies "9 0"
-run $old 1; lcfs offsite check --all ./usb; run lcfs 1; lcfs offsite check --all ./usb; lcfs status; lcfs umount mnt`)
+run $old 1; lcfs offsite check --all ./usb; run lcfs 1; lcfs offsite check --all ./usb
+lcfs status | grep "master's own disk"; lcfs status; lcfs umount mnt`)
 }

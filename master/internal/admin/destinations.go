@@ -166,7 +166,7 @@ func updateDestination(o report.DestinationRecord, q *wire.RecordOffsiteRequest,
 	o.LacksReadBack = run.LacksReadBack
 	o.LastRun, o.Error = now, fmt.Sprintf("%.*s", maxRunError, run.Error)
 	if run.CopyTime != 0 {
-		o.Copies, o.MissingChunks = run.Copies, run.MissingChunks
+		o.Copies, o.MissingChunks, o.IsOnMastersDisk = run.Copies, run.MissingChunks, run.IsOnMastersDisk
 		if run.MissingChunks == 0 {
 			o.LastCopy, o.Bytes = time.Unix(0, run.CopyTime), run.Bytes
 			// The schedule counts by this clock. A copy from a slower one would stay due.

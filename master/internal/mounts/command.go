@@ -134,10 +134,25 @@ func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
 		}
 		return lacks || q.term.State.IsFull()
 	}
+	if c := p.commit; c != nil && len(c.Inodes) > 0 && len(c.Chunks)+len(c.Removed)+len(c.Cut)+len(c.Unset) == 0 {
+		// The commit deletes nothing, and a snapshot would keep the old record of each inode.
+		lacks, p.scarce = q.t.all.cfg.Capacity.Judge(q.t.all.number, int64(q.proposed.reserved()))
+		if lacks && q.hasSnapshot() {
+			return true
+		}
+		lacks = false
+	}
 	if p.commit != nil && (q.term.State.IsReserveHalfUsed() || q.term.Node.IsReserveHalfUsed()) {
 		q.term.View(func(v *state.View) { lacks = len(snapshots.ListProtected(v)) > 0 })
 	}
 	return lacks
+}
+
+func (q *commandPipeline) hasSnapshot() (yes bool) {
+	q.term.View(func(v *state.View) {
+		yes = slices.ContainsFunc(v.Snapshots(), func(s state.Snapshot) bool { return s.Scope.Includes(q.t.all.number) })
+	})
+	return yes
 }
 
 // mayUseReserve reports whether the log accepts a command even when its disk is nearly full. Such a

@@ -61,6 +61,9 @@ func (s *statusReport) printOffsite(w io.Writer, now time.Time) {
 		if o.Every() > 0 {
 			schedule = "every " + units.Duration(o.Every())
 		}
+		if o.IsOnMastersDisk {
+			schedule += "; it lies on a master's own disk, and is lost with it"
+		}
 		fmt.Fprintf(w, "offsite %s: %s; %s\n", cli.Escape(o.Address), copies, schedule)
 	}
 }

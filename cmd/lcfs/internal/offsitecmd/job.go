@@ -164,11 +164,14 @@ func (j *job) prepareDirectory(ctx context.Context, create bool) error {
 
 // warnOfSameDisk warns of a directory on the master's filesystem: it may be a bare mount point.
 func (o *options) warnOfSameDisk(j *job) {
-	var here, there syscall.Stat_t
-	if syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil &&
-		here.Dev == there.Dev {
+	if j.isOnMastersDisk() {
 		printWarning(o.cmd, "%s is on the same disk as the master; if another disk belongs there, mount it", j.Address)
 	}
+}
+
+func (j *job) isOnMastersDisk() bool {
+	var here, there syscall.Stat_t
+	return syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil && here.Dev == there.Dev
 }
 
 // findDestinations returns the destination in args, or else all saved ones. With an error, it still

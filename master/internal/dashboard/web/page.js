@@ -23,7 +23,8 @@ function lastBackup({ status: { backups: { automatic, manual }, masters }, time:
 function offsiteCopy(o, now) {
   const value = o.last_copy ? age(o.last_copy, now) : "none yet";
   return fact("Last offsite copy", o.overdue ? el("span.warn", value) : value,
-    dotted(o.address, o.last_copy && bytes(o.bytes), o.copies > 0 && `${number(o.copies)} ${o.copies === 1 ? "copy" : "copies"}`), o.error && el("div.warn", "the last run has failed"));
+    dotted(o.address, o.last_copy && bytes(o.bytes), o.copies > 0 && `${number(o.copies)} ${o.copies === 1 ? "copy" : "copies"}`), o.error && el("div.warn", "the last run has failed"),
+    o.on_masters_disk && el("div.warn", "on a master's own disk"));
 }
 
 function facts(now) {
