@@ -124,7 +124,8 @@ func testHeaviestVolumeStopsFirst(t *testing.T) {
 	defer disktest.Fill(t, filepath.Dir(m.cfg.Dir))()
 	harness.Await(t, "no room for any further volume", func() bool { return !payroll.canWrite() })
 	harness.Await(t, "no room for the old record that the snapshot would keep", func() bool {
-		return builds.do(commit(&meta.Commit{Inodes: []meta.Inode{builds.nextVersion(builds.dir)}})).Kind == uint32(lcfs.NoSpace)
+		touch := &meta.Commit{Inodes: []meta.Inode{builds.nextVersion(builds.dir)}}
+		return builds.do(commit(touch)).Kind == uint32(lcfs.NoSpace)
 	})
 	if err := l.issuer.DestroyVolume(builds.volume); err != nil {
 		t.Fatal(err)

@@ -28,6 +28,7 @@ type crowdedCluster struct {
 	leader *leader
 	server *fakeServer
 	first  *household
+	copies int64 // further uses of each byte in a new file
 }
 
 func newCrowdedCluster(t *testing.T) *crowdedCluster {
@@ -78,9 +79,9 @@ func (c *crowdedCluster) write(h *household, used uint32) (remove func(), refusa
 	k := &meta.Commit{Inodes: []meta.Inode{h.nextVersion(h.dir), file}, Dentries: names,
 		Chunks: []meta.ChunkCommit{{Chunk: lcfs.ChunkID(row.Id), Length: length, Root: root, Synced: length,
 			SyncedRoot: root, Receipts: [][]byte{c.server.receipt(row, length, root)}}}}
-	for off := uint32(0); off < used; off += 1 << 20 {
-		k.Extents = append(k.Extents, meta.FileExtent{Ino: file.Ino, Extent: meta.Extent{Off: int64(off), Len: 1 << 20,
-			Sealed: 1 << 20, Chunk: lcfs.ChunkID(row.Id), Block: lcfs.ChunkHeaderSize + off}})
+	for off := int64(0); off < int64(used)*(1+c.copies); off += 1 << 20 {
+		k.Extents = append(k.Extents, meta.FileExtent{Ino: file.Ino, Extent: meta.Extent{Off: off, Len: 1 << 20,
+			Sealed: 1 << 20, Chunk: lcfs.ChunkID(row.Id), Block: lcfs.ChunkHeaderSize + uint32(off)%used}})
 	}
 	h.must(commit(k))
 	h.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id}}})
@@ -225,5 +226,34 @@ func testFurthestBeyondShareIsFirst(t *testing.T) {
 		if _, refusal := c.write(modest, crowdedFile); refusal != 0 {
 			t.Fatalf("a volume within its share gets %v", refusal)
 		}
+	}
+}
+
+// TestDeletedBytesRefuseNobody: the bytes that another volume has deleted wait for their erasure.
+func TestDeletedBytesRefuseNobody(t *testing.T) { inVirtualTime(t, testDeletedBytesRefuseNobody) }
+
+func testDeletedBytesRefuseNobody(t *testing.T) {
+	c := newCrowdedCluster(t)
+	remove, refusal := c.write(c.addVolume("ci", 0), crowdedFile)
+	for refusal == 0 {
+		_, refusal = c.write(c.first, crowdedFile)
+	}
+	remove()
+	if _, later := c.write(c.first, crowdedFile); refusal != lcfs.NoSpace || later != lcfs.Busy {
+		t.Errorf("beyond its share, the first volume gets %v, and while room is about to come %v", refusal, later)
+	}
+}
+
+// TestSharedBytesCountOnce has files that share the bytes of one chunk, as after cp.
+func TestSharedBytesCountOnce(t *testing.T) { inVirtualTime(t, testSharedBytesCountOnce) }
+
+func testSharedBytesCountOnce(t *testing.T) {
+	c := newCrowdedCluster(t)
+	c.addVolume("ci", 0)
+	c.copies = 9
+	c.write(c.first, crowdedFile)
+	time.Sleep(time.Minute)
+	if held := c.leader.replicas.Shares()[lcfs.FirstVolume].Files; held < crowdedFile || held > 2*crowdedFile {
+		t.Errorf("the first volume holds %d MiB", held>>20)
 	}
 }

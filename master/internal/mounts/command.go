@@ -150,7 +150,8 @@ func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
 
 func (q *commandPipeline) hasSnapshot() (yes bool) {
 	q.term.View(func(v *state.View) {
-		yes = slices.ContainsFunc(v.Snapshots(), func(s state.Snapshot) bool { return s.Scope.Includes(q.t.all.number) })
+		n := q.t.all.number
+		yes = slices.ContainsFunc(v.Snapshots(), func(s state.Snapshot) bool { return s.Scope.Includes(n) })
 	})
 	return yes
 }

@@ -3,11 +3,13 @@ package replicas
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -24,7 +26,7 @@ var errBeyondShare = lcfs.Errorf("open chunk", lcfs.NoSpace,
 
 // A Share compares the bytes that a volume holds with its part of the disks, without replicas.
 type Share struct {
-	Files     int64
+	Files     int64 // on the disks
 	Snapshots int64 // that no file has any more
 	Garbage   int64 // that snapshots keep from compaction
 	Open      int64 // by which its open chunks may grow, beyond freeOpenBytes
@@ -49,6 +51,9 @@ func (m *Manager) Shares() map[lcfs.VolumeNumber]Share {
 	for n, s := range shares {
 		if garbage != nil {
 			s.Garbage = (*garbage)[n]
+		}
+		if unstored := m.unstored.Load(); unstored != nil {
+			s.Files = max(0, s.Files-(*unstored)[n])
 		}
 		shares[n], capacity = s, capacity+s.Held()
 	}
@@ -80,6 +85,35 @@ func readUse(v *state.View, shares map[lcfs.VolumeNumber]Share) {
 	}
 	shares[lcfs.FirstVolume] = Share{Files: max(0, first), Snapshots: max(0, kept[lcfs.FirstVolume]),
 		Open: max(0, open[lcfs.FirstVolume]-freeOpenBytes)}
+}
+
+// trackUnstoredBytes counts them again and again, in a small part of the leader's time.
+func (m *Manager) trackUnstoredBytes() {
+	for pause := holdEvery; m.term.Sleep(pause); {
+		began := time.Now()
+		m.unstored.Store(new(m.countUnstoredBytes()))
+		pause = max(holdEvery, holdShare*time.Since(began))
+	}
+}
+
+// countUnstoredBytes returns the bytes of each volume's files that take no room of their own:
+// files share them, or have only reserved them.
+func (m *Manager) countUnstoredBytes() map[lcfs.VolumeNumber]int64 {
+	shares, unstored := map[lcfs.VolumeNumber]Share{}, map[lcfs.VolumeNumber]int64{}
+	m.term.View(func(v *state.View) { readUse(v, shares) })
+	for n, s := range shares {
+		unstored[n] = s.Files
+	}
+	scan := chunkScan{lists: []chunkList{listOfAllChunks()}}
+	for len(shares) > 0 && !scan.isOver() && !m.term.Over(); {
+		var page []state.Chunk
+		m.term.View(func(v *state.View) { page, _ = scan.nextPage(v, term.PageSize) })
+		for i := range page {
+			c := &page[i]
+			unstored[c.Volume] = max(0, unstored[c.Volume]-min(c.Live, int64(c.Length)))
+		}
+	}
+	return unstored
 }
 
 // divideDisks sets the Limit of each share. A volume gets its quota and its limit for snapshots.
@@ -173,6 +207,8 @@ type shareCache struct {
 	mu     sync.Mutex // held while the state is read, so concurrent callers share the answer
 	shares map[lcfs.VolumeNumber]Share
 	until  time.Time
+
+	erased atomic.Pointer[time.Time] // when a refusal last found orders to erase
 }
 
 // ShareOf returns the recent share of a volume, and false if it has none.
@@ -198,6 +234,25 @@ func (m *Manager) checkShare(n lcfs.VolumeNumber) error {
 		return errBeyondShare
 	}
 	return nil
+}
+
+// hurryErasures is called when a volume is refused for its share. Deleted data then goes at once,
+// as it may be that of another volume. It reports whether programs should wait for that room.
+func (m *Manager) hurryErasures() bool {
+	var free uint64
+	erasing := false
+	for id, s := range m.servers.ListServers() {
+		if s.Here {
+			free += s.Usage.GetFree()
+			m.term.View(func(v *state.View) { erasing = erasing || len(v.EraseOrders(id, 0, 1)) > 0 })
+		}
+	}
+	if erasing {
+		m.shares.erased.Store(new(time.Now()))
+		defer m.term.Wake()
+	}
+	last := m.shares.erased.Load() // the servers report their new room a little later
+	return m.shareDemand.shouldWait(free, last != nil && time.Since(*last) < freedAfter, time.Now())
 }
 
 // LimitToShare lowers the free space in an answer of StatFS to the room of a volume that is nearly

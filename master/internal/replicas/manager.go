@@ -69,8 +69,10 @@ type Manager struct {
 	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
 	waiting atomic.Int64 // see Waiting; as of the same scan
 
-	garbageOf atomic.Pointer[map[lcfs.VolumeNumber]int64] // see Share.Garbage; as of the same scan
-	shares    shareCache
+	garbageOf   atomic.Pointer[map[lcfs.VolumeNumber]int64] // see Share.Garbage; as of the same scan
+	unstored    atomic.Pointer[map[lcfs.VolumeNumber]int64] // see countUnstoredBytes
+	shares      shareCache
+	shareDemand spaceDemand // of the volumes beyond their shares
 
 	compactor  *compactor
 	converter  *converter
@@ -118,6 +120,7 @@ func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.term.Go(m.converter.run)
 	m.term.Go(m.holds.run)
 	m.term.Go(m.lostSearch.run)
+	m.term.Go(m.trackUnstoredBytes)
 }
 
 // Damaged returns the number of chunks without an intact replica, as far as repair has scanned.

@@ -88,6 +88,8 @@ func (m *Manager) OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement
 	switch err := m.chooseServers(n, open, o, candidates, wish); {
 	case err == errBeyondShare && m.awaitsServers():
 		return nil, lcfs.Errorf(op, lcfs.Busy, "chunkservers are still connecting to the new leader")
+	case err == errBeyondShare && m.hurryErasures():
+		return nil, lcfs.E(op, lcfs.Busy, err)
 	case err == errBeyondShare: // no snapshot goes for this volume
 		return nil, err
 	case err != nil:

@@ -135,6 +135,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	s.Space = r.Replicas.Space()
 	for _, v := range s.Volumes {
 		n.Inodes, n.Live = n.Inodes-min(n.Inodes, uint64(v.Files.Used)), n.Live-v.Bytes.Used
+		n.Orphans = 0 // they may be that volume's
 	}
 	if s.IsLocal = r.Self.Private; n.Inodes > 0 {
 		s.Contents = &status.Contents{Files: n.Inodes - min(n.Inodes, n.Orphans+1), Bytes: uint64(max(n.Live, 0))}
