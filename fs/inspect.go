@@ -255,18 +255,18 @@ func (in *inspector) walkExtents(ctx context.Context, path string, c *Contents,
 	if err != nil {
 		return err
 	}
-	return at.walkExtents(ctx, ino, path, c, func(int) bool { return false }, do)
+	return at.walkExtents(ctx, ino, path, c, func(lcfs.Ino) bool { return false }, do)
 }
 
-// walkExtents begins at an inode with a path. It ends early once isOver agrees, which gets the
-// number of the names so far.
-func (t *tree) walkExtents(ctx context.Context, ino lcfs.Ino, path string, c *Contents, isOver func(names int) bool,
+// walkExtents begins at an inode with a path. It ends early once isOver agrees, which gets each
+// inode first.
+func (t *tree) walkExtents(ctx context.Context, ino lcfs.Ino, path string, c *Contents, isOver func(lcfs.Ino) bool,
 	do func(file string, fid lcfs.FID, e meta.Extent)) error {
 	type place struct {
 		ino  lcfs.Ino
 		path string
 	}
-	for todo, names := []place{{ino, path}}, 0; len(todo) > 0 && !isOver(names); names++ {
+	for todo := []place{{ino, path}}; len(todo) > 0 && !isOver(todo[len(todo)-1].ino); {
 		p := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
 		a, err := t.GetAttr(ctx, p.ino)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -27,26 +28,23 @@ type Safety struct {
 	Spare  int `json:"spare"`  // the least margin of a chunk; -1: a chunk cannot be read
 	Thin   int `json:"thin"`   // chunks with fewer replicas than they want and could have
 	Faults int `json:"faults"` // paths that cannot be read
+	Losses int `json:"losses"` // files with a lost write that no program has been told of
 	// Away has the chunkservers with replicas that are dead, or suspected of that.
 	Away []string `json:"away"`
 	// Unsaved says that changes of this mount wait for room; they may be those of other files.
 	Unsaved bool `json:"unsaved"`
 }
 
-// Safety flushes the file at path, or for a directory the mount, and counts the live replicas.
-func (in *inspector) Safety(ctx context.Context, path string) (*Safety, error) {
-	at, ino, err := in.resolvePath(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	a, err := at.GetAttr(ctx, ino)
-	if err == nil && at.rows == in.db && a.IsDir() {
-		err = in.ops.Persist(ctx)
-	} else if err == nil && at.rows == in.db {
-		err = in.ops.Persist(ctx, ino)
-	}
+// Safety saves the changes of the mount, and counts the live replicas of the files at or below
+// path.
+func (v *Volume) Safety(ctx context.Context, path string) (*Safety, error) {
+	in, err := &v.inspector, v.flush(ctx)
 	s := &Safety{Spare: lcfs.MaxReplicas, Unsaved: lcfs.KindOf(err) == lcfs.NoSpace}
 	if err != nil && !s.Unsaved {
+		return nil, err
+	}
+	at, ino, err := in.resolvePath(ctx, path)
+	if err != nil {
 		return nil, err
 	}
 	c, seen := &Contents{}, map[lcfs.ChunkID]bool{}
@@ -54,7 +52,11 @@ func (in *inspector) Safety(ctx context.Context, path string) (*Safety, error) {
 		file string
 		end  int64
 	}
-	isOver := func(names int) bool {
+	names := 0
+	isOver := func(next lcfs.Ino) bool {
+		if names++; at.rows == in.db && ops.HasUnreportedLoss(v.ops, next) {
+			s.Losses++
+		}
 		s.IsPartial = names > maxSafetyNames || len(seen) > maxSafetyChunks
 		return s.IsPartial
 	}

@@ -76,6 +76,9 @@ func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply,
 // bytes are lost then, and programs learn of the lack of room from fsync and close.
 func waitsForRoom(flushed error) bool { return lcfs.KindOf(flushed) == lcfs.NoSpace }
 
+// HasUnreportedLoss reports whether an inode has lost a change that no call has reported yet.
+func HasUnreportedLoss(v *Volume, ino lcfs.Ino) bool { return v.losses.UnreportedLoss(ino) != nil }
+
 // countWithin is how long a report on projects waits for the mount's pending changes.
 const countWithin = time.Second
 

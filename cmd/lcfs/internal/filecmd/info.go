@@ -21,7 +21,7 @@ func infoCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "info PATH", Short: "Show whether a file is safe, and where its bytes are",
-		Long: `Saves a file, and says how many chunkservers may fail before it is lost. For a directory, the command says that of the
+		Long: `Saves the changes of the mount, and says how many chunkservers may fail before a file is lost. For a directory, the command says that of the
 files below it, and counts them; it stops after 10,000 names. The answer rests on what the masters know, while
 'lcfs verify' reads the disks.
 
@@ -75,6 +75,8 @@ func describeSafety(kind string, s fs.Safety) string {
 		return text + " not safe: some bytes have no intact replica on a live chunkserver; see 'lcfs status'."
 	case s.Faults > 0:
 		return text + " not safe: " + units.Count(s.Faults, "name") + " cannot be read; 'lcfs verify' lists them."
+	case s.Losses > 0:
+		return text + " not saved: the servers have not taken a write; 'lcfs sync' says why."
 	case s.Unsaved:
 		return text + " not saved: changes of this mount wait for room; see 'lcfs status'."
 	case s.Chunks == 0:

@@ -35,6 +35,7 @@ func TestSafetySentence(t *testing.T) {
 		"saved, but one failed disk":                             {Chunks: 1},
 		"saved on the masters":                                   {Spare: 3},
 		"not saved":                                              {Chunks: 1, Spare: 2, Unsaved: true},
+		"not saved: the servers":                                 {Chunks: 1, Spare: 2, Losses: 1},
 		"not safe: some bytes":                                   {Chunks: 1, Spare: -1, Thin: 1},
 		"not safe: 1 name":                                       {Chunks: 1, Spare: 2, Faults: 1},
 	} {
