@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -449,13 +450,33 @@ func (m *Machine) freezeGeneration() []*generation {
 func (m *Machine) flush() error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	if err := m.writeFrozen(); err != nil {
+	if err := m.writeFrozen(); boltstore.IsFull(err) && m.mergeDeletions() {
+		return m.writeFrozen()
+	} else if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	m.freezeGeneration()
 	m.mu.Unlock()
 	return m.writeFrozen()
+}
+
+// mergeDeletions makes one generation of all, if the later ones delete rows. The oldest has found
+// no room, and would keep these deletions from the store for ever. The caller holds writing.
+func (m *Machine) mergeDeletions() bool {
+	m.mu.Lock()
+	oldest := m.gens[0]
+	if !slices.ContainsFunc(m.gens[1:], (*generation).hasDeletion) {
+		m.mu.Unlock()
+		return false
+	}
+	frozen := m.freezeGeneration()
+	m.mu.Unlock()
+	merged := mergeGenerations(frozen)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	merged.since, m.gens = oldest.since, append([]*generation{merged}, m.gens[len(frozen):]...)
+	return true
 }
 
 // writeFrozen moves the frozen generations to the store, one by one. The caller holds writing.

@@ -89,3 +89,28 @@ func (g *generation) keys() [][]byte {
 	}
 	return keys
 }
+
+func (g *generation) hasDeletion() bool {
+	for _, n := range g.nodes {
+		if n.val != nil && len(n.val) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// mergeGenerations returns a frozen generation with the effect of these, of which the newest is
+// last. It leaves them unchanged for their readers.
+func mergeGenerations(frozen []*generation) *generation {
+	merged := newGeneration()
+	for _, g := range frozen {
+		for n := g.head.next[0]; n != nil; n = n.next[0] {
+			if n.val != nil {
+				row := merged.findOrAddNode([]byte(n.key))
+				row.val, merged.size = n.val, merged.size+len(n.val)-len(row.val)
+			}
+		}
+		merged.applied = g.applied
+	}
+	return merged
+}
