@@ -146,10 +146,12 @@ func checkMayTakeSnapshot(v *state.View, role lcfs.Role, id string) error {
 	needsKey := err != nil || k.Closed() || volume != lcfs.FirstVolume || strings.HasPrefix(id, pki.MachinePrefix)
 	if role != lcfs.RoleClient || needsKey && !access.HasShownKey(v, id) {
 		return lcfs.Errorf(op, lcfs.AccessDenied,
-			"this machine has not shown a key of the volume: run this on a master, or on a machine that mounts")
+			"this machine has not shown a key of the volume").WithRemedy(remedyForTakers)
 	}
 	return CheckWriter(v, id)
 }
+
+const remedyForTakers = "run this on a master, or on a machine that mounts with a key that may write"
 
 // CheckWriter refuses a machine on which no member may change the volume. If the volume has
 // read-only members, it also refuses a machine that has not mounted yet. Kind AccessDenied.
@@ -165,7 +167,8 @@ func CheckWriter(v *state.View, machine string) error {
 			return nil
 		}
 	}
-	return lcfs.Errorf("take a snapshot", lcfs.AccessDenied, "this machine may only read, or has not mounted the volume yet")
+	return lcfs.Errorf("take a snapshot", lcfs.AccessDenied,
+		"this machine may only read, or has not mounted the volume yet").WithRemedy(remedyForTakers)
 }
 
 const maxSocketPath = 107 // unix(7)

@@ -105,7 +105,7 @@ func (m *Manager) countUnstoredBytes() map[lcfs.VolumeNumber]int64 {
 		unstored[n] = s.Files
 	}
 	scan := chunkScan{lists: []chunkList{listOfAllChunks()}}
-	for len(shares) > 0 && !scan.isOver() && !m.term.Over(); {
+	for len(shares) > 0 && !scan.isOver() && !m.term.Over() {
 		var page []state.Chunk
 		m.term.View(func(v *state.View) { page, _ = scan.nextPage(v, term.PageSize) })
 		for i := range page {

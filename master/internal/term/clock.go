@@ -18,7 +18,7 @@ type witnesses struct {
 	asked   bool      // the other masters have been asked once
 	others  time.Duration
 	own     time.Duration
-	jump    time.Duration // the greatest recent jump ahead of the leader's clock
+	jump    time.Duration // the sum of the recent jumps ahead of the leader's clock
 	jumpEnd time.Time     // when that jump stops counting
 }
 
@@ -49,8 +49,8 @@ func (t *Term) ConfirmedNow() time.Time {
 	if time.Now().After(w.jumpEnd) {
 		w.jump = 0
 	}
-	if step := lead - w.own; step > max(clockSlack, w.jump) {
-		w.jump, w.jumpEnd = step, time.Now().Add(doubtFor)
+	if step := lead - w.own; step > clockSlack {
+		w.jump, w.jumpEnd = w.jump+step, time.Now().Add(doubtFor)
 	}
 	switch w.own = lead; {
 	case !w.asked:
