@@ -42,7 +42,7 @@ func TestVerifyJudgesByMargin(t *testing.T) {
 		{[]uint32{0, 0}, "x+", "", ""},
 		{[]uint32{0, 0}, "-?", "away", ""},
 		{[]uint32{0, 0}, "-x", "lost", ""},
-		{nil, "", "lost", "no chunkserver has a copy"},
+		{nil, "", "lost", "no chunkserver has a replica"},
 	} {
 		var errs []error
 		for _, r := range c.found {

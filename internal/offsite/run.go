@@ -97,7 +97,7 @@ type Result struct {
 	HasCounted    bool // the run has looked at all copies, and the ledger has the result
 	HasReadAll    bool
 	HasMetRot     bool // bytes that it has read were wrong
-	DamagedCopies int // that remain damaged or lost
+	DamagedCopies int  // that remain damaged or lost
 	StayingCopies int
 }
 

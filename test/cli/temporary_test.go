@@ -63,7 +63,7 @@ func TestTemporarySnapshot(t *testing.T) {
 	if list := h.run(t, "snapshot", "list", "--json"); strings.Contains(list, name) {
 		t.Errorf("scripts see it: %s", list)
 	}
-	if status := h.run(t, "status"); !strings.Contains(status, " and 1 temporary, with ") {
+	if status := h.run(t, "status"); !strings.Contains(status, " and 1 temporary, holding ") {
 		t.Errorf("the status is\n%s", status)
 	}
 	h.run(t, "snapshot", "delete", "--", name)
