@@ -80,7 +80,8 @@
 // # Other users
 //
 // Other users of the mount reach this process only through the mount. For them, op_ioctl.go offers
-// one request that no file operation covers: to sync the whole mount.
+// one request that no file operation covers: to sync the whole mount. op_query.go tells the CSI
+// driver why the mount cannot use its servers, and when it has no pending changes.
 //
 // Each handle belongs to a party: the user who opened it, in the file's project (handles_party.go).
 // Requests through the handle work on that party's shares; see package shares.

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"time"
@@ -24,7 +25,11 @@ type filesystem struct {
 	fault  *fault.Set
 	latest latestPins
 	cutOff cutOff
-	trust  func() time.Duration // as in Config
+
+	// as in Config
+	trust       func() time.Duration
+	checkHealth func() error
+	flushAll    func(context.Context) error
 
 	dirSync bool // see runDurably
 
@@ -38,6 +43,7 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	l := newFileLocks(t.live, h)
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
+		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush,
 		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h)},
 		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces()}, fileLocks: l}
 }

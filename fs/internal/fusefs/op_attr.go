@@ -131,8 +131,11 @@ func timeToSet(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *in
 }
 
 func (fs *filesystem) getxattr(r *request) error {
-	r.brief = r.ino() == r.conn.top
 	name := nameAfter[fuse.GetXAttrIn](r)
+	if name == QueryHealth || name == QueryFlush {
+		return fs.answerQuery(r, name)
+	}
+	r.brief = r.ino() == r.conn.top
 	value, err := fs.treeOf(r.ino()).GetXattr(r.call, r.ino(), name)
 	return r.answerXattr(r.conn.owners.LocalXattr(name, value), fs.cutOff.adjustError(err))
 }

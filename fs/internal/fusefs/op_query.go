@@ -1,0 +1,57 @@
+package fusefs
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/lcfs"
+)
+
+// A query is an extended attribute that each file of a mount answers, and no listing shows. Its
+// value is empty for success, and otherwise the text of an error. Unlike an ioctl, a query needs no
+// open file, and the kernel checks no permission for the namespace "system". So a query reaches a
+// mount that cannot read its own top directory.
+const (
+	QueryHealth = "system.lcfs.health" // Config.CheckHealth
+	QueryFlush  = "system.lcfs.flush"  // Config.Flush
+)
+
+const maxQueryAnswer = 1024 // bytes
+
+func (fs *filesystem) answerQuery(r *request, name string) error {
+	var err error
+	if name == QueryHealth {
+		err = fs.checkHealth()
+	} else if err = fs.syncer.writeBack(r.call, r.conn); err == nil {
+		err = fs.flushAll(r.call)
+	}
+	switch {
+	case err == nil:
+		return r.answerXattr(nil, nil)
+	case lcfs.KindOf(err) == lcfs.Interrupted:
+		return err
+	}
+	text := []byte(err.Error())
+	return r.answerXattr(text[:min(len(text), maxQueryAnswer)], nil)
+}
+
+// Query sends a query to the mount that contains path. Kinds: Unavailable, the mount has answered
+// with an error; Unsupported, the mount runs an older release. Other errors are those of the kernel.
+func Query(path, name string) error {
+	text := make([]byte, maxQueryAnswer)
+	for {
+		switch n, err := unix.Lgetxattr(path, name, text); {
+		case err == unix.EINTR:
+		case err == unix.EOPNOTSUPP:
+			return lcfs.Errorf("ask the mount", lcfs.Unsupported, "it runs a release before 0.5")
+		case err != nil:
+			return &os.PathError{Op: "ask the mount at", Path: path, Err: err}
+		case n > 0:
+			return lcfs.E("mount", lcfs.Unavailable, errors.New(string(text[:n])))
+		default:
+			return nil
+		}
+	}
+}
