@@ -38,6 +38,7 @@ contents:
   - {src: deploy/monitoring/lcfs.rules.yml, dst: /usr/share/doc/lcfs/monitoring/lcfs.rules.yml}
   - {src: deploy/monitoring/prometheus.yml, dst: /usr/share/doc/lcfs/monitoring/prometheus.yml}
   - {src: bin/package/kubernetes/, dst: /usr/share/doc/lcfs/kubernetes/}
+  - {src: bin/package/helm, dst: /usr/share/doc/lcfs/helm, type: tree}
   - {src: deploy/lcfs.toml, dst: /etc/lcfs/lcfs.toml, type: config|noreplace}
   - {src: deploy/needrestart.conf, dst: /etc/needrestart/conf.d/lcfs.conf, type: config|noreplace, packager: deb}
   - {dst: /var/lib/lcfs, type: dir}

@@ -31,6 +31,7 @@ version=$(deb/usr/bin/lcfs version | cut -d ' ' -f 2); set -x
 [ "$(dpkg-deb --field lcfs.deb Version)" = "1:$version" ]; [ "$(cat name)" = "localhost/lcfs:${version/+/-}" ]
 grep -aqF "image.version\":\"$version\"" image
 grep -F "newTag: \"${version/+/-}\"" deb/usr/share/doc/lcfs/kubernetes/kustomization.yaml
+grep -F "tag: \"${version/+/-}\"" deb/usr/share/doc/lcfs/helm/lcfs/values.yaml
 cmp {deb/,}usr/share/doc/lcfs/copyright`, dir)
 	unpack.Stdin = bytes.NewReader(debianPackage(t))
 	if said, err := unpack.CombinedOutput(); err != nil {
