@@ -39,10 +39,15 @@ spec:
             requests: {cpu: 50m, memory: 512Mi}
           startupProbe:
             exec:
-              command: [/usr/bin/lcfs, project, list, /mnt/lcfs]
+              command: [/usr/bin/lcfs, csi, --check, /mnt/lcfs]
             periodSeconds: 2
             timeoutSeconds: 30
             failureThreshold: 1800
+          readinessProbe:
+            exec:
+              command: [/usr/bin/lcfs, csi, --check, /mnt/lcfs]
+            periodSeconds: 10
+            timeoutSeconds: 30
           volumeMounts:
             - {name: keys, mountPath: /keys, readOnly: true}
             - {name: state, mountPath: /etc/lcfs/keys}
@@ -78,6 +83,7 @@ spec:
             - --csi-address=/csi/csi.sock
             - --leader-election
             - --timeout=1m
+            - --extra-create-metadata # a volume's record names its claim
           securityContext:
             runAsUser: 0 # for the socket
             allowPrivilegeEscalation: false

@@ -35,15 +35,14 @@ spec:
             - --wait=1h
             - /mnt/lcfs
           securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0}
-          # No limit, and no liveness probe: either could end the mount under its programs.
+          # No limit, and no startup or liveness probe: each could end the mount under its programs.
           resources:
             requests: {cpu: 100m, memory: 1Gi}
-          startupProbe:
+          readinessProbe:
             exec:
-              command: [/usr/bin/lcfs, project, list, /mnt/lcfs]
-            periodSeconds: 2
+              command: [/usr/bin/lcfs, csi, --check, /mnt/lcfs]
+            periodSeconds: 10
             timeoutSeconds: 30
-            failureThreshold: 1800
           volumeMounts:
             - {name: keys, mountPath: /keys, readOnly: true}
             - {name: state, mountPath: /etc/lcfs/keys}

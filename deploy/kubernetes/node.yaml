@@ -18,6 +18,7 @@ spec:
         - operator: Exists
       automountServiceAccountToken: false
       enableServiceLinks: false # a Service could set a variable LCFS_…, which is a setting
+      hostPID: true # to see whether a container may only read a volume that gets a new mount
       containers:
         - name: driver
           image: lcfs
@@ -28,6 +29,7 @@ spec:
             - --node-id=$(NODE)
             - --endpoint=unix:///csi/csi.sock
             - --await-mount
+            - --group-policy=OnRootMismatch
           env:
             - name: NODE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

@@ -5,7 +5,8 @@ metadata:
 provisioner: csi.lcfs
 allowVolumeExpansion: true
 reclaimPolicy: Delete
-# parameters: # as the options of 'lcfs project set'
+# parameters: # the first three are options of 'lcfs project set'
 #   replicas: "2"
 #   files: 1M
 #   snapshots: "off"
+#   fsGroupChangePolicy: Always

@@ -35,6 +35,10 @@ type Config struct {
 	Controller bool   // serve the controller's requests
 	NodeID     string // "": serve no requests of a node
 
+	// These concern a node.
+	GroupPolicy GroupPolicy // of a volume that names none; an existing directory has Never
+	Allowed     Allowed
+
 	// ParseRules reads the parameters of a new volume. It sets no quota of bytes.
 	ParseRules func(parameters map[string]string) (fs.ProjectChange, error)
 	Log        *slog.Logger
@@ -73,7 +77,8 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 		go ctl.runSweeper(ctx)
 	}
 	if c.NodeID != "" {
-		spec.RegisterNodeServer(server, &node{id: c.NodeID, store: s, log: c.Log})
+		spec.RegisterNodeServer(server, &node{id: c.NodeID, store: s, log: c.Log, policy: c.GroupPolicy,
+			allowed: c.Allowed})
 	}
 	defer context.AfterFunc(ctx, server.Stop)()
 	if err := server.Serve(l); ctx.Err() == nil {

@@ -2,11 +2,14 @@ package csi
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strconv"
+	"strings"
 	"sync"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
 )
@@ -25,6 +28,40 @@ func parseGroup(c *spec.VolumeCapability) (uint32, error) {
 		return 0, invalidArgument("volume_mount_group is %.40q; want the number of a group", text)
 	}
 	return uint32(gid), nil
+}
+
+// GroupPolicy says when a volume's files go to the group of a pod. The kubelet does not pass on the
+// pod's own fsGroupChangePolicy.
+type GroupPolicy string
+
+// The first two policies have the meaning that they have in Kubernetes.
+const (
+	Always         GroupPolicy = "Always"
+	OnRootMismatch GroupPolicy = "OnRootMismatch"
+	Never          GroupPolicy = "Never"
+)
+
+// policyKey names a GroupPolicy among the parameters of a volume, and in its context.
+const policyKey = "fsGroupChangePolicy"
+
+// ParseGroupPolicy accepts any letter case.
+func ParseGroupPolicy(text string) (GroupPolicy, error) {
+	for _, policy := range []GroupPolicy{Always, OnRootMismatch, Never} {
+		if strings.EqualFold(strings.TrimSpace(text), string(policy)) {
+			return policy, nil
+		}
+	}
+	return "", errors.New("want OnRootMismatch, Always or Never")
+}
+
+// takeGroupPolicy removes the policy from values, and returns it, or "".
+func takeGroupPolicy(values map[string]string) (GroupPolicy, error) {
+	text, found := takeValue(values, policyKey)
+	policy, err := ParseGroupPolicy(text)
+	if found && err != nil {
+		return "", invalidArgument("%s cannot be %.40q: %v", policyKey, text, err)
+	}
+	return policy, nil
 }
 
 // grant says which group gets the files of which volume.
@@ -82,14 +119,17 @@ func (g *groupWalks) forget(target string) {
 
 // giveToGroup prepares a volume for a publication that will make a new mount. It does nothing for
 // the requests that the kubelet repeats while the pod runs, nor for one that will be refused.
-func (n *node) giveToGroup(walk *groupWalk, p publication, data *treecopy.Dir, top uint64) error {
+func (n *node) giveToGroup(walk *groupWalk, p publication, data *treecopy.Dir, top *unix.Stat_t) error {
+	if p.policy == OnRootMismatch && treecopy.HasGroup(top, p.group) {
+		return nil
+	}
 	t, err := findTarget(p.target)
 	if err != nil || t.mount != nil || p.alone && t.findOtherTarget(p.id) != "" {
 		return err
 	}
 	const mostLogged = 10
 	failures := 0
-	return walk.run(data, grant{top, p.group}, func(err error) {
+	return walk.run(data, grant{top.Ino, p.group}, func(err error) {
 		if failures++; failures <= mostLogged {
 			n.log.Warn("a file does not get the pod's group", "id", p.id, "err", err)
 		}

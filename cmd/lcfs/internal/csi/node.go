@@ -1,12 +1,14 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"os"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -15,12 +17,15 @@ import (
 )
 
 // node is the service that publishes volumes on this machine. Its state is the kernel's mount
-// table.
+// table, and the marks of existing.go.
 type node struct {
 	spec.UnimplementedNodeServer
 	id    string
 	store store
 	log   *slog.Logger
+
+	policy  GroupPolicy // as in Config
+	allowed Allowed
 
 	targets claims // by path
 	writers claims // by volume, for the access mode with a single writer
@@ -28,7 +33,8 @@ type node struct {
 	// These keep a mount that hangs from using up maxCalls. Both are by path.
 	opening, reading claims
 
-	walks groupWalks
+	walks  groupWalks
+	checks singleflight.Group // of the mount's health
 }
 
 func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
@@ -49,12 +55,14 @@ func (n *node) NodeGetCapabilities(context.Context,
 // publication is a request to publish a volume.
 type publication struct {
 	id, target string
+	path       string // of an existing directory; "": the volume is an entry
 	attributes uint64 // of the bind mount
 	alone      bool   // the access mode has a single writer
 	group      uint32 // gets the files; may be noGroup
+	policy     GroupPolicy
 }
 
-func parsePublication(r *spec.NodePublishVolumeRequest) (p publication, err error) {
+func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication, err error) {
 	p.id, p.target = r.VolumeId, r.TargetPath
 	if err := checkTarget(p.id, p.target); err != nil {
 		return p, err
@@ -65,44 +73,63 @@ func parsePublication(r *spec.NodePublishVolumeRequest) (p publication, err erro
 	if r.Readonly {
 		p.attributes |= unix.MOUNT_ATTR_RDONLY
 	}
+	readOnly := p.attributes&unix.MOUNT_ATTR_RDONLY != 0
 	p.alone = r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
-	if p.group, err = parseGroup(r.VolumeCapability); p.attributes&unix.MOUNT_ATTR_RDONLY != 0 {
-		p.group = noGroup // otherwise a pod that may only read could take the files from their writers
+	if p.policy, err = takeGroupPolicy(r.VolumeContext); err != nil {
+		return p, err
+	}
+	if path, exists := takeValue(r.VolumeContext, pathKey); exists {
+		p.policy = cmp.Or(p.policy, Never) // the files have other users
+		if p.path, err = n.allowed.checkPath(path, readOnly); err != nil {
+			return p, err
+		}
+	}
+	p.policy = cmp.Or(p.policy, n.policy)
+	// a pod that may only read must not take the files from their writers
+	if p.group, err = parseGroup(r.VolumeCapability); readOnly || p.policy == Never {
+		p.group = noGroup
 	}
 	return p, err
 }
 
 func (n *node) NodePublishVolume(ctx context.Context,
 	r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
-	p, err := parsePublication(r)
-	if err != nil {
-		return nil, err
+	p, err := n.parsePublication(r)
+	if err == nil {
+		err = n.await(ctx, "the volume cannot be opened", func() error { return n.publishVolume(ctx, p) })
 	}
+	return &spec.NodePublishVolumeResponse{}, err
+}
+
+func (n *node) publishVolume(ctx context.Context, p publication) error {
 	data, st, err := n.prepareVolume(p)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer data.Close()
 	release, err := n.targets.claim(p.target)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer release()
 	if p.alone {
 		release, err := n.writers.claim(p.id)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		defer release()
 	}
 	if err := ctx.Err(); err != nil { // the mount was slow, and the caller may have unpublished since
-		return nil, err
+		return err
 	}
 	defer n.walks.forget(p.target)
-	return &spec.NodePublishVolumeResponse{}, n.publish(p, data, &st)
+	if err := n.publish(p, data, &st); err != nil {
+		return err
+	}
+	return n.healSubPaths(p, data)
 }
 
-// prepareVolume opens a volume, and makes all those calls of a publication that may wait for the
+// prepareVolume opens a volume, and makes those calls of a new publication that may wait for the
 // mount. It does not claim the target, which can so be unpublished meanwhile.
 func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t, err error) {
 	release, err := n.opening.claim(p.target)
@@ -119,14 +146,11 @@ func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t,
 			}
 		}()
 	}
-	if _, err := n.store.loadEntry(volumes, p.id); err != nil {
-		return nil, st, err
-	}
-	if data, err = n.store.openDir(string(volumes), p.id, dataName); err != nil {
+	if data, err = n.openVolume(p); err != nil {
 		return nil, st, err
 	}
 	if st, err = stat(data); err == nil && walk != nil {
-		err = n.giveToGroup(walk, p, data, st.Ino)
+		err = n.giveToGroup(walk, p, data, &st)
 	}
 	if err != nil {
 		data.Close()
@@ -134,27 +158,44 @@ func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t,
 	return data, st, err
 }
 
+func (n *node) openVolume(p publication) (*treecopy.Dir, error) {
+	if p.path != "" {
+		return n.store.openExisting(p.path)
+	}
+	if _, err := n.store.loadEntry(volumes, p.id); isMissing(err) {
+		return nil, status.Errorf(codes.NotFound, "%s; an existing directory needs the volume attribute %q",
+			status.Convert(err).Message(), pathKey)
+	} else if err != nil {
+		return nil, err
+	}
+	return n.store.openDir(string(volumes), p.id, dataName)
+}
+
 func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error {
 	t, err := findTarget(p.target)
 	if err != nil {
 		return err
 	}
-	if t.mount != nil && showsVolume(t.mount, p.id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
-		n.log.Warn("the mount or the volume is new, so the volume is published anew; restart its containers", "id", p.id)
-		if err := t.unmount(unix.MNT_DETACH); err != nil {
-			return err
-		}
-		return n.publish(p, data, st)
+	if t.shows(p.id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
+		return n.heal(t, data.Fd(), p.attributes, true)
 	}
 	if t.mount != nil {
 		return checkPublished(t, data, st.Ino, p.id, p.attributes)
 	}
-	if other := t.findOtherTarget(p.id); p.alone && other != "" {
-		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", p.id,
-			other)
+	if p.alone {
+		if other := t.findOtherTarget(p.id); other != "" {
+			return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s",
+				p.id, other)
+		}
 	}
-	if err := t.bind(data, p.attributes); err != nil {
-		return err
+	if p.path != "" {
+		err = writeMark(t.path, p.id)
+	}
+	if err == nil {
+		err = t.bind(data.Fd(), p.attributes)
+	}
+	if err != nil {
+		return errors.Join(err, removeMark(t.path, p.id))
 	}
 	n.log.Info("volume published", "id", p.id, "target", p.target)
 	return nil
@@ -162,14 +203,14 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 
 // checkPublished returns an error unless the mount at a target is the one that bind would make.
 func checkPublished(t target, data *treecopy.Dir, ino uint64, id string, attributes uint64) error {
-	if !showsVolume(t.mount, id) {
+	if !t.shows(id) {
 		return status.Errorf(codes.AlreadyExists, "something other than the volume %s is mounted at %s", id, t.path)
 	}
 	var shown unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, t.path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &shown); err != nil {
 		return pathError("stat", t.path, err)
 	} else if shown.Ino != ino {
-		return status.Errorf(codes.AlreadyExists, "%s shows another volume with the id %s, perhaps a deleted one", t.path, id)
+		return status.Errorf(codes.AlreadyExists, "%s shows an earlier directory of the volume %s; delete the pod", t.path, id)
 	}
 	inherited, err := enclosingMountAttributes(data)
 	if err == nil && attributesOf(t.mount) != attributes|inherited {
@@ -179,37 +220,46 @@ func checkPublished(t target, data *treecopy.Dir, ino uint64, id string, attribu
 	return err
 }
 
-// NodeUnpublishVolume needs no answer from the mount, which may hang or be gone.
-func (n *node) NodeUnpublishVolume(_ context.Context,
+// NodeUnpublishVolume succeeds only when the servers have the pod's data, or the mount is dead.
+func (n *node) NodeUnpublishVolume(ctx context.Context,
 	r *spec.NodeUnpublishVolumeRequest) (*spec.NodeUnpublishVolumeResponse, error) {
-	if err := checkTarget(r.VolumeId, r.TargetPath); err != nil {
-		return nil, err
+	err := checkTarget(r.VolumeId, r.TargetPath)
+	if err == nil {
+		err = n.await(ctx, "the volume stays until the servers have its data",
+			func() error { return n.unpublishVolume(r.VolumeId, r.TargetPath) })
 	}
-	release, err := n.targets.claim(r.TargetPath)
+	return &spec.NodeUnpublishVolumeResponse{}, err
+}
+
+// unpublishVolume removes all mounts at a target; heal may have left several.
+func (n *node) unpublishVolume(id, path string) error {
+	release, err := n.targets.claim(path)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer release()
-	n.walks.forget(r.TargetPath)
+	n.walks.forget(path)
 	for {
-		switch t, err := findTarget(r.TargetPath); {
+		switch t, err := findTarget(path); {
 		case errors.Is(err, os.ErrNotExist):
-			return &spec.NodeUnpublishVolumeResponse{}, nil
+			return nil
 		case err != nil:
-			return nil, err
+			return err
 		case t.mount == nil:
 			if err := unix.Rmdir(t.path); err != nil && err != unix.ENOENT {
-				return nil, pathError("remove", t.path, err)
+				return pathError("remove", t.path, err)
 			}
-			return &spec.NodeUnpublishVolumeResponse{}, nil
-		case !showsVolume(t.mount, r.VolumeId):
-			return nil, status.Errorf(codes.FailedPrecondition, "the mount at %s is not the volume %.200q, and stays",
-				t.path, r.VolumeId)
+			return removeMark(t.path, id)
+		case !t.shows(id):
+			return status.Errorf(codes.FailedPrecondition, "the mount at %s is not the volume %.200q, and stays", t.path, id)
 		default:
-			if err := t.unmount(0); err != nil {
-				return nil, err
+			if err := n.flushTarget(t); err != nil {
+				return err
 			}
-			n.log.Info("volume unpublished", "id", r.VolumeId, "target", r.TargetPath)
+			if err := t.unmount(0); err != nil {
+				return err
+			}
+			n.log.Info("volume unpublished", "id", id, "target", path)
 		}
 	}
 }
@@ -223,7 +273,7 @@ func (n *node) NodeGetVolumeStats(_ context.Context,
 		return nil, missingFieldError("volume_path")
 	}
 	t, err := findTarget(r.VolumePath)
-	if errors.Is(err, os.ErrNotExist) || err == nil && (t.mount == nil || !showsVolume(t.mount, r.VolumeId)) {
+	if errors.Is(err, os.ErrNotExist) || err == nil && !t.shows(r.VolumeId) {
 		return nil, status.Errorf(codes.NotFound, "the volume %.200q is not published at %.4096q", r.VolumeId, r.VolumePath)
 	} else if err != nil {
 		return nil, err

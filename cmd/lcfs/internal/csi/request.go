@@ -41,6 +41,27 @@ func driverParameters(all map[string]string) map[string]string {
 	return own
 }
 
+// takeValue removes a key from values, in any letter case, and returns its value.
+func takeValue(values map[string]string, key string) (value string, found bool) {
+	for _, given := range slices.Sorted(maps.Keys(values)) {
+		if strings.EqualFold(strings.TrimSpace(given), key) {
+			value, found = strings.TrimSpace(values[given]), true
+			delete(values, given)
+		}
+	}
+	return value, found
+}
+
+// parseClaim returns NAMESPACE/NAME of the claim behind a request, or "" if the provisioner lacks
+// --extra-create-metadata.
+func parseClaim(parameters map[string]string) string {
+	name := parameters["csi.storage.k8s.io/pvc/name"]
+	if claim := parameters["csi.storage.k8s.io/pvc/namespace"] + "/" + name; name != "" && len(claim) <= maxName {
+		return claim
+	}
+	return ""
+}
+
 // sizeRange holds the least and the greatest quota that a request accepts. 0 means any.
 type sizeRange struct{ least, most int64 }
 

@@ -53,8 +53,10 @@ type record struct {
 	Version      int              `json:"version"`
 	Driver       string           `json:"driver"`
 	Name         string           `json:"name"`
+	Claim        string           `json:"claim,omitempty"` // NAMESPACE/NAME; no label, which masters could read
 	Created      time.Time        `json:"created"`
 	Rules        fs.ProjectChange `json:"rules"`
+	GroupPolicy  GroupPolicy      `json:"group_policy,omitempty"`
 	FromVolume   string           `json:"from_volume,omitempty"`
 	FromSnapshot string           `json:"from_snapshot,omitempty"`
 	Bytes        int64            `json:"bytes,omitempty"` // that were copied from the source
@@ -268,6 +270,22 @@ func readRecord(d *treecopy.Dir, name string) (r record, err error) {
 		return record{}, err
 	}
 	return r, nil
+}
+
+// ReadClaim returns the claim whose volume has its files in dir, as NAMESPACE/NAME. It returns "" for
+// any other directory, and if this user cannot read the volume's record.
+func ReadClaim(dir string) string {
+	above := filepath.Dir(dir)
+	if filepath.Base(dir) != dataName || filepath.Base(filepath.Dir(above)) != string(volumes) {
+		return ""
+	}
+	d, err := treecopy.Open(above)
+	if err != nil {
+		return ""
+	}
+	defer d.Close()
+	r, _ := readRecord(d, recordName)
+	return r.Claim
 }
 
 func writeRecord(d *treecopy.Dir, r record) error {

@@ -50,7 +50,12 @@ func findTarget(path string) (t target, err error) {
 	return t, err
 }
 
-// showsVolume reports whether m is a bind mount of a volume. The volume may have been deleted.
+// shows reports whether the target has a bind mount of a volume, or of its existing directory.
+func (t target) shows(id string) bool {
+	return t.mount != nil && (showsVolume(t.mount, id) || t.mount.FSType == fsType && hasMark(t.path, id))
+}
+
+// showsVolume reports whether m is a bind mount of an entry. The entry may have been deleted.
 func showsVolume(m *mountinfo.Info, id string) bool {
 	entry, ok := strings.CutSuffix(strings.TrimSuffix(m.Root, "//deleted"), "/"+dataName)
 	in, name := folder(filepath.Base(filepath.Dir(entry))), filepath.Base(entry)
@@ -66,7 +71,7 @@ func showsDeleted(m *mountinfo.Info) bool {
 // findOtherTarget returns a place where the volume is published, or "".
 func (t target) findOtherTarget(id string) string {
 	for _, m := range t.mounts {
-		if showsVolume(m, id) && !showsDeleted(m) {
+		if (target{path: m.Mountpoint, mount: m}).shows(id) && !showsDeleted(m) {
 			return m.Mountpoint
 		}
 	}
@@ -96,10 +101,10 @@ func enclosingMountAttributes(d *treecopy.Dir) (uint64, error) {
 	return attributesOf(found[0]), nil
 }
 
-// bind mounts data at the target. The mount has its attributes before it appears: a later remount
+// bind mounts an open file at the target. The mount has its attributes before it appears: a later remount
 // would not reach the copies in other mount namespaces, and the driver may die in between.
-func (t target) bind(data *treecopy.Dir, attributes uint64) error {
-	tree, err := unix.OpenTree(data.Fd(), "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
+func (t target) bind(fd int, attributes uint64) error {
+	tree, err := unix.OpenTree(fd, "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
 	if err == nil {
 		defer unix.Close(tree)
 		// private, so that a mount inside the volume does not appear in the node's mount
@@ -110,7 +115,7 @@ func (t target) bind(data *treecopy.Dir, attributes uint64) error {
 		err = lcfs.WithRemedy(err, "a node needs Linux 5.12, and the driver root with CAP_SYS_ADMIN")
 	}
 	if err != nil {
-		return pathError("bind", data.Path, err)
+		return pathError("prepare the mount at", t.path, err)
 	}
 	if err := os.Mkdir(t.path, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
 		return err

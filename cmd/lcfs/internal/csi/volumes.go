@@ -30,7 +30,7 @@ func (c *controller) CreateVolume(ctx context.Context,
 	}
 	quota := projects[e.top].Bytes.Limit
 	if !o.size.accepts(quota) || !reflect.DeepEqual(e.Rules, o.Rules) || e.FromVolume != o.FromVolume ||
-		e.FromSnapshot != o.FromSnapshot {
+		e.FromSnapshot != o.FromSnapshot || e.GroupPolicy != o.GroupPolicy {
 		return nil, status.Errorf(codes.AlreadyExists, "the volume %s exists with another size, source or parameters", e.id)
 	}
 	return &spec.CreateVolumeResponse{Volume: volumeOf(e, quota)}, nil
@@ -38,8 +38,8 @@ func (c *controller) CreateVolume(ctx context.Context,
 
 func (c *controller) parseOrder(r *spec.CreateVolumeRequest) (o order, err error) {
 	source := r.GetVolumeContentSource()
-	o = order{in: volumes, record: record{Name: r.Name, FromVolume: source.GetVolume().GetVolumeId(),
-		FromSnapshot: source.GetSnapshot().GetSnapshotId()}}
+	o = order{in: volumes, record: record{Name: r.Name, Claim: parseClaim(r.Parameters),
+		FromVolume: source.GetVolume().GetVolumeId(), FromSnapshot: source.GetSnapshot().GetSnapshotId()}}
 	switch err := cmp.Or(checkName(r.Name), checkCapabilities(r.VolumeCapabilities)); {
 	case err != nil:
 		return o, err
@@ -50,19 +50,22 @@ func (c *controller) parseOrder(r *spec.CreateVolumeRequest) (o order, err error
 	case len(r.MutableParameters) > 0:
 		return o, invalidArgument("the driver has no mutable parameters")
 	}
-	if o.Rules, err = c.parseRules(r.Parameters); err != nil {
+	if o.Rules, o.GroupPolicy, err = c.parseParameters(r.Parameters); err != nil {
 		return o, err
 	}
 	o.size, err = parseSize(r.CapacityRange)
 	return o, err
 }
 
-func (c *controller) parseRules(parameters map[string]string) (fs.ProjectChange, error) {
-	rules, err := c.ParseRules(driverParameters(parameters))
-	if err != nil {
-		return rules, invalidArgument("%v", err)
+func (c *controller) parseParameters(all map[string]string) (rules fs.ProjectChange, policy GroupPolicy, err error) {
+	own := driverParameters(all)
+	if policy, err = takeGroupPolicy(own); err != nil {
+		return rules, "", err
 	}
-	return rules, nil
+	if rules, err = c.ParseRules(own); err != nil {
+		return rules, "", invalidArgument("%v", err)
+	}
+	return rules, policy, nil
 }
 
 func (c *controller) listProjects(ctx context.Context) (map[lcfs.Ino]fs.Project, error) {
@@ -75,6 +78,9 @@ func (c *controller) listProjects(ctx context.Context) (map[lcfs.Ino]fs.Project,
 
 func volumeOf(e entry, quota int64) *spec.Volume {
 	v := &spec.Volume{VolumeId: e.id, CapacityBytes: quota}
+	if e.GroupPolicy != "" {
+		v.VolumeContext = map[string]string{policyKey: string(e.GroupPolicy)}
+	}
 	if e.FromSnapshot != "" {
 		v.ContentSource = &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Snapshot{
 			Snapshot: &spec.VolumeContentSource_SnapshotSource{SnapshotId: e.FromSnapshot}}}
@@ -156,8 +162,8 @@ func (c *controller) ValidateVolumeCapabilities(_ context.Context,
 	if err != nil {
 		return nil, err
 	}
-	rules, err := c.parseRules(r.Parameters)
-	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules)
+	rules, policy, err := c.parseParameters(r.Parameters)
+	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules) || policy != "" && policy != e.GroupPolicy
 	if err == nil && (differs || len(r.MutableParameters) > 0) {
 		err = invalidArgument("the volume was made with other parameters")
 	}

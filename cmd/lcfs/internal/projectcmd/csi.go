@@ -24,7 +24,9 @@ import (
 
 type csiOptions struct {
 	endpoint, name, nodeID, only string
-	awaitMount                   bool
+	groupPolicy                  string
+	allowed                      csi.Allowed
+	awaitMount, check            bool
 }
 
 func csiCommand() *cobra.Command {
@@ -36,13 +38,15 @@ quota below DIR, which lies in a mount; the driver creates DIR. A node publishes
 snapshots show their source at one moment, and share its bytes.
 
 Another process runs the mount, so you can stop or kill the driver while volumes are in use. The driver manages only
-the volumes and snapshots that it has made.
+the volumes and snapshots that it has made. A volume with the attribute 'path' is an existing directory instead,
+which must lie in a directory of --allow or --allow-read. These paths begin at the top of the mount.
 
 Run it as root, with CAP_SYS_ADMIN. The controller needs a mount that shows snapshots, with a key that may create
 projects ('lcfs key add --projects=own'); a node takes any mount. A StorageClass can have the parameters files, replicas
-and snapshots, with the values of 'lcfs project set'.`,
+and snapshots, with the values of 'lcfs project set', and fsGroupChangePolicy, with those of --group-policy.`,
 		Example: `  lcfs csi /mnt/team/kubernetes --endpoint unix:///run/lcfs-csi.sock
-  lcfs csi /mnt/team/kubernetes --endpoint unix:///csi/csi.sock --only node --node-id worker-1`,
+  lcfs csi /mnt/team/kubernetes --endpoint unix:///csi/csi.sock --only node --node-id worker-1 --allow-read /datasets
+  lcfs csi /mnt/team/kubernetes --check`,
 		Args: cli.ExactArgs(1, "one DIR"), ValidArgsFunction: cli.CompleteDir,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.serve(cmd, args[0]) },
 	}
@@ -52,12 +56,20 @@ and snapshots, with the values of 'lcfs project set'.`,
 	f.StringVar(&o.nodeID, "node-id", "", "name of this node; without it, the host name")
 	f.StringVar(&o.only, "only", "", "serve only the requests of the 'controller', or of the 'node'")
 	f.BoolVar(&o.awaitMount, "await-mount", false, "start even if DIR is in no mount yet; requests fail until it is")
+	f.StringSliceVar(&o.allowed.Write, "allow", nil, "directories, such as /datasets, in which volumes may name existing ones")
+	f.StringSliceVar(&o.allowed.Read, "allow-read", nil, "like --allow, but only for read-only volumes")
+	f.StringVar(&o.groupPolicy, "group-policy", string(csi.Always),
+		"when a volume's files go to a pod's fsGroup: OnRootMismatch, Always or Never")
+	f.BoolVar(&o.check, "check", false, "serve nothing, but fail unless the mount around DIR can use its servers")
 	return cmd
 }
 
 var driverName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,61}[A-Za-z0-9])?$`)
 
 func (o *csiOptions) serve(cmd *cobra.Command, dir string) error {
+	if o.check {
+		return checkMount(cmd, dir)
+	}
 	socket, err := o.socketPath(cmd)
 	if err != nil {
 		return err
@@ -84,6 +96,17 @@ func (o *csiOptions) serve(cmd *cobra.Command, dir string) error {
 	}
 	c.Log.Info("driver started", "name", c.Name, "dir", c.Dir, "socket", socket, "version", c.Version)
 	return cli.Fail("serve at "+cli.Escape(socket), csi.Serve(cmd.Context(), l, c), "")
+}
+
+func checkMount(cmd *cobra.Command, dir string) error {
+	if err := settings.MakeAbsolute(&dir); err != nil {
+		return err
+	}
+	if err := csi.CheckHealth(dir); err != nil {
+		return cli.Fail("check the mount around "+cli.Escape(dir), err, "")
+	}
+	cli.PrintSuccess(cmd, "The mount reaches its servers.")
+	return nil
 }
 
 func hasSysAdmin() bool {
@@ -124,6 +147,12 @@ func (o *csiOptions) buildConfig(cmd *cobra.Command, dir string) (c csi.Config, 
 	}
 	c = csi.Config{Dir: dir, Name: o.name, Version: cli.Version(), Controller: only != "node",
 		ParseRules: parseVolumeRules, Log: process.NewLog(cmd)}
+	if c.GroupPolicy, err = csi.ParseGroupPolicy(o.groupPolicy); err != nil {
+		return c, cli.UsageError(cmd, "--group-policy cannot be %q: %v", o.groupPolicy, err)
+	}
+	if c.Allowed, err = o.allowed.Clean(); err != nil {
+		return c, cli.UsageError(cmd, "--allow and --allow-read: %v", err)
+	}
 	if only != "controller" {
 		if c.NodeID = o.nodeID; c.NodeID == "" {
 			if c.NodeID, err = os.Hostname(); err != nil {
@@ -145,7 +174,7 @@ func parseVolumeRules(parameters map[string]string) (rules fs.ProjectChange, err
 	for _, key := range slices.Sorted(maps.Keys(parameters)) {
 		name := strings.ToLower(strings.TrimSpace(key))
 		if !slices.Contains(known, name) {
-			return rules, fmt.Errorf("there is no parameter %.40q; there are %s", key, strings.Join(known, ", "))
+			return rules, fmt.Errorf("there is no parameter %.40q; there are %s, fsGroupChangePolicy", key, strings.Join(known, ", "))
 		}
 		if err := options.Flags().Lookup(name).Value.Set(strings.TrimSpace(parameters[key])); err != nil {
 			return rules, fmt.Errorf("the parameter %s cannot be %.40q: %w", name, parameters[key], err)

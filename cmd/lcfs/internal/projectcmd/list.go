@@ -11,10 +11,12 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/csi"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
@@ -27,7 +29,9 @@ type listedProject struct {
 	Path string `json:"path"` // "" if the directory is removed, or above the mount
 	// AboveMount: the project contains the directory that a mount with --subdir shows.
 	AboveMount bool `json:"above_mount,omitempty"`
-	inVolume   string
+	// Claim is NAMESPACE/NAME of a claim in Kubernetes, if the project is its volume.
+	Claim    string `json:"claim,omitempty"`
+	inVolume string
 }
 
 func projectListCommand() *cobra.Command {
@@ -37,11 +41,15 @@ func projectListCommand() *cobra.Command {
 		Use: "list [DIR]", Short: "List the projects with their use, quota and rules",
 		Long: `Lists the projects of the volume in which the working directory lies, or of the only mounted volume. With
 DIR, it lists the projects around DIR and inside it. The use of a project includes the projects inside it. A project
-whose directory is removed stays in the list until programs have closed its files.`,
+whose directory is removed stays in the list until programs have closed its files. Root also sees the claim
+behind each volume of Kubernetes.`,
 		Example: "  lcfs project list\n  lcfs project list /mnt/team/films\n  lcfs project list --json",
 		Args:    cli.ArgsBetween(0, 1, "one DIR, or none"), ValidArgsFunction: cli.CompleteDir,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := findProjects(cmd.Context(), mount, args)
+			if !addClaims(list) {
+				cmd.PrintErrln("lcfs: warning: some claims are missing, because their records take too long to read")
+			}
 			switch {
 			case err != nil:
 				return err
@@ -89,6 +97,33 @@ func findProjects(ctx context.Context, mount target.Volume, args []string) (list
 	}
 	around, inside := d.projectsAroundAndInside()
 	return append(around, inside...), nil
+}
+
+// addClaims names the claims, and reports whether it has had the time for all. Their records need
+// the chunkservers, which the rest of the list does not.
+func addClaims(list []listedProject) (complete bool) {
+	const readers, patience = 16, 10 * time.Second
+	type answer struct {
+		index int
+		claim string
+	}
+	answers, giveUp := make(chan answer, len(list)), time.After(patience)
+	for first := range readers {
+		go func() {
+			for i := first; i < len(list); i += readers {
+				answers <- answer{i, csi.ReadClaim(list[i].Path)}
+			}
+		}()
+	}
+	for range list {
+		select {
+		case a := <-answers:
+			list[a.index].Claim = a.claim
+		case <-giveUp:
+			return false
+		}
+	}
+	return true
 }
 
 // sortedProjects returns the projects of d.list, each before the projects inside it. It leaves out
@@ -144,7 +179,15 @@ func (d *projectDir) projectsAroundAndInside() (around, inside []listedProject) 
 
 func printProjects(out io.Writer, list []listedProject) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "PATH\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tMETADATA\tID\tLABEL")
+	hasClaims := slices.ContainsFunc(list, func(p listedProject) bool { return p.Claim != "" })
+	endLine := func(claim string) {
+		if hasClaims {
+			fmt.Fprint(w, "\t", cmp.Or(cli.Escape(claim), "-"))
+		}
+		fmt.Fprintln(w)
+	}
+	fmt.Fprint(w, "PATH\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tMETADATA\tID\tLABEL")
+	endLine("CLAIM")
 	for _, p := range list {
 		quota, files, snapshots := "none", "none", "off"
 		if p.Bytes.Limit > 0 {
@@ -167,9 +210,10 @@ func printProjects(out io.Writer, list []listedProject) error {
 		if p.Metadata.Limit > 0 {
 			metadata = cli.Size(uint64(p.Metadata.Used)) + " of " + cli.Size(uint64(p.Metadata.Limit))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", path,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s", path,
 			cli.Size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, metadata, p.ID,
 			cmp.Or(cli.Escape(p.Label), "-"))
+		endLine(p.Claim)
 	}
 	return w.Flush()
 }

@@ -22,7 +22,7 @@ var CommandLineOnly = map[string]bool{
 	"config": true, "help": true, "version": true, "json": true, "bare": true, "mount": true, "yes": true,
 	"init": true, "hand-to": true, "role": true, "ttl": true, "uses": true, "label": true,
 	"foreground": true, "replace": true, "all": true, "options": true, "source": true, "sloppy": true, "fake": true,
-	"offsite": true, "key": true, "volume-key": true, "from": true,
+	"offsite": true, "key": true, "volume-key": true, "from": true, "check": true,
 	"ready-fd": true, holder.HolderFDFlag: true, holder.WorkerFDFlag: true, holder.ProbeFlag: true,
 }
 

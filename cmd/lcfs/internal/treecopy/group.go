@@ -15,14 +15,31 @@ import (
 //
 // GiveToGroup leaves out symbolic links and other mounts. It also leaves out damaged files and
 // directories that lie too deep, and passes their errors to failed. Any other error ends it.
+//
+// d itself changes last, and loses the mark of another group first. So if HasGroup is true, no walk
+// has stopped halfway.
 func (d *Dir) GiveToGroup(ctx context.Context, gid uint32, failed func(error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if _, err := giveFileToGroup(d.f, gid); err != nil {
-		return d.pathError("change the group of", ".", err)
+	st, err := d.statExisting(".")
+	if err == nil && st.Gid != gid && st.Mode&unix.S_ISGID != 0 {
+		err = d.pathError("change the mode of", ".", unix.Fchmod(d.Fd(), st.Mode&0o7777&^unix.S_ISGID))
 	}
-	return d.giveEntriesToGroup(ctx, gid, failed)
+	if err == nil {
+		err = d.giveEntriesToGroup(ctx, gid, failed)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = giveFileToGroup(d.f, gid)
+	return d.pathError("change the group of", ".", err)
+}
+
+// HasGroup reports whether a directory is as GiveToGroup leaves it.
+func HasGroup(dir *unix.Stat_t, gid uint32) bool {
+	const bits = unix.S_ISGID | 0o770
+	return dir.Gid == gid && dir.Mode&bits == bits
 }
 
 // giveEntriesToGroup takes one name at a time, because a user chooses how many there are.

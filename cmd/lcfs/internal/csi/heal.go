@@ -1,0 +1,122 @@
+package csi
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/treecopy"
+)
+
+// heal gives a target the open file in place of a dead or deleted one. It mounts the file over the
+// old mount where it may: only that event reaches a running container that takes new mounts from
+// the host. The old mount stays below until the volume is unpublished.
+func (n *node) heal(t target, fd int, attributes uint64, mayCover bool) error {
+	for t.mount != nil && t.mount.FSType == fsType {
+		if mayCover && !showsDeleted(t.mount) && (attributes&unix.MOUNT_ATTR_RDONLY != 0 || !hasReadOnlyCopy(t.mount)) {
+			// ENOENT: the kernel has dropped the name of the old directory
+			if err := t.bind(fd, attributes); !errors.Is(err, unix.ENOENT) {
+				n.log.Warn("the mount is new; containers without the mountPropagation HostToContainer need a restart",
+					"target", t.path)
+				return err
+			}
+		}
+		err := t.unmount(unix.MNT_DETACH)
+		if err == nil {
+			t, err = findTarget(t.path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	n.log.Warn("the mount or the volume is new, so the volume is published anew; restart its containers", "target", t.path)
+	return t.bind(fd, attributes)
+}
+
+// hasReadOnlyCopy reports whether a mount over m would appear in a container that may only read m.
+// The new mount would be writable there. The driver sees containers only in the host's /proc.
+func hasReadOnlyCopy(m *mountinfo.Info) bool {
+	_, group, isShared := strings.Cut(m.Optional, "shared:")
+	if !isShared {
+		return false
+	}
+	group, _, _ = strings.Cut(group, " ")
+	isReadOnlyCopy := func(c *mountinfo.Info) bool {
+		_, covered := daemon.Below(c.Root, m.Root)
+		tags := strings.Fields(c.Optional)
+		return covered && attributesOf(c)&unix.MOUNT_ATTR_RDONLY != 0 &&
+			(slices.Contains(tags, "master:"+group) || slices.Contains(tags, "shared:"+group))
+	}
+	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
+	seen := map[string]bool{}
+	for _, process := range processes {
+		namespace, _ := os.Readlink(process + "/ns/mnt")
+		if seen[namespace] && namespace != "" {
+			continue
+		}
+		f, err := os.Open(process + "/mountinfo")
+		if err != nil { // the process has ended
+			continue
+		}
+		mounts, err := mountinfo.GetMountsFromReader(f, mountinfo.FSTypeFilter(fsType))
+		f.Close()
+		if seen[namespace] = err == nil; slices.ContainsFunc(mounts, isReadOnlyCopy) {
+			return true
+		}
+	}
+	return false
+}
+
+// healSubPaths heals the kubelet's own bind mounts, one for each subPath of a pod. The kubelet keeps
+// them in POD/volume-subpaths/NAME, and the target is POD/volumes/PLUGIN/NAME/mount.
+func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
+	t, err := findTarget(p.target)
+	if err != nil || t.mount == nil {
+		return err
+	}
+	dir := filepath.Join(t.path, "../../../../volume-subpaths", filepath.Base(filepath.Dir(t.path)))
+	subPaths := slices.DeleteFunc(t.mounts, func(m *mountinfo.Info) bool {
+		_, inside := daemon.Below(dir, m.Mountpoint)
+		return !inside || m.FSType != fsType
+	})
+	for _, m := range subPaths {
+		if deviceOf(m) == deviceOf(t.mount) {
+			continue
+		}
+		// A mount over m would also appear inside an outer subPath, which the kubelet could then not unmount.
+		isNested := slices.ContainsFunc(subPaths, func(outer *mountinfo.Info) bool {
+			rest, inside := daemon.Below(outer.Root, m.Root)
+			return inside && rest != ""
+		})
+		if err := n.healSubPath(m.Mountpoint, t.mount, data, !isNested); err != nil {
+			n.log.Warn("a subPath stays dead; delete its pod", "id", p.id, "err", err)
+		}
+	}
+	return nil
+}
+
+// healSubPath heals the mount at path, unless it is healed. volume is the mount of data.
+func (n *node) healSubPath(path string, volume *mountinfo.Info, data *treecopy.Dir, mayCover bool) error {
+	t, err := findTarget(path)
+	if err != nil || t.mount == nil || deviceOf(t.mount) == deviceOf(volume) {
+		return err
+	}
+	name, inside := daemon.Below(volume.Root, strings.TrimSuffix(t.mount.Root, "//deleted"))
+	if !inside {
+		return errors.New(path + " shows no part of the volume")
+	}
+	// the pod may have put a symbolic link in the place of its subPath
+	fd, err := unix.Openat2(data.Fd(), "./"+name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV})
+	if err != nil {
+		return pathError("open", filepath.Join(data.Path, name), err)
+	}
+	defer unix.Close(fd)
+	return n.heal(t, fd, attributesOf(t.mount), mayCover)
+}

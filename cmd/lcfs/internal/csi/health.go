@@ -1,0 +1,105 @@
+package csi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	checkEvery    = 5 * time.Second // while a request waits
+	checkPatience = 5 * time.Second // for the mount's answer
+)
+
+// CheckHealth returns the reason why the mount around dir cannot use its servers, or nil. It returns
+// after a few seconds at most. Kind Unsupported: the mount is too old to tell.
+func CheckHealth(dir string) error { return checkHealth(&singleflight.Group{}, dir) }
+
+// checkHealth shares its calls through checks, so a frozen mount blocks only one goroutine.
+func checkHealth(checks *singleflight.Group, dir string) error {
+	select {
+	case answer := <-checks.DoChan(dir, func() (any, error) { return nil, askMount(dir) }):
+		return answer.Err
+	case <-time.After(checkPatience):
+		return errors.New("the mount's process does not answer; see its log")
+	}
+}
+
+func askMount(dir string) (err error) {
+	point := daemon.MountAround(dir) // by the names alone, as a lookup may wait for the masters
+	if point == "" {
+		if point, _, err = daemon.MountOf(dir); err != nil {
+			return err
+		}
+	}
+	if err = fs.CheckMount(point); isDead(err) {
+		return errors.New("the mount has ended; see its log")
+	} else if lcfs.KindOf(err) == lcfs.Unavailable {
+		return errors.Unwrap(err)
+	}
+	return err
+}
+
+func isDead(err error) bool {
+	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
+}
+
+// await returns the result of work, and adds the mount's trouble to an error. It does not wait for
+// a mount that is in trouble: the kubelet shows only the errors of answered requests. The work then
+// goes on, so it must hold a claim while it waits. outcome says what the trouble means.
+func (n *node) await(ctx context.Context, outcome string, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(checkEvery):
+		case err = <-done:
+			if _, isOwn := status.FromError(err); isOwn && status.Code(err) != codes.Aborted {
+				return err
+			}
+		}
+		code := codes.Unavailable // the kubelet then takes the state of the target as unknown
+		if status.Code(err) == codes.Aborted {
+			code = codes.Aborted
+		}
+		if trouble := checkHealth(&n.checks, n.store.dir); trouble != nil && lcfs.KindOf(trouble) != lcfs.Unsupported {
+			return status.Errorf(code, "%s: lcfs on the node %s: %v", outcome, n.id, trouble)
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// flushTarget returns nil when the servers have all that was written through a target, or can never
+// get it from this mount.
+func (n *node) flushTarget(t target) error {
+	if attributesOf(t.mount)&unix.MOUNT_ATTR_RDONLY != 0 {
+		return nil
+	}
+	err := fs.FlushMount(t.path)
+	isOld := lcfs.KindOf(err) == lcfs.Unsupported
+	if isOld { // an upgrade does not replace the mount
+		err = fs.SyncAll(t.path)
+	}
+	// SyncAll fails for ever after any lost write in the mount, so its error must not keep a pod.
+	if err != nil && (isOld || isDead(err)) {
+		n.log.Warn("the mount has ended or has lost a write, so the volume may lack its last changes", "target", t.path,
+			"err", err)
+	} else if err != nil {
+		return fmt.Errorf("the volume stays until the servers have its data: %w", err)
+	}
+	return nil
+}
