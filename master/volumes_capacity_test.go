@@ -67,9 +67,13 @@ func (h *household) fillMasters() (n int, warned bool) {
 
 func (h *household) removeAttributes(n int) {
 	for i := range n {
-		h.must(commit(&meta.Commit{Inodes: []meta.Inode{h.nextVersion(h.dir)},
-			Unset: []meta.Xattr{{Ino: h.dir, Name: fmt.Append(nil, i)}}}))
+		h.removeAttribute(i)
 	}
+}
+
+func (h *household) removeAttribute(number int) {
+	h.must(commit(&meta.Commit{Inodes: []meta.Inode{h.nextVersion(h.dir)},
+		Unset: []meta.Xattr{{Ino: h.dir, Name: fmt.Append(nil, number)}}}))
 }
 
 func (h *household) mustWriteWithinMinute(after string) {
@@ -182,8 +186,65 @@ func testFullestVoterCounts(t *testing.T) {
 	}
 }
 
-// TestFullMasterRecovers fills a master's whole disk from the first volume, again and again. A
-// deletion is enough each time, and the trimmed log still rebuilds the state.
+// TestPartialDeletionIsEnough deletes scattered rows of the first volume, which share pages with
+// the remaining ones.
+func TestPartialDeletionIsEnough(t *testing.T) { inVirtualTime(t, testPartialDeletionIsEnough) }
+
+func testPartialDeletionIsEnough(t *testing.T) {
+	m, _ := startNew(t, smallMasterConfig(t, "20m"))
+	newServer(t, m, "cs-1", 1)
+	first := newHousehold(t, m, "")
+	n, warned := first.fillMasters()
+	told := fmt.Sprint(m.leading.Load().reporter.Status().Reasons)
+	foreign := filepath.Join(m.cfg.Dir, "../foreign")
+	if err := os.WriteFile(foreign, make([]byte, 2<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	harness.Await(t, "a lower ceiling", func() bool { return !first.canWrite() })
+	if d := first.openChunk(); d.Kind != 0 || os.Remove(foreign) != nil {
+		t.Errorf("above the ceiling, a new chunk gets %v", d)
+	}
+	for i := 0; i < n; i += 3 {
+		first.removeAttribute(i)
+	}
+	first.mustWriteWithinMinute("the deletion of a third")
+	for range 200 { // more than two segments, so the log has to be trimmed
+		first.removeAttribute(1)
+		harness.Await(t, "room for an attribute", func() bool {
+			stored, _ := first.setAttribute(1, 60_000)
+			return stored
+		})
+	}
+	if !warned || !strings.Contains(told, "metadata takes most") {
+		t.Errorf("the mount is warned: %v; the status says %s", warned, told)
+	}
+}
+
+// TestMajorityDecidesCeiling has three voters with different disks.
+func TestMajorityDecidesCeiling(t *testing.T) { inVirtualTime(t, testMajorityDecidesCeiling) }
+
+func testMajorityDecidesCeiling(t *testing.T) {
+	m, _ := startNew(t, smallMasterConfig(t, "200m"))
+	token := sharedToken(t, m, lcfs.RoleMachine, 10)
+	for _, size := range []string{"20m", "100m"} {
+		c := smallMasterConfig(t, size)
+		c.ID = lcfs.ServerID("with-" + size)
+		if err := Join(t.Context(), c, token.String()); err != nil {
+			t.Fatal(err)
+		}
+		start(t, c)
+	}
+	guard := m.leading.Load().capacity
+	harness.Await(t, "both followers to count", func() bool {
+		return guard.Outlook().Master == "with-20m" && guard.Ceiling() < 25<<20
+	})
+	if time.Sleep(5 * time.Second); guard.Ceiling() < 15<<20 {
+		t.Errorf("the ceiling is %d bytes", guard.Ceiling())
+	}
+}
+
+// TestFullMasterRecovers fills a master from the first volume, again and again. A deletion is
+// enough each time, and the trimmed log still rebuilds the state.
 func TestFullMasterRecovers(t *testing.T) { inVirtualTime(t, testFullMasterRecovers) }
 
 func testFullMasterRecovers(t *testing.T) {
@@ -193,7 +254,7 @@ func testFullMasterRecovers(t *testing.T) {
 	first := newHousehold(t, m, "")
 	for round := range 4 {
 		n, _ := first.fillMasters()
-		if t.Logf("%d attributes fit", n); n < 50 {
+		if t.Logf("%d attributes fit", n); n < 25 {
 			t.Fatalf("in round %d, only %d attributes fit", round, n)
 		}
 		free := func() {}

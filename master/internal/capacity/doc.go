@@ -1,4 +1,4 @@
-// Package capacity keeps further volumes from filling the masters' disks with metadata. The leader
+// Package capacity keeps the volumes from filling the masters' disks with metadata. The leader
 // derives everything from the state and from the masters' answers, and stores nothing.
 //
 // # The rule
@@ -14,9 +14,16 @@
 // left. So the heaviest volume stops first, and leaves a third of the room to the lighter ones.
 // Choudhury and Hahne's dynamic thresholds share the buffer of a switch in the same way.
 //
+// The first volume stops at the ceiling, before a deletion could no longer help. A deletion of
+// scattered files writes most pages of the state anew before it frees the old ones, and the log can
+// drop a segment only after a new snapshot was written beside the old one. So the state's file,
+// such a copy and two snapshots must fit beside the two segments; the rows may not compress. A
+// majority of the voters decides the ceiling, so that one full disk does not stop the cluster.
+//
 // # Invariants
 //
-//   - The Guard refuses nothing to the first volume, and its caller asks about no deletion.
+//   - The Guard's caller asks about no deletion. It refuses the first volume only new names and
+//     attributes, and further volumes stop before the ceiling.
 //   - A refusal comes before the log, so the masters' states cannot differ by it. A command that
 //     was applied gets its first result again.
 //   - Rows that pass from a volume to its snapshots never stop counting: the volume keeps its

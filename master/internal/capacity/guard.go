@@ -3,6 +3,7 @@ package capacity
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -16,12 +17,14 @@ import (
 
 const (
 	images      = 5        // of the state on a master's disk; see the package comment
+	snapshots   = 2        // of these images, which cannot give way
 	fileGrowth  = 16 << 20 // bytes by which the state's file may be ahead of its rows
 	weightRatio = 2        // of a volume's greatest weight to the room that is left
 	// Room is scarce if a volume would be refused with so many times its weight less room, or with
 	// mostWarning bytes less: that covers the commits which its mounts have confirmed already.
 	warningRatio = 4
 	mostWarning  = 64 << 20
+	mostRewrite  = 1 << 30 // bytes of new pages that a deletion needs before it frees the old ones
 
 	measureEvery = time.Second
 	countEvery   = 2 * time.Second
@@ -29,7 +32,7 @@ const (
 	answerLife   = time.Minute
 )
 
-// Guard decides which further volumes may add metadata during one term. It is safe for concurrent
+// Guard decides which volumes may add metadata during one term. It is safe for concurrent
 // use.
 type Guard struct {
 	term *term.Term
@@ -38,6 +41,7 @@ type Guard struct {
 	mu      sync.Mutex
 	answers map[lcfs.ServerID]answer
 	disks   [2]disk  // the smallest one at the last two measurements
+	stops   [2]int64 // the ceiling that a majority of the voters has, at the same times
 	first   [2]int64 // the last two estimates of the first volume's bytes in the state
 	kept    weights  // of the rows that only snapshots keep
 	// the highest metadata since the running count began, and in the round before until it ends
@@ -56,6 +60,8 @@ type disk struct {
 	master lcfs.ServerID
 	size   int64 // bytes that the master uses or could use
 	limit  int64 // bytes of the state at which all further volumes stop
+	// bytes of the state at which the first volume stops, too
+	ceiling int64
 }
 
 // New returns a Guard that knows the leader's own disk.
@@ -98,24 +104,35 @@ func (g *Guard) measureDisks() {
 	own, known := g.self.MeasureDisk()
 	segment, members := g.term.Node.SegmentSize(), g.term.Node.Members()
 	var smallest disk
-	if known {
-		smallest = describeDisk(g.self.ID, own, segment)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, m := range members {
-		a, answered := g.answers[m.ID]
-		if !m.Voter || !answered || time.Since(a.at) > answerLife {
-			continue
-		}
-		if a.Own == 0 { // an older master
-			a.Own, a.StateFile = own.Own, own.StateFile
-		}
-		if d := describeDisk(m.ID, a.DiskUse, segment); smallest.master == "" || d.limit < smallest.limit {
+	var ceilings []int64
+	add := func(d disk) {
+		if ceilings = append(ceilings, d.ceiling); smallest.master == "" || d.limit < smallest.limit {
 			smallest = d
 		}
 	}
-	g.disks = [2]disk{smallest, g.disks[0]}
+	if known {
+		add(describeDisk(g.self.ID, own, segment))
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	voters := 0
+	for _, m := range members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if a, answered := g.answers[m.ID]; answered && m.ID != g.self.ID && time.Since(a.at) <= answerLife {
+			if a.Own == 0 { // an older master
+				a.Own, a.StateFile = own.Own, own.StateFile
+			}
+			add(describeDisk(m.ID, a.DiskUse, segment))
+		}
+	}
+	g.disks, g.stops = [2]disk{smallest, g.disks[0]}, [2]int64{math.MaxInt64, g.stops[0]}
+	if minority := (voters - 1) / 2; minority < len(ceilings) { // an unknown disk stops nothing
+		slices.Sort(ceilings)
+		g.stops[0] = ceilings[minority]
+	}
 }
 
 func describeDisk(id lcfs.ServerID, u local.DiskUse, segment int64) disk {
@@ -123,7 +140,9 @@ func describeDisk(id lcfs.ServerID, u local.DiskUse, segment int64) disk {
 	capacity := min((room-fileGrowth)/(1+images), (room-u.StateFile)/images) // the state's file never shrinks
 	// a small state needs only its own pages: the log's ballast has room for its snapshots
 	capacity = max(capacity, min(u.Free+u.StateFile, segment/8))
-	return disk{master: id, size: u.Free + u.Own, limit: capacity - capacity/8}
+	usable := room - min(fileGrowth, room/4)
+	ceiling := min((usable-min(mostRewrite, usable/4))/(1+snapshots), (room-u.StateFile)/snapshots)
+	return disk{master: id, size: u.Free + u.Own, limit: capacity - capacity/8, ceiling: max(ceiling, segment/8)}
 }
 
 // smallestDisk returns the better one of the last two measurements. The caller holds mu.
@@ -138,7 +157,8 @@ func (g *Guard) smallestDisk() disk {
 // volume counts half, because the rows of ordinary files shrink in an image. A further volume may
 // have rows that do not. The caller holds mu.
 func (g *Guard) roomLeft(stored int64) int64 {
-	return g.smallestDisk().limit - stored + min(g.first[0], g.first[1], stored)/2
+	d := g.smallestDisk()
+	return min(d.limit+min(g.first[0], g.first[1], stored)/2, d.ceiling-d.ceiling/8) - stored
 }
 
 // countKeptRows returns the bytes that snapshots keep of each further volume. It reads nothing
@@ -172,11 +192,20 @@ func (g *Guard) weighVolumes(kept weights) {
 	g.kept, g.formerPeak, g.first = kept, nil, [2]int64{max(first, 0), g.first[0]}
 }
 
+// Ceiling returns the size of the state at which the first volume stops.
+func (g *Guard) Ceiling() int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return max(g.stops[0], g.stops[1])
+}
+
 // Judge reports whether a volume must add no metadata, and whether that may soon be so. underWay is
 // the size of the caller's commands that are not applied yet.
 func (g *Guard) Judge(n lcfs.VolumeNumber, underWay int64) (refused, scarce bool) {
 	if n == lcfs.FirstVolume {
-		return false, false
+		stored, unsaved := g.term.State.Size()
+		left := g.Ceiling() - stored - unsaved - underWay
+		return left < 0, left < min(mostWarning, warningRatio*(stored+unsaved))
 	}
 	var own state.Project
 	g.term.View(func(v *state.View) {

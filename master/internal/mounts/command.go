@@ -125,16 +125,19 @@ func (q *commandPipeline) wasApplied(seq uint64) (yes bool) {
 }
 
 // lacksRoomFor reports whether the master's disk is too full for a command, or for more metadata of
-// a further volume. While snapshots are protected, deletions may free nothing. So commits leave
-// half of each reserve to the operator, who has to remove an intruder's key or to delete snapshots.
+// the volume. While snapshots are protected, deletions may free nothing. So commits leave half of
+// each reserve to the operator, who has to remove an intruder's key or to delete snapshots.
 func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
+	c, first := p.commit, q.t.all.number == lcfs.FirstVolume
 	if !p.mayUseReserve() {
-		if p.commit != nil || p.command.GetOpenChunk() != nil {
+		if c != nil || p.command.GetOpenChunk() != nil {
 			lacks, p.scarce = q.t.all.cfg.Capacity.Judge(q.t.all.number, int64(q.proposed.reserved()))
 		}
-		return lacks || q.term.State.IsFull()
+		// The first volume's data goes on: compaction may free a disk that a master shares.
+		exempt := first && (c == nil || len(c.Dentries)+len(c.Xattrs) == 0)
+		return lacks && !exempt || q.term.State.IsFull()
 	}
-	if c := p.commit; c != nil && len(c.Inodes) > 0 && len(c.Chunks)+len(c.Removed)+len(c.Cut)+len(c.Unset) == 0 {
+	if !first && c != nil && len(c.Inodes) > 0 && len(c.Chunks)+len(c.Removed)+len(c.Cut)+len(c.Unset) == 0 {
 		// The commit deletes nothing, and a snapshot would keep the old record of each inode.
 		lacks, p.scarce = q.t.all.cfg.Capacity.Judge(q.t.all.number, int64(q.proposed.reserved()))
 		if lacks && q.hasSnapshot() {
@@ -142,7 +145,7 @@ func (q *commandPipeline) lacksRoomFor(p *proposal) (lacks bool) {
 		}
 		lacks = false
 	}
-	if p.commit != nil && (q.term.State.IsReserveHalfUsed() || q.term.Node.IsReserveHalfUsed()) {
+	if c != nil && (q.term.State.IsReserveHalfUsed() || q.term.Node.IsReserveHalfUsed()) {
 		q.term.View(func(v *state.View) { lacks = len(snapshots.ListProtected(v)) > 0 })
 	}
 	return lacks

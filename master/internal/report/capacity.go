@@ -33,6 +33,19 @@ func checkCapacity(o capacity.Outlook) (out []status.Reason) {
 	return out
 }
 
+// checkCeiling returns a finding if the state is near the size at which the first volume stops.
+func checkCeiling(stored, ceiling int64) []status.Reason {
+	r := status.Reason{Health: status.Healthy, What: "metadata takes most of its room on the masters' disks",
+		Remedy: "delete files or snapshots, or give the masters more room on their disks"}
+	switch left := ceiling - stored; {
+	case left > ceiling/4:
+		return nil
+	case left < ceiling/32: // unsaved rows stop the volume a little early
+		r.Health, r.What = status.Degraded, r.What+": programs may find no space for new names"
+	}
+	return []status.Reason{r}
+}
+
 func describeMetadata(v *capacity.Volume) string {
 	text := status.Size(uint64(v.Metadata + v.Kept))
 	if v.Kept > v.Metadata/10 {

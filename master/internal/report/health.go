@@ -26,7 +26,7 @@ type diagnosis struct {
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
 	rollback  []status.Reason // about changes that the masters have lost
-	firstRoom []status.Reason // see addFirstRoom
+	firstRoom []status.Reason // see addFirstRoom and checkCeiling
 	oldMounts []string        // the places of the mounts that cannot decode shards
 	backups   backupFacts
 

@@ -147,6 +147,8 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
+	stored, _ := r.Term.State.Size()
+	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"
 		d.noOptions = v.ClusterVersion() < state.WithSnapshots

@@ -3,9 +3,9 @@ package state
 import (
 	"io"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"lcfs/master/internal/consensus"
 	"lcfs/pkg/lcfs"
@@ -35,13 +35,16 @@ func (m *Machine) estimateOverlay() int64 {
 	return int64(rows*rowOverhead + size + size/4)
 }
 
-// FileSize returns the bytes of the store's file, which never shrinks.
+// FileSize returns the bytes of the store's file, which never shrinks. The hole that bbolt may
+// leave at the end takes no room, and does not count.
 func (m *Machine) FileSize() int64 {
-	info, err := os.Stat(filepath.Join(m.cfg.Dir, fileName))
-	if err != nil {
+	var st syscall.Stat_t
+	if syscall.Stat(filepath.Join(m.cfg.Dir, fileName), &st) != nil {
 		return 0
 	}
-	return info.Size()
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return min(st.Size, max(st.Blocks*512, m.store.Size())) // a filesystem may compress
 }
 
 // measureDisk finds out how large the store could get.
