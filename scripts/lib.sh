@@ -139,6 +139,17 @@ go_tool() {
   echo "$dir/$1"
 }
 
+# helm_tool prints where Helm is. Debian has none, so micromamba installs it from conda-forge the first time.
+helm_tool() {
+  local dir=$tool_cache/helm
+  command -v helm && return
+  if [ ! -x "$dir/bin/helm" ]; then
+    command -v micromamba >/dev/null || die "missing: helm; install it, or micromamba"
+    micromamba create -q -y -p "$dir" --override-channels -c conda-forge kubernetes-helm >&2
+  fi
+  echo "$dir/bin/helm"
+}
+
 # lcfs_release COMMIT prints where the lcfs of that commit is, and builds it the first time.
 lcfs_release() {
   local tree dir=$tool_cache/lcfs-$1

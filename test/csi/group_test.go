@@ -126,3 +126,32 @@ func timeOut(t *testing.T, d *driver, q *spec.NodePublishVolumeRequest, meanwhil
 		return nil
 	})
 }
+
+// TestGroupPolicy replaces a pod that has made a private file.
+func TestGroupPolicy(t *testing.T) {
+	r := newRig(t)
+	d := r.startDriver(0, "--group-policy=OnRootMismatch")
+	for id, want := range map[string][2]string{ // for the same group, and then for another
+		"": {"600:7", "660:8"}, "always": {"660:7", "660:8"}, "Never": {"600:0", "600:0"}} {
+		order := volumeRequest("v"+id, 0, nil)
+		if id != "" {
+			order.Parameters = map[string]string{"fsgroupchangepolicy": id}
+		}
+		made, err := d.CreateVolume(t.Context(), order)
+		r.must(err)
+		for i, group := range []string{"7", "7", "8"} {
+			q := forGroup(order.Name, r.newTarget(), group)
+			q.VolumeContext = made.Volume.VolumeContext
+			if r.must(d.send(q)); i == 0 {
+				r.shell(q.TargetPath, "umask 077; echo >key")
+			} else {
+				r.wantGroups(q.TargetPath, "key", want[i-1])
+			}
+			d.unpublish(order.Name, q.TargetPath)
+		}
+	}
+	order := volumeRequest("bad", 0, nil)
+	order.Parameters = map[string]string{"fsGroupChangePolicy": "Sometimes"}
+	_, err := d.CreateVolume(t.Context(), order)
+	r.wantCode("an unknown policy", err, codes.InvalidArgument)
+}

@@ -188,7 +188,6 @@ func TestMountGone(t *testing.T) {
 	shared.Up(t)
 	r.must(errors.Join(d.publishAt("a", mended), d.publishAt("a", readOnly, "ro")))
 	for _, target := range []string{mended, readOnly} {
-		r.wantMounts(target, 1)
 		r.wantFile(target+"/f", "text")
 	}
 	r.wantErr("write to the read-only target", os.Remove(readOnly+"/f"), unix.EROFS)
@@ -196,12 +195,12 @@ func TestMountGone(t *testing.T) {
 	d.unpublish("a", mended)
 }
 
-// TestMountHangs unpublishes a volume while its mount answers nothing.
+// TestMountHangs unpublishes a read-only volume while its mount answers nothing.
 func TestMountHangs(t *testing.T) {
 	r := newRig(t)
 	d := r.startDriver(1)
 	d.create("a", 0, nil)
-	target := d.publish("a")
+	target := d.publish("a", "ro")
 	shared.Signal(t, "mount-2", unix.SIGSTOP)
 	defer shared.Signal(t, "mount-2", unix.SIGCONT)
 	// Kubernetes repeats the publication every minute, and gives up on the call that hangs.

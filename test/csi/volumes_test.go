@@ -271,6 +271,9 @@ func TestBadCommands(t *testing.T) {
 		"a file as the endpoint":   {r.path(0), "--endpoint", "unix://" + r.local + "/file"},
 		"another driver's socket":  {r.path(0), "--endpoint", "unix://" + d.socket},
 		"an unknown service":       {r.path(0), "--endpoint", endpoint, "--only", "both"},
+		"an allowed parent":        {r.path(0), "--endpoint", endpoint, "--allow", "/a/.."},
+		"an unknown policy":        {r.path(0), "--endpoint", endpoint, "--group-policy", "often"},
+		"a check without a mount":  {r.local, "--check"},
 		"a name against the rules": {r.path(0), "--endpoint", endpoint, "--name", "my driver"},
 	} {
 		if said := r.refused(append([]string{"csi"}, args...)...); !strings.HasPrefix(said, "lcfs: ") {

@@ -36,6 +36,7 @@ type containerSpec struct {
 	Name, Image     string
 	Args            []string
 	StartupProbe    struct{ Exec struct{ Command []string } } `yaml:"startupProbe"`
+	ReadinessProbe  struct{ Exec struct{ Command []string } } `yaml:"readinessProbe"`
 	SecurityContext struct {
 		Privileged   bool
 		Capabilities struct{ Add []string }
@@ -118,8 +119,10 @@ for path in /usr/bin/lcfs /dev /proc; do mount --rbind --make-rprivate $path $ro
 			strings.ToLower(strings.Join(c.SecurityContext.Capabilities.Add, ",+")) + " "
 	}
 	script += "chroot $root /usr/bin/lcfs " + strings.ReplaceAll(strings.Join(c.Args, " "), "$(NODE)", "a") + "\n"
-	if probe := c.StartupProbe.Exec.Command; probe != nil {
-		script += untilScript("chroot $root " + strings.Join(probe, " "))
+	for _, probe := range [][]string{c.StartupProbe.Exec.Command, c.ReadinessProbe.Exec.Command} {
+		if probe != nil {
+			script += untilScript("chroot $root " + strings.Join(probe, " "))
+		}
 	}
 	return script
 }

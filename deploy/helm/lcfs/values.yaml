@@ -18,7 +18,7 @@ secrets:
 directory: kubernetes
 
 # The directories of the lcfs volume, such as /datasets, in which a PersistentVolume may name an
-# existing directory. Those of allowRead are only for read-only volumes.
+# existing directory. allowRead takes only read-only volumes.
 allow: []
 allowRead: []
 

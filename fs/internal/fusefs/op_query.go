@@ -38,7 +38,8 @@ func (fs *filesystem) answerQuery(r *request, name string) error {
 }
 
 // Query sends a query to the mount that contains path. Kinds: Unavailable, the mount has answered
-// with an error; Unsupported, the mount runs an older release. Other errors are those of the kernel.
+// with an error; Unsupported, the mount runs an older release. Other errors are those of the
+// kernel.
 func Query(path, name string) error {
 	text := make([]byte, maxQueryAnswer)
 	for {

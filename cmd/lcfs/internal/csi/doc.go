@@ -15,8 +15,8 @@
 //   - The directory is the only state. One rename creates an entry, complete and durable, and one
 //     rename deletes it. The driver may die between any two system calls, and several may run.
 //   - The driver changes and copies only entries whose record names it. It publishes those, and the
-//     existing directories that Config.Allowed covers (existing.go). It unmounts only bind mounts of
-//     the volume that the request names.
+//     existing directories that Config.Allowed covers (existing.go). It unmounts only bind mounts
+//     of the volume that the request names.
 //   - A writable volume is unpublished only when its mount has no earlier change in memory, or is
 //     dead (health.go).
 //   - Every request first checks that DIR lies in an lcfs mount. Without that check, a missing
@@ -34,7 +34,8 @@
 //   - The driver dies while it gives a volume to a pod's group: the volume is not published yet, so
 //     the repeated request does the rest (group.go).
 //   - Two controllers make the same entry: the draft's lock holds on all mounts, so one waits.
-//   - The mount dies as a whole: its bind mounts stay dead until they are published again (heal.go).
+//   - The mount dies as a whole: its bind mounts stay dead until they are published again
+//     (heal.go).
 //   - The mount cannot use its servers: a node's request fails with the reason after a few seconds,
 //     and its work goes on. A late publication does nothing; a late unpublication completes.
 //

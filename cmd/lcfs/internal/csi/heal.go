@@ -73,8 +73,8 @@ func hasReadOnlyCopy(m *mountinfo.Info) bool {
 	return false
 }
 
-// healSubPaths heals the kubelet's own bind mounts, one for each subPath of a pod. The kubelet keeps
-// them in POD/volume-subpaths/NAME, and the target is POD/volumes/PLUGIN/NAME/mount.
+// healSubPaths heals the kubelet's own bind mounts, one for each subPath of a pod. The kubelet
+// keeps them in POD/volume-subpaths/NAME, and the target is POD/volumes/PLUGIN/NAME/mount.
 func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 	t, err := findTarget(p.target)
 	if err != nil || t.mount == nil {
@@ -89,7 +89,8 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 		if deviceOf(m) == deviceOf(t.mount) {
 			continue
 		}
-		// A mount over m would also appear inside an outer subPath, which the kubelet could then not unmount.
+		// A mount over m would also appear inside an outer subPath, which the kubelet could then
+		// not unmount.
 		isNested := slices.ContainsFunc(subPaths, func(outer *mountinfo.Info) bool {
 			rest, inside := daemon.Below(outer.Root, m.Root)
 			return inside && rest != ""

@@ -17,21 +17,24 @@ import (
 )
 
 const (
-	checkEvery    = 5 * time.Second // while a request waits
-	checkPatience = 5 * time.Second // for the mount's answer
+	checkEvery    = 5 * time.Second        // while a request waits
+	checkPatience = 5 * time.Second        // for the mount's answer
+	glance        = 100 * time.Millisecond // likewise, for a request that has failed anyway
 )
 
-// CheckHealth returns the reason why the mount around dir cannot use its servers, or nil. It returns
-// after a few seconds at most. Kind Unsupported: the mount is too old to tell.
-func CheckHealth(dir string) error { return checkHealth(&singleflight.Group{}, dir) }
+var errSilent = errors.New("the mount's process does not answer; see its log")
+
+// CheckHealth returns the reason why the mount around dir cannot use its servers, or nil. It
+// returns after a few seconds at most. Kind Unsupported: the mount is too old to tell.
+func CheckHealth(dir string) error { return checkHealth(&singleflight.Group{}, dir, checkPatience) }
 
 // checkHealth shares its calls through checks, so a frozen mount blocks only one goroutine.
-func checkHealth(checks *singleflight.Group, dir string) error {
+func checkHealth(checks *singleflight.Group, dir string, patience time.Duration) error {
 	select {
 	case answer := <-checks.DoChan(dir, func() (any, error) { return nil, askMount(dir) }):
 		return answer.Err
-	case <-time.After(checkPatience):
-		return errors.New("the mount's process does not answer; see its log")
+	case <-time.After(patience):
+		return errSilent
 	}
 }
 
@@ -60,24 +63,27 @@ func isDead(err error) bool {
 func (n *node) await(ctx context.Context, outcome string, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
+	findTrouble := func(patience time.Duration) error {
+		err := checkHealth(&n.checks, n.store.dir, patience)
+		if err == nil || lcfs.KindOf(err) == lcfs.Unsupported || err == errSilent && patience == glance {
+			return nil
+		}
+		return fmt.Errorf("%s: lcfs on the node %s: %w", outcome, n.id, err)
+	}
 	for {
-		var err error
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(checkEvery):
-		case err = <-done:
+			if trouble := findTrouble(checkPatience); trouble != nil {
+				return retryableError(trouble) // the kubelet then takes the state of the target as unknown
+			}
+		case err := <-done:
 			if _, isOwn := status.FromError(err); isOwn && status.Code(err) != codes.Aborted {
 				return err
+			} else if trouble := findTrouble(glance); trouble != nil {
+				return status.Error(statusOf(err).Code(), trouble.Error())
 			}
-		}
-		code := codes.Unavailable // the kubelet then takes the state of the target as unknown
-		if status.Code(err) == codes.Aborted {
-			code = codes.Aborted
-		}
-		if trouble := checkHealth(&n.checks, n.store.dir); trouble != nil && lcfs.KindOf(trouble) != lcfs.Unsupported {
-			return status.Errorf(code, "%s: lcfs on the node %s: %v", outcome, n.id, trouble)
-		} else if err != nil {
 			return err
 		}
 	}

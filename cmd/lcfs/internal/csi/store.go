@@ -272,8 +272,8 @@ func readRecord(d *treecopy.Dir, name string) (r record, err error) {
 	return r, nil
 }
 
-// ReadClaim returns the claim whose volume has its files in dir, as NAMESPACE/NAME. It returns "" for
-// any other directory, and if this user cannot read the volume's record.
+// ReadClaim returns the claim whose volume has its files in dir, as NAMESPACE/NAME. It returns ""
+// for any other directory, and if this user cannot read the volume's record.
 func ReadClaim(dir string) string {
 	above := filepath.Dir(dir)
 	if filepath.Base(dir) != dataName || filepath.Base(filepath.Dir(above)) != string(volumes) {

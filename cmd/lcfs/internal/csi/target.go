@@ -101,8 +101,8 @@ func enclosingMountAttributes(d *treecopy.Dir) (uint64, error) {
 	return attributesOf(found[0]), nil
 }
 
-// bind mounts an open file at the target. The mount has its attributes before it appears: a later remount
-// would not reach the copies in other mount namespaces, and the driver may die in between.
+// bind mounts an open file at the target. The mount has its attributes before it appears: a later
+// remount would not reach the copies in other mount namespaces, and the driver may die in between.
 func (t target) bind(fd int, attributes uint64) error {
 	tree, err := unix.OpenTree(fd, "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
 	if err == nil {

@@ -163,7 +163,8 @@ func (c *controller) ValidateVolumeCapabilities(_ context.Context,
 		return nil, err
 	}
 	rules, policy, err := c.parseParameters(r.Parameters)
-	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules) || policy != "" && policy != e.GroupPolicy
+	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules) ||
+		policy != "" && policy != e.GroupPolicy
 	if err == nil && (differs || len(r.MutableParameters) > 0) {
 		err = invalidArgument("the volume was made with other parameters")
 	}

@@ -1,0 +1,91 @@
+package csi
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+
+	"lcfs/test/cluster"
+)
+
+// forPath is the kubelet's request for an existing directory, in a pod with an fsGroup.
+func (r *rig) forPath(path string, readOnly bool) *spec.NodePublishVolumeRequest {
+	q := forGroup("team data", r.newTarget(), "7")
+	q.VolumeContext, q.Readonly = map[string]string{"path": path}, readOnly
+	return q
+}
+
+func TestExistingDirectory(t *testing.T) {
+	r := newRig(t)
+	top := "/" + r.name
+	r.shell(shared.Mounts[0], "mkdir "+r.name+"; cd "+r.name+`; mkdir -p rw/photos rw/ro/x rw/inner rw2 secret
+		printf text >rw/photos/f; chmod 600 rw/photos/f; ln -s ../secret rw/link; ln -s .. rw/up`)
+	r.lcfs(append([]string{"snapshot", "create", r.name}, shared.VolumeFlags...)...)
+	r.must(unix.Mount(r.local, r.path(1, "rw/inner"), "", unix.MS_BIND, ""))
+	defer func() { r.must(unix.Unmount(r.path(1, "rw/inner"), unix.MNT_DETACH)) }()
+	r.wantCode("without --allow", r.startDriver(1).send(r.forPath(top+"/rw", true)), codes.PermissionDenied)
+
+	d := r.startDriverIn(r.path(1, "rw/k8s"), "--allow", r.name+"/rw/, /absent", "--allow-read", top+"/rw/ro")
+	d.create("claim", 0, nil)
+	for path, want := range map[string]codes.Code{
+		"/secret": codes.PermissionDenied, "/rw2": codes.PermissionDenied, "/rw/ro/x": codes.PermissionDenied,
+		"/rw": codes.PermissionDenied, "/rw/k8s/volumes/claim/data": codes.PermissionDenied,
+		"/rw/../secret": codes.InvalidArgument, "/rw/link": codes.InvalidArgument, "/rw/up/secret": codes.InvalidArgument,
+		"/rw/photos/f": codes.InvalidArgument, "/rw/inner": codes.InvalidArgument, "/rw/missing": codes.NotFound,
+		"/rw/.snapshots/" + r.name: codes.InvalidArgument,
+	} {
+		q := r.forPath(top+path, false)
+		r.wantCode("publish "+path, d.send(q), want)
+		r.wantMounts(q.TargetPath, 0)
+	}
+
+	writer, reader := r.forPath(" "+r.name+"//rw/photos/\r\n", false), r.forPath(top+"/rw/ro/x", true)
+	r.must(errors.Join(d.send(writer), d.send(reader), d.send(writer)))
+	r.wantGroups(writer.TargetPath, ". f", "755:0 600:0")
+	r.put(writer.TargetPath+"/new", "more")
+	r.wantErr("write to the read-only volume", os.Mkdir(reader.TargetPath+"/new", 0o755), unix.EROFS)
+	_, err := d.usage(writer.VolumeId, writer.TargetPath)
+	r.must(err)
+	r.wantCode("unpublish another volume", d.tryUnpublish("team", writer.TargetPath), codes.FailedPrecondition)
+	r.must(d.deleteVolume(writer.VolumeId))
+
+	// The pods go although their directories have moved, and the driver allows nothing any more.
+	r.must(os.Rename(r.path(1, "rw/photos"), r.path(1, "secret/photos")))
+	r.must(os.Remove(r.path(0, "rw/ro/x")))
+	d = r.startDriver(1)
+	for _, q := range []*spec.NodePublishVolumeRequest{writer, reader} {
+		d.unpublish(q.VolumeId, q.TargetPath)
+		r.must(os.Remove(filepath.Dir(q.TargetPath))) // as the kubelet
+	}
+	r.wantFile(r.path(0, "secret/photos/f"), "text")
+	r.wantFile(r.path(0, "secret/photos/new"), "more")
+}
+
+// TestDeletedClaim finds a claim by its name, and brings its files back as the manual says.
+func TestDeletedClaim(t *testing.T) {
+	r := newRig(t)
+	d := r.startDriver(0)
+	q := volumeRequest("pvc-1", 0, nil)
+	q.Parameters = map[string]string{"csi.storage.k8s.io/pvc/name": "invoices", "csi.storage.k8s.io/pvc/namespace": "shop"}
+	_, err := d.CreateVolume(t.Context(), q)
+	r.must(err)
+	r.shell(r.path(0, "volumes/pvc-1/data"), sample)
+	tree := r.describe(r.path(0, "volumes/pvc-1/data"))
+	r.put(r.local+"/list", r.lcfs("project", "list", r.path(1))+"\n"+
+		r.lcfs("project", "list", "--json", r.path(1)))
+	r.shell(r.local, `grep -q 'LABEL  *CLAIM$' list; grep -q 'pvc-1/data .* -  *shop/invoices$' list
+		grep -q '"claim":"shop/invoices"' list`)
+
+	r.lcfs(append([]string{"snapshot", "create", r.name}, shared.VolumeFlags...)...)
+	r.must(d.deleteVolume("pvc-1"))
+	d.create("pvc-2", 0, nil)
+	cluster.Wait(t, "the snapshot", func() error { return unix.Access(r.path(0, ".snapshots", r.name), unix.F_OK) })
+	r.shell(r.path(0), `record=$(grep -l '"claim":"shop/invoices"' .snapshots/`+r.name+`/volumes/*/record.json)
+		cp -aT "$(dirname "$record")/data" volumes/pvc-2/data`)
+	r.wantTree(r.path(0, "volumes/pvc-2/data"), tree)
+}
