@@ -65,9 +65,9 @@ var soleImporters = map[string][]string{
 	"filippo.io/age":            {"pkg/keys"},
 	"github.com/minio/minio-go": {"cmd/lcfs/internal/bucket", "test/harness/s3"},
 	"google.golang.org/grpc": {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session",
-		"cmd/lcfs/internal/csi"},
+		"cmd/lcfs/internal/csi", "test/kubernetes/standin"},
 	"lcfs/master/internal/consensus/logstore":     {"master/internal/consensus"}, // its methods are raft's
-	"github.com/container-storage-interface/spec": {"cmd/lcfs/internal/csi"},
+	"github.com/container-storage-interface/spec": {"cmd/lcfs/internal/csi", "test/kubernetes/standin"},
 }
 
 // pkg is what the rules need of a package; Imports are those of its sources, not of its tests.
