@@ -117,6 +117,7 @@ func (s *Store) discardReplica(r *Replica) error {
 func (s *Store) moveToTrash(r *Replica) (err error) {
 	now := r.disk.isNearlyFull()
 	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
+	size := bytesOnDisk(r.dataFile())
 	for _, from := range []string{r.dataFile(), r.leavesFile()} {
 		var e error
 		if now {
@@ -130,9 +131,18 @@ func (s *Store) moveToTrash(r *Replica) (err error) {
 	}
 	err = s.noteWriteResult(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
 	if err == nil && !now {
-		r.disk.trash.Add(int64(r.Size()))
+		r.disk.trash.Add(size)
 	}
 	return err
+}
+
+// bytesOnDisk returns the size of a file with the space that is reserved behind its end, or 0.
+func bytesOnDisk(path string) int64 {
+	var st unix.Stat_t
+	if unix.Lstat(path, &st) != nil {
+		return 0
+	}
+	return max(st.Size, st.Blocks*512)
 }
 
 // deleteAndTruncate deletes a file and truncates it, which frees the space even if a mount on this
@@ -212,9 +222,7 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 		_, at, _ := strings.Cut(name, "-")
 		since, _ := strconv.ParseInt(at, 10, 64) // 0 if malformed, which counts as old enough
 		if time.Since(time.Unix(since, 0)) < life {
-			if st, err := f.Info(); err == nil {
-				left += st.Size()
-			}
+			left += bytesOnDisk(d.path("trash", f.Name()))
 			continue
 		}
 		if err := deleteAndTruncate(d.path("trash", f.Name())); err != nil {

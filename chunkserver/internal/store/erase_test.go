@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
@@ -45,5 +46,21 @@ func TestDiscardEarlier(t *testing.T) {
 		if _, err = h.Create(r.Header, test.epoch, merkle.BLAKE3); len(found) != 1 || (err == nil) != (test.epoch > 5) {
 			t.Errorf("%s: %s has %v, and Create returns %v", test.name, test.place, found, err)
 		}
+	}
+}
+
+// TestTrashCountsAsFree erases an open replica, which has reserved more space than it has bytes.
+func TestTrashCountsAsFree(t *testing.T) {
+	t.Parallel()
+	h := newStore(t, smallDisk(t))
+	before := h.Usage().Used
+	w, r := h.createReplica(1)
+	check(t, w.append(r, 1000))
+	check(t, h.Erase(1, w.Salt, 5))
+	for _, when := range []string{"at once", "after a count of the trash"} {
+		if more := h.Usage().Used - before; more > firstReserve/2 || h.disks[0].trash.Load() == 0 {
+			t.Errorf("%s, the erased replica takes %d bytes", when, more)
+		}
+		h.emptyTrashOf(h.disks[0], time.Hour)
 	}
 }
