@@ -47,7 +47,7 @@ func TestRunawayJobs(t *testing.T) {
 	}
 	t.Parallel()
 	data := t.TempDir()
-	heal.SmallDisk(t, data+"/data/master-1", "400m")
+	heal.SmallDisk(t, data+"/data/master-1", "224m") // a larger one only takes longer to fill
 	heal.SmallDisk(t, data+"/data/chunkserver-1", "1600m")
 	n := &neighbours{CheckedCluster: heal.NewCheckedCluster(t,
 		cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1, Data: data})}
@@ -154,7 +154,7 @@ func (n *neighbours) runJob(job runaway, commit func()) {
 	}
 	for len(ended) == 0 {
 		_ = look()                         // the next wait reports it
-		time.Sleep(200 * time.Millisecond) // leaves the processors to the job
+		time.Sleep(500 * time.Millisecond) // leaves the processors to the job
 	}
 	n.Log(<-ended)
 	cluster.Wait(n, "the status to blame the job with "+job.name, look)
