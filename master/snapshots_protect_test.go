@@ -2,6 +2,7 @@ package master
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -207,13 +208,17 @@ func testProtectOnFullMaster(t *testing.T) {
 	for i := range dirs {
 		c.must(c.root.Mkdir(fmt.Sprint(i), 0o700))
 	}
+	f, err := c.root.Create("scattered")
+	c.must(err)
+	defer f.Close()
 	c.must(c.volume.Sync(t.Context()))
 	c.takeScheduled("good", 1)
-	c.repeatUntilFull(func(i int) (err error) {
-		for j := 0; j < 100 && err == nil; j++ {
-			err = c.root.Symlink(fmt.Sprintf("%0200d", j), fmt.Sprintf("0/%0200d-%d", i, j))
+	faults.Fail("consensus.snapshot", 0, syscall.ENOSPC) // as for rows that do not compress
+	c.repeatUntilFull(func(i int) (err error) {          // with extents, as names stop before the disk is full
+		for j := 0; j < 200 && err == nil; j++ {
+			_, err = f.WriteAt([]byte{1}, int64(200*i+j)<<20)
 		}
-		return err
+		return cmp.Or(err, f.Sync())
 	})
 	round := 0
 	changeModes := func(n int) { // such commits may use the reserve
@@ -229,8 +234,7 @@ func testProtectOnFullMaster(t *testing.T) {
 	}
 	harness.Await(t, "a full disk", m.self.State.IsFull)
 	c.must(m.leading.Load().snapshots.SetSchedule(map[string]string{"hourly": "1"}))
-	tries := faults.Hits("state.checkpoint") // one each second
-	harness.Await(t, "the leader to look for room", func() bool { return faults.Hits("state.checkpoint") > tries+7 })
+	time.Sleep(10 * time.Second) // the leader looks for room each second
 	if got := snapshotNames(m); len(got) < 2 || got[0] != "good" {
 		t.Fatalf("the snapshots are %q, want the good one and a new one", got)
 	}

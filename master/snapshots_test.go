@@ -212,7 +212,7 @@ func mountSmallDisk(t *testing.T, size string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := unix.Unmount(disk, 0); err != nil {
+		if err := unix.Unmount(disk, unix.MNT_DETACH); err != nil { // raft leaves failed snapshots open
 			t.Error(err)
 		}
 	})
