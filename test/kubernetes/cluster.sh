@@ -92,7 +92,7 @@ current-context: test
 END
 }
 
-# make_cgroups lists the new groups in $dir/cgroups. They lie below those of this process, so its limits still hold.
+# make_cgroups lists the new groups in $dir/node.cgroups. They lie below those of this process, so its limits still hold.
 make_cgroups() {
   local controller path parent group
   while IFS=: read -r _ controller path; do
@@ -100,7 +100,7 @@ make_cgroups() {
     [ -n "$controller" ] && [ -d "$parent" ] || continue
     group=$parent/lcfs-kubernetes-$$
     mkdir "$group"
-    echo "$controller $group" >>"$dir/cgroups"
+    echo "$controller $group" >>"$dir/node.cgroups"
     case $controller in
       cpuset) cat "$parent/cpuset.cpus" >"$group/cpuset.cpus" && cat "$parent/cpuset.mems" >"$group/cpuset.mems" ;;
       cpu | cpu,*) echo 4096 >"$group/cpu.shares" ;; # the weight of four threads
@@ -121,7 +121,7 @@ start_cluster() {
     "HOME=$dir/home" "KUBECONFIG=$dir/kubeconfig" "KUBE_DIR=$dir" "KUBE_TOOLS=$tools")
   printf '%s\n' "${environment[@]}" >"$dir/env"
   (
-    while read -r _ group; do echo $BASHPID >"$group/cgroup.procs"; done <"$dir/cgroups"
+    while read -r _ group; do echo $BASHPID >"$group/cgroup.procs"; done <"$dir/node.cgroups"
     exec setsid env -i "${environment[@]}" \
       unshare --net --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc bash -c "$(cat "$here/node")"
   ) </dev/null >"$dir/log/node.log" 2>&1 &
@@ -150,11 +150,11 @@ on_node() {
 stop_cluster() {
   local group end=$((SECONDS + 120))
   if is_running; then kill -KILL "$(cat "$dir/unshare.pid")"; fi
-  [ ! -e "$dir/cgroups" ] || while read -r _ group; do
+  [ ! -e "$dir/node.cgroups" ] || while read -r _ group; do
     while [ -d "$group" ] && ! find "$group" -depth -type d -delete 2>/dev/null; do
       [ $SECONDS -lt $end ] || die "$group still has processes; end them, and run scripts/soak kubernetes --stop $dir"
       sleep 1
     done
-  done <"$dir/cgroups"
+  done <"$dir/node.cgroups"
   rm -rf --one-file-system "$dir"
 }
