@@ -25,7 +25,7 @@ func FlushMount(path string) error { return fusefs.Query(path, fusefs.QueryFlush
 func (v *Volume) checkHealth() error {
 	switch refusal, suspension, trust := v.session.Refusal(), v.session.Suspension(), v.session.Trust(); {
 	case refusal != nil:
-		return fmt.Errorf("the masters refuse this mount: %w", errors.Unwrap(refusal))
+		return fmt.Errorf("the masters refuse this mount: %w; it needs a new key or certificate", errors.Unwrap(refusal))
 	case suspension != nil:
 		return suspension
 	case trust <= 0:

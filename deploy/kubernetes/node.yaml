@@ -18,7 +18,7 @@ spec:
         - operator: Exists
       automountServiceAccountToken: false
       enableServiceLinks: false # a Service could set a variable LCFS_…, which is a setting
-      hostPID: true # to see whether a container may only read a volume that gets a new mount
+      hostPID: true # to see whether a new mount over a dead one would harm a container
       containers:
         - name: driver
           image: lcfs

@@ -44,6 +44,12 @@ func TestExistingDirectory(t *testing.T) {
 		r.wantMounts(q.TargetPath, 0)
 	}
 
+	byMode := r.forPath(top+"/rw/ro/x", false) // the container's runtime would make it writable
+	byMode.VolumeCapability.AccessMode.Mode = spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
+	r.wantCode("read-only by the access mode alone", d.send(byMode), codes.PermissionDenied)
+	r.must(os.Mkdir(byMode.TargetPath, 0o755))
+	r.wantCode("a refusal after a reboot", d.send(byMode), codes.Unavailable)
+
 	writer, reader := r.forPath(" "+r.name+"//rw/photos/\r\n", false), r.forPath(top+"/rw/ro/x", true)
 	r.must(errors.Join(d.send(writer), d.send(reader), d.send(writer)))
 	r.wantGroups(writer.TargetPath, ". f", "755:0 600:0")
@@ -55,9 +61,14 @@ func TestExistingDirectory(t *testing.T) {
 	r.must(d.deleteVolume(writer.VolumeId))
 
 	// The pods go although their directories have moved, and the driver allows nothing any more.
-	r.must(os.Rename(r.path(1, "rw/photos"), r.path(1, "secret/photos")))
+	r.must(errors.Join(os.Rename(r.path(0, "rw/photos"), r.path(0, "secret/photos")),
+		os.Mkdir(r.path(0, "rw/photos"), 0o755)))
+	r.shell(r.path(1), "ls rw/photos")
+	r.must(d.send(writer))
+	r.wantFile(writer.TargetPath+"/f", "text")
 	r.must(os.Remove(r.path(0, "rw/ro/x")))
 	d = r.startDriver(1)
+	r.must(d.send(writer)) // a restarted kubelet needs this success
 	for _, q := range []*spec.NodePublishVolumeRequest{writer, reader} {
 		d.unpublish(q.VolumeId, q.TargetPath)
 		r.must(os.Remove(filepath.Dir(q.TargetPath))) // as the kubelet

@@ -195,12 +195,12 @@ func TestMountGone(t *testing.T) {
 	d.unpublish("a", mended)
 }
 
-// TestMountHangs unpublishes a read-only volume while its mount answers nothing.
+// TestMountHangs: a publication that waits for the mount does not keep its pod.
 func TestMountHangs(t *testing.T) {
 	r := newRig(t)
 	d := r.startDriver(1)
 	d.create("a", 0, nil)
-	target := d.publish("a", "ro")
+	target := d.newTarget()
 	shared.Signal(t, "mount-2", unix.SIGSTOP)
 	defer shared.Signal(t, "mount-2", unix.SIGCONT)
 	// Kubernetes repeats the publication every minute, and gives up on the call that hangs.

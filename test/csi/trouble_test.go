@@ -95,7 +95,8 @@ func TestWithoutServers(t *testing.T) {
 	r.wantMounts(writer, 1)
 	r.awaitReason("no master has answered", func() error { return node.publishAt("a", late) })
 	r.awaitCheck("no master has answered", false)
-	node.unpublish("a", reader)
+	// a container runtime may have made this one writable
+	r.awaitReason("no master has answered", func() error { return node.tryUnpublish("a", reader) })
 
 	shared.Signal(t, "master-1", unix.SIGCONT)
 	cluster.Wait(t, "the volume to go", func() error { return node.tryUnpublish("a", writer) })
@@ -156,7 +157,7 @@ func TestRunningPodsHeal(t *testing.T) {
 		r.must(errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), node.publishAt("a", target)))
 		return target
 	}
-	target, guarded := publish("pod"), publish("guarded")
+	target, guarded, nested := publish("pod"), publish("guarded"), publish("nested")
 	var subPaths []string
 	for i, name := range []string{"x", "x/y", "f", "swapped"} {
 		subPaths = append(subPaths, r.bindAs(target+"/"+name, fmt.Sprint(r.local, "/pod/volume-subpaths/a/app/", i)))
@@ -166,12 +167,14 @@ func TestRunningPodsHeal(t *testing.T) {
 	}
 	containers := []string{contain(target), contain(subPaths[0]), contain(subPaths[2])}
 	reader := contain(guarded, unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY)
+	outer := contain(nested)
+	r.must(unix.Mount("tmpfs", outer+"/x", "tmpfs", 0, ""))
 	r.shell(r.path(0, "volumes/a/data"), "rmdir swapped; ln -s /etc swapped")
 
 	for range 2 {
 		r.restartMount("")
 		for range 2 { // the kubelet repeats its request
-			r.must(errors.Join(node.publishAt("a", target), node.publishAt("a", guarded)))
+			r.must(errors.Join(node.publishAt("a", target), node.publishAt("a", guarded), node.publishAt("a", nested)))
 		}
 		for _, path := range []string{containers[0] + "/f", containers[1] + "/f", containers[2], subPaths[1] + "/f",
 			guarded + "/f"} {
@@ -181,8 +184,13 @@ func TestRunningPodsHeal(t *testing.T) {
 		r.wantErr("write in a container that may only read", os.WriteFile(reader+"/new", nil, 0o644), unix.ENOTCONN)
 	}
 	r.wantMounts(target, 3)
+	r.shell(r.path(0, "volumes/a/data"), "sed -i s/text/new/ f")
+	r.wantFile(target+"/f", "new")
+	r.must(node.publishAt("a", target))
+	r.wantFile(subPaths[2], "new")
+	r.wantMounts(outer, 1) // a second one would hide the tmpfs
 
-	for _, path := range append(containers, reader) { // the containers end
+	for _, path := range append(containers, reader, outer) { // the containers end
 		r.must(unix.Mount("", path, "", unix.MS_REC|unix.MS_PRIVATE, ""))
 		for unix.Unmount(path, unix.MNT_DETACH) == nil {
 		}
@@ -194,4 +202,5 @@ func TestRunningPodsHeal(t *testing.T) {
 	}
 	node.unpublish("a", target)
 	node.unpublish("a", guarded)
+	node.unpublish("a", nested)
 }

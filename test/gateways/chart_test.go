@@ -64,7 +64,8 @@ func TestChart(t *testing.T) {
 	}
 	const node = "            - --group-policy=OnRootMismatch\n          env:\n"
 	for values, edits := range map[string][]string{ // pairs of old and new text in the manifests
-		"": nil,
+		"":                                 nil,
+		",mount.cacheSize=null,allow=null": nil,
 		",kubeletDir=/k/,directory=a/b,secrets.nodes=n,secrets.controller=c,mount.memory=900Mi,mount.cacheSize=0": {
 			"/var/lib/kubelet", "/k", "/mnt/lcfs/kubernetes", "/mnt/lcfs/a/b", "secretName: lcfs-nodes", "secretName: n",
 			"secretName: lcfs-controller", "secretName: c", "memory: 1Gi", "memory: 900Mi",

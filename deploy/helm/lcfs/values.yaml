@@ -28,7 +28,7 @@ fsGroupChangePolicy: OnRootMismatch
 kubeletDir: /var/lib/kubelet
 
 mount:
-  enabled: true # false if the nodes mount by themselves
+  enabled: true # false if the nodes mount by themselves; drain all nodes before you change it
   memory: 1Gi # in Mi or Gi; sizes the caches, and is the pod's request
   cacheSize: "" # of the disk cache, such as 50G; 0 turns it off
 

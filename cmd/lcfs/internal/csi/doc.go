@@ -17,7 +17,7 @@
 //   - The driver changes and copies only entries whose record names it. It publishes those, and the
 //     existing directories that Config.Allowed covers (existing.go). It unmounts only bind mounts
 //     of the volume that the request names.
-//   - A writable volume is unpublished only when its mount has no earlier change in memory, or is
+//   - A volume is unpublished only when its mount has no earlier change in memory, or is
 //     dead (health.go).
 //   - Every request first checks that DIR lies in an lcfs mount. Without that check, a missing
 //     mount would look like a deleted volume, or put plaintext on the node's disk.

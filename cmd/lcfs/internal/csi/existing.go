@@ -72,14 +72,23 @@ func (a Allowed) checkPath(text string, readOnly bool) (string, error) {
 			"add it to --allow or --allow-read of the nodes' driver", path)
 	case read >= write && !readOnly:
 		return "", status.Errorf(codes.PermissionDenied, "the driver allows only reading in %.200q; "+
-			"give the PersistentVolume the access mode ReadOnlyMany alone", path)
+			"set 'readOnly: true' in the pod's persistentVolumeClaim", path)
 	}
 	return path, nil
 }
 
-// openExisting opens the directory at a clean path. It refuses every path to the driver's entries.
-func (s store) openExisting(path string) (*treecopy.Dir, error) {
-	top, own, device, err := s.findTop()
+// openExisting opens the directory of a publication. It refuses every path to the driver's entries.
+func (n *node) openExisting(p publication) (*treecopy.Dir, error) {
+	top, own, device, err := n.store.findTop()
+	if err != nil {
+		return nil, err
+	}
+	// A pod keeps its directory, whatever has become of the path: a restarted kubelet starts no
+	// container until this request has succeeded.
+	if t, err := findTarget(p.target); err == nil && t.shows(p.id) && deviceOf(t.mount) == device {
+		return treecopy.Open(t.path)
+	}
+	path, err := n.allowed.checkPath(p.path, p.onlyReads)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ import (
 // the host. The old mount stays below until the volume is unpublished.
 func (n *node) heal(t target, fd int, attributes uint64, mayCover bool) error {
 	for t.mount != nil && t.mount.FSType == fsType {
-		if mayCover && !showsDeleted(t.mount) && (attributes&unix.MOUNT_ATTR_RDONLY != 0 || !hasReadOnlyCopy(t.mount)) {
+		if mayCover && !showsDeleted(t.mount) && !wouldHarmContainer(t.mount, attributes) {
 			// ENOENT: the kernel has dropped the name of the old directory
 			if err := t.bind(fd, attributes); !errors.Is(err, unix.ENOENT) {
 				n.log.Warn("the mount is new; containers without the mountPropagation HostToContainer need a restart",
@@ -39,19 +39,27 @@ func (n *node) heal(t target, fd int, attributes uint64, mayCover bool) error {
 	return t.bind(fd, attributes)
 }
 
-// hasReadOnlyCopy reports whether a mount over m would appear in a container that may only read m.
-// The new mount would be writable there. The driver sees containers only in the host's /proc.
-func hasReadOnlyCopy(m *mountinfo.Info) bool {
+// wouldHarmContainer reports whether a mount over m would appear in a container that may only read
+// m, and be writable there, or would hide another mount of a container. The driver sees containers
+// only in the host's /proc.
+func wouldHarmContainer(m *mountinfo.Info, attributes uint64) bool {
 	_, group, isShared := strings.Cut(m.Optional, "shared:")
 	if !isShared {
 		return false
 	}
 	group, _, _ = strings.Cut(group, " ")
-	isReadOnlyCopy := func(c *mountinfo.Info) bool {
-		_, covered := daemon.Below(c.Root, m.Root)
+	isHarmed := func(c *mountinfo.Info, all []*mountinfo.Info) bool {
+		place, covered := daemon.Below(c.Root, m.Root)
 		tags := strings.Fields(c.Optional)
-		return covered && attributesOf(c)&unix.MOUNT_ATTR_RDONLY != 0 &&
-			(slices.Contains(tags, "master:"+group) || slices.Contains(tags, "shared:"+group))
+		if !covered || !slices.Contains(tags, "master:"+group) && !slices.Contains(tags, "shared:"+group) {
+			return false
+		}
+		isHostView := strings.HasSuffix(c.Mountpoint, m.Mountpoint) // as of a service with ProtectSystem
+		return attributesOf(c)&^attributes&unix.MOUNT_ATTR_RDONLY != 0 && !isHostView ||
+			slices.ContainsFunc(all, func(inner *mountinfo.Info) bool {
+				rest, hidden := daemon.Below(filepath.Join(c.Mountpoint, place), inner.Mountpoint)
+				return inner.Parent == c.ID && hidden && rest != ""
+			})
 	}
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
 	seen := map[string]bool{}
@@ -64,9 +72,10 @@ func hasReadOnlyCopy(m *mountinfo.Info) bool {
 		if err != nil { // the process has ended
 			continue
 		}
-		mounts, err := mountinfo.GetMountsFromReader(f, mountinfo.FSTypeFilter(fsType))
+		mounts, err := mountinfo.GetMountsFromReader(f, nil)
 		f.Close()
-		if seen[namespace] = err == nil; slices.ContainsFunc(mounts, isReadOnlyCopy) {
+		seen[namespace] = err == nil
+		if slices.ContainsFunc(mounts, func(c *mountinfo.Info) bool { return isHarmed(c, mounts) }) {
 			return true
 		}
 	}
@@ -86,7 +95,7 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 		return !inside || m.FSType != fsType
 	})
 	for _, m := range subPaths {
-		if deviceOf(m) == deviceOf(t.mount) {
+		if isCurrent(m, t.mount) {
 			continue
 		}
 		// A mount over m would also appear inside an outer subPath, which the kubelet could then
@@ -102,10 +111,16 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 	return nil
 }
 
+// isCurrent reports whether a container can start with a subPath. Another machine may have replaced
+// its file, as editors do.
+func isCurrent(subPath, volume *mountinfo.Info) bool {
+	return deviceOf(subPath) == deviceOf(volume) && (!showsDeleted(subPath) || showsDeleted(volume))
+}
+
 // healSubPath heals the mount at path, unless it is healed. volume is the mount of data.
 func (n *node) healSubPath(path string, volume *mountinfo.Info, data *treecopy.Dir, mayCover bool) error {
 	t, err := findTarget(path)
-	if err != nil || t.mount == nil || deviceOf(t.mount) == deviceOf(volume) {
+	if err != nil || t.mount == nil || isCurrent(t.mount, volume) {
 		return err
 	}
 	name, inside := daemon.Below(volume.Root, strings.TrimSuffix(t.mount.Root, "//deleted"))
@@ -119,5 +134,5 @@ func (n *node) healSubPath(path string, volume *mountinfo.Info, data *treecopy.D
 		return pathError("open", filepath.Join(data.Path, name), err)
 	}
 	defer unix.Close(fd)
-	return n.heal(t, fd, attributesOf(t.mount), mayCover)
+	return n.heal(t, fd, attributesOf(t.mount)|attributesOf(volume), mayCover)
 }

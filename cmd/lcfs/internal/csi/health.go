@@ -90,11 +90,8 @@ func (n *node) await(ctx context.Context, outcome string, work func() error) err
 }
 
 // flushTarget returns nil when the servers have all that was written through a target, or can never
-// get it from this mount.
+// get it from this mount. A container may have written through a read-only target, too.
 func (n *node) flushTarget(t target) error {
-	if attributesOf(t.mount)&unix.MOUNT_ATTR_RDONLY != 0 {
-		return nil
-	}
 	err := fs.FlushMount(t.path)
 	isOld := lcfs.KindOf(err) == lcfs.Unsupported
 	if isOld { // an upgrade does not replace the mount

@@ -55,7 +55,9 @@ func (n *node) NodeGetCapabilities(context.Context,
 // publication is a request to publish a volume.
 type publication struct {
 	id, target string
-	path       string // of an existing directory; "": the volume is an entry
+	exists     bool   // the volume is the existing directory at path, and no entry
+	path       string // as in the request
+	onlyReads  bool   // the pod says so; else its runtime may make a read-only mount writable
 	attributes uint64 // of the bind mount
 	alone      bool   // the access mode has a single writer
 	group      uint32 // gets the files; may be noGroup
@@ -70,7 +72,7 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 	if p.attributes, err = parseCapability(r.VolumeCapability); err != nil {
 		return p, err
 	}
-	if r.Readonly {
+	if p.onlyReads = r.Readonly; p.onlyReads {
 		p.attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 	readOnly := p.attributes&unix.MOUNT_ATTR_RDONLY != 0
@@ -78,11 +80,8 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 	if p.policy, err = takeGroupPolicy(r.VolumeContext); err != nil {
 		return p, err
 	}
-	if path, exists := takeValue(r.VolumeContext, pathKey); exists {
+	if p.path, p.exists = takeValue(r.VolumeContext, pathKey); p.exists {
 		p.policy = cmp.Or(p.policy, Never) // the files have other users
-		if p.path, err = n.allowed.checkPath(path, readOnly); err != nil {
-			return p, err
-		}
 	}
 	p.policy = cmp.Or(p.policy, n.policy)
 	// a pod that may only read must not take the files from their writers
@@ -95,10 +94,26 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 func (n *node) NodePublishVolume(ctx context.Context,
 	r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
 	p, err := n.parsePublication(r)
-	if err == nil {
-		err = n.await(ctx, "the volume cannot be opened", func() error { return n.publishVolume(ctx, p) })
+	if err != nil {
+		return nil, err
+	}
+	err = n.await(ctx, "the volume cannot be opened", func() error { return n.publishVolume(ctx, p) })
+	if code := statusOf(err).Code(); err != nil && code != codes.Aborted && code != codes.AlreadyExists &&
+		needsUnpublishing(p) {
+		err = retryableError(errors.New(statusOf(err).Message()))
 	}
 	return &spec.NodePublishVolumeResponse{}, err
+}
+
+// needsUnpublishing reports whether an earlier publication has left its mount, or after a reboot
+// its directory. A restarted kubelet never unpublishes a volume after an error with a final code.
+func needsUnpublishing(p publication) bool {
+	t, err := findTarget(p.target)
+	if err != nil || t.mount != nil {
+		return err == nil && t.shows(p.id)
+	}
+	_, err = os.Lstat(t.path)
+	return err == nil
 }
 
 func (n *node) publishVolume(ctx context.Context, p publication) error {
@@ -159,8 +174,8 @@ func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t,
 }
 
 func (n *node) openVolume(p publication) (*treecopy.Dir, error) {
-	if p.path != "" {
-		return n.store.openExisting(p.path)
+	if p.exists {
+		return n.openExisting(p)
 	}
 	if _, err := n.store.loadEntry(volumes, p.id); isMissing(err) {
 		return nil, status.Errorf(codes.NotFound, "%s; an existing directory needs the volume attribute %q",
@@ -176,7 +191,7 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 	if err != nil {
 		return err
 	}
-	if t.shows(p.id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
+	if t.shows(p.id) && (deviceOf(t.mount) != st.Dev || !p.exists && showsDeleted(t.mount)) {
 		return n.heal(t, data.Fd(), p.attributes, true)
 	}
 	if t.mount != nil {
@@ -188,7 +203,7 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 				p.id, other)
 		}
 	}
-	if p.path != "" {
+	if p.exists {
 		err = writeMark(t.path, p.id)
 	}
 	if err == nil {

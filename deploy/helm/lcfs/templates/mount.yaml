@@ -33,7 +33,7 @@ spec:
             - --keys-from=/keys
             - --snapshots=off
             - --memory-limit={{ .Values.mount.memory | trimSuffix "i" }}
-            {{- with .Values.mount.cacheSize | toString | trimSuffix "i" }}
+            {{- with .Values.mount.cacheSize | toString | trimSuffix "i" | trimSuffix "<nil>" }}
             - --cache-size={{ . }}
             {{- end }}
             - --wait=1h
