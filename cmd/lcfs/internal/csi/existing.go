@@ -86,7 +86,9 @@ func (n *node) openExisting(p publication) (*treecopy.Dir, error) {
 	// A pod keeps its directory, whatever has become of the path: a restarted kubelet starts no
 	// container until this request has succeeded.
 	if t, err := findTarget(p.target); err == nil && t.shows(p.id) && deviceOf(t.mount) == device {
-		return treecopy.Open(t.path)
+		if d, err := treecopy.Open(t.path); !isGone(err) {
+			return d, err
+		}
 	}
 	path, err := n.allowed.checkPath(p.path, p.onlyReads)
 	if err != nil {
@@ -119,6 +121,18 @@ func (n *node) openExisting(p publication) (*treecopy.Dir, error) {
 		return nil, err
 	}
 	return d, nil
+}
+
+// isGone reports whether a directory of a mount cannot be opened because it has been deleted.
+func isGone(err error) bool { return errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOENT) }
+
+// showsGone reports whether the directory of a target has been deleted.
+func (t target) showsGone() bool {
+	d, err := treecopy.Open(t.path)
+	if err == nil {
+		d.Close()
+	}
+	return isGone(err)
 }
 
 // findTop returns the point and the device of the store's mount, and the store's path in it.

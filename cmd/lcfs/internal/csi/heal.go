@@ -40,8 +40,8 @@ func (n *node) heal(t target, fd int, attributes uint64, mayCover bool) error {
 }
 
 // wouldHarmContainer reports whether a mount over m would appear in a container that may only read
-// m, and be writable there, or would hide another mount of a container. The driver sees containers
-// only in the host's /proc.
+// m, and be writable there, would lack the mapping of a container's users, or would hide another
+// mount of a container. The driver sees containers only in the host's /proc.
 func wouldHarmContainer(m *mountinfo.Info, attributes uint64) bool {
 	_, group, isShared := strings.Cut(m.Optional, "shared:")
 	if !isShared {
@@ -56,6 +56,7 @@ func wouldHarmContainer(m *mountinfo.Info, attributes uint64) bool {
 		}
 		isHostView := strings.HasSuffix(c.Mountpoint, m.Mountpoint) // as of a service with ProtectSystem
 		return attributesOf(c)&^attributes&unix.MOUNT_ATTR_RDONLY != 0 && !isHostView ||
+			slices.Contains(strings.Split(c.Options, ","), "idmapped") ||
 			slices.ContainsFunc(all, func(inner *mountinfo.Info) bool {
 				rest, hidden := daemon.Below(filepath.Join(c.Mountpoint, place), inner.Mountpoint)
 				return inner.Parent == c.ID && hidden && rest != ""

@@ -194,6 +194,9 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 	if t.shows(p.id) && (deviceOf(t.mount) != st.Dev || !p.exists && showsDeleted(t.mount)) {
 		return n.heal(t, data.Fd(), p.attributes, true)
 	}
+	if p.exists && t.shows(p.id) && t.showsGone() { // an error would delay the volume's other pods
+		return n.heal(t, data.Fd(), p.attributes, false)
+	}
 	if t.mount != nil {
 		return checkPublished(t, data, st.Ino, p.id, p.attributes)
 	}
