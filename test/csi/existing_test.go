@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -59,6 +60,17 @@ func TestExistingDirectory(t *testing.T) {
 	r.must(err)
 	r.wantCode("unpublish another volume", d.tryUnpublish("team", writer.TargetPath), codes.FailedPrecondition)
 	r.must(d.deleteVolume(writer.VolumeId))
+
+	rebuilt := r.forPath(top+"/rw/rebuilt", false)
+	for _, text := range []string{"old", "new"} {
+		r.shell(r.path(0, "rw"), "rm -rf rebuilt; mkdir rebuilt; printf "+text+" >rebuilt/f")
+		cluster.Wait(t, "the pod to get the directory", func() error {
+			err := d.send(rebuilt)
+			return cmp.Or(err, unix.Access(rebuilt.TargetPath+"/f", unix.R_OK))
+		})
+		r.wantFile(rebuilt.TargetPath+"/f", text)
+	}
+	d.unpublish(rebuilt.VolumeId, rebuilt.TargetPath)
 
 	// The pods go although their directories have moved, and the driver allows nothing any more.
 	r.must(errors.Join(os.Rename(r.path(0, "rw/photos"), r.path(0, "secret/photos")),

@@ -153,11 +153,12 @@ func TestRunningPodsHeal(t *testing.T) {
 	controller.create("a", 0, nil)
 	r.shell(r.path(0, "volumes/a/data"), "mkdir -p x/y swapped; printf text | tee f x/f x/y/f; sync x/y/f")
 	publish := func(pod string) string {
-		target := r.local + "/" + pod + "/volumes/csi/a/mount"
+		target := r.local + "/" + pod + "/volumes/kubernetes.io~csi/a/mount"
 		r.must(errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), node.publishAt("a", target)))
 		return target
 	}
 	target, guarded, nested := publish("pod"), publish("guarded"), publish("nested")
+	r.must(errors.Join(node.publishAt("a", target, "noexec"), node.publishAt("a", target, "unknown"))) // edited options
 	var subPaths []string
 	for i, name := range []string{"x", "x/y", "f", "swapped"} {
 		subPaths = append(subPaths, r.bindAs(target+"/"+name, fmt.Sprint(r.local, "/pod/volume-subpaths/a/app/", i)))

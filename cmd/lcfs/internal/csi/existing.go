@@ -72,7 +72,8 @@ func (a Allowed) checkPath(text string, readOnly bool) (string, error) {
 			"add it to --allow or --allow-read of the nodes' driver", path)
 	case read >= write && !readOnly:
 		return "", status.Errorf(codes.PermissionDenied, "the driver allows only reading in %.200q; "+
-			"set 'readOnly: true' in the pod's persistentVolumeClaim", path)
+			"set 'readOnly: true' in the pod's persistentVolumeClaim. Delete this pod: "+
+			"the kubelet delays the node's other pods with this volume", path)
 	}
 	return path, nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sync/singleflight"
@@ -69,14 +70,16 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 	if err := checkTarget(p.id, p.target); err != nil {
 		return p, err
 	}
-	if p.attributes, err = parseCapability(r.VolumeCapability); err != nil {
+	if attributes, repeated := findKubeletsAttributes(p); repeated {
+		p.attributes = attributes
+	} else if p.attributes, err = parseCapability(r.VolumeCapability); err != nil {
 		return p, err
 	}
 	if p.onlyReads = r.Readonly; p.onlyReads {
 		p.attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 	readOnly := p.attributes&unix.MOUNT_ATTR_RDONLY != 0
-	p.alone = r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
+	p.alone = r.VolumeCapability.GetAccessMode().GetMode() == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
 	if p.policy, err = takeGroupPolicy(r.VolumeContext); err != nil {
 		return p, err
 	}
@@ -89,6 +92,17 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 		p.group = noGroup
 	}
 	return p, err
+}
+
+// findKubeletsAttributes returns the attributes of a volume that the kubelet has published already.
+// The kubelet repeats its request with the mountOptions as they are now. They are meant for new
+// pods, and an error would keep this pod's containers from restarting.
+func findKubeletsAttributes(p publication) (attributes uint64, found bool) {
+	t, err := findTarget(p.target)
+	if err != nil || !strings.Contains(t.path, "/volumes/kubernetes.io~csi/") || !t.shows(p.id) {
+		return 0, false
+	}
+	return attributesOf(t.mount), true
 }
 
 func (n *node) NodePublishVolume(ctx context.Context,
