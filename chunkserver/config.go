@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,10 +22,12 @@ import (
 
 // Config configures a chunkserver.
 type Config struct {
-	ID     lcfs.ServerID // only for joining; "" = the masters choose one
-	Seat   [16]byte      // only for joining: see pki.Token
-	Disks  []string      // directories; the first one also holds the identity
-	Listen string        // HOST:PORT of the data plane; port 0 takes a free one
+	ID    lcfs.ServerID // only for joining; "" = the masters choose one
+	Seat  [16]byte      // only for joining: see pki.Token
+	Disks []string      // directories; the first one also holds the identity
+	// FastDisks names the SSDs among Disks. They take the new chunks, which move on as they fill.
+	FastDisks []string
+	Listen    string // HOST:PORT of the data plane; port 0 takes a free one
 	// Advertise is the HOST:PORT that peers use, if it differs from Listen. Without a port, the
 	// port of Listen is used.
 	Advertise   string
@@ -37,8 +40,8 @@ type Config struct {
 	Connections int      // limit on simultaneous data connections
 	// ReadBack is the time within which a closed chunk is first scrubbed; 0 = only by ScrubPeriod.
 	ReadBack    time.Duration
-	ScrubPeriod time.Duration  // time between two scrubs of a chunk; 0 = never
-	ScrubRate   int64          // bytes per second that the scrub reads
+	ScrubPeriod time.Duration  // longest time between two scrubs of a chunk; 0 = never
+	ScrubRate   int64          // bytes per second that the scrub reads of a disk, unless it needs more
 	Patience    time.Duration  // wait after which a disk counts as hanging; 0 = 30 seconds
 	Network     client.Network // zero = TCP
 	Log         *slog.Logger   // nil = no log
@@ -63,6 +66,11 @@ func (c *Config) Validate() error {
 	const op = "configure chunkserver"
 	if len(c.Disks) == 0 {
 		return lcfs.Errorf(op, lcfs.Invalid, "no disk: give at least one directory")
+	}
+	for _, dir := range c.FastDisks {
+		if !slices.Contains(c.Disks, dir) {
+			return lcfs.Errorf(op, lcfs.Invalid, "the fast disk %s is none of the disks", dir)
+		}
 	}
 	if c.ID != "" && !c.ID.Valid() {
 		return lcfs.Errorf(op, lcfs.Invalid, "id %q: want 1 to 63 of a-z, 0-9 and '-'", c.ID)

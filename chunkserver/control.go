@@ -212,6 +212,10 @@ func (c *controlStream) usage() *wire.Usage {
 		Chunks:      uint64(u.Chunks),
 		FailedDisks: uint32(len(u.Sick)), Disks: uint32(len(u.Disks)), Resting: uint64(u.Resting),
 		Unreached: c.s.prober.Unreached()}
+	dir, age := c.s.findOverdueDisk()
+	out.OverdueDisk, out.OverdueSeconds = dir, uint64(age/time.Second)
+	out.FastCapacity, out.FastUsed = uint64(u.FastCapacity), uint64(u.FastUsed)
+	out.FastSeconds = uint64(u.FastReach / time.Second)
 	for _, d := range u.Sick {
 		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed})
 	}

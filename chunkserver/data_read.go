@@ -34,6 +34,9 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 	if err != nil {
 		return s.reply(c, f, err, nil)
 	}
+	if c.Ticket.Role != lcfs.RoleChunkserver && f.Op != wire.OpLeaves {
+		store.NoteRead(r)
+	}
 	switch f.Op {
 	case wire.OpLeaves:
 		return s.serveLeaves(c, f, r)

@@ -17,7 +17,7 @@
 // chunk, whatever the replica is; only parity has a request of its own.
 //
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that
-// carry out orders. Another goroutine scrubs the replicas (scrub.go). Run ends all goroutines, and
-// closes the store last. At each heartbeat of the leader, the server probes the ports of a few
-// peers (package reach).
+// carry out orders. One goroutine scrubs each disk, and one checks doubtful replicas (scrub.go).
+// Run ends all goroutines, and closes the store last. At each heartbeat of the leader, the server
+// probes the ports of a few peers (package reach).
 package chunkserver

@@ -1,7 +1,6 @@
 package chunkserver
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,19 +9,28 @@ import (
 	"lcfs/internal/wait"
 )
 
+// These are parts of Config.ScrubPeriod. All replicas of a disk may be due at once, as after a
+// repair.
+const (
+	dueAfter   = 10.0 / 14 // since a replica's last check
+	readWithin = 3.0 / 14  // the scrub is fast enough to read a whole disk in this time
+)
+
 // scrub reads replicas back from the disks until ctx ends: new replicas within Config.ReadBack, all
 // replicas within Config.ScrubPeriod, and at once those on which a read has failed.
 // controlStream.runSender reports the damage.
 func (s *Server) scrub(ctx context.Context) {
 	every := s.cfg.ReadBack / 2 // a replica that just misses a round is still in time
 	if every <= 0 || s.cfg.ScrubPeriod > 0 && s.cfg.ScrubPeriod < every {
-		every = s.cfg.ScrubPeriod
+		every = (s.cfg.ScrubPeriod + 3) / 4
 	}
-	var rounds <-chan time.Time
-	if every > 0 {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		rounds = tick.C
+	for _, dir := range s.cfg.Disks {
+		s.running.Go(func() {
+			for next := time.Now().Add(every); every > 0 && wait.Sleep(ctx, time.Until(next)) == nil; {
+				next = time.Now().Add(every)
+				s.scrubRound(ctx, dir, next)
+			}
+		})
 	}
 	for {
 		select {
@@ -30,50 +38,63 @@ func (s *Server) scrub(ctx context.Context) {
 			return
 		case r := <-s.store.ToCheck():
 			s.scrubReplica(r, nil)
-		case <-rounds:
-			s.scrubRound(ctx)
 		}
 	}
 }
 
-// scrubRound reads all replicas that are due, beginning with the one whose last check is the
-// oldest.
-func (s *Server) scrubRound(ctx context.Context) {
-	var due []*store.Replica
-	var fresh int64 // bytes that were never read back
-	now := time.Now()
-	for _, r := range s.store.All() {
-		if state, _, _ := r.Status(); state != store.Good {
-			continue
-		} else if at := r.Checked(); at.IsZero() && s.cfg.ReadBack > 0 {
-			fresh += int64(r.Size())
-		} else if s.cfg.ScrubPeriod <= 0 || now.Sub(at) < s.cfg.ScrubPeriod {
+// scrubRound reads the due replicas of a disk: the new ones, and then those whose last check is the
+// oldest. It begins no old replica after the time end, so that further new ones need not wait.
+func (s *Server) scrubRound(ctx context.Context, dir string, end time.Time) {
+	all := s.store.ListIntact(dir)
+	type dueReplica struct {
+		*store.Replica
+		checked time.Time
+	}
+	var due []dueReplica
+	var stored, fresh float64 // bytes; the fresh ones were never read back
+	cycle := time.Duration(float64(s.cfg.ScrubPeriod) * dueAfter)
+	for _, r := range all {
+		stored += float64(r.Size())
+		at := r.Checked()
+		if at.IsZero() && s.cfg.ReadBack > 0 {
+			fresh += float64(r.Size())
+		} else if cycle <= 0 || time.Since(at) < cycle {
 			continue
 		}
-		due = append(due, r)
+		due = append(due, dueReplica{r, at})
 	}
-	slices.SortFunc(due, func(a, b *store.Replica) int { return cmp.Compare(a.Checked().Unix(), b.Checked().Unix()) })
-	rate := float64(max(s.cfg.ScrubRate, 1))
+	slices.SortFunc(due, func(a, b dueReplica) int { return a.checked.Compare(b.checked) })
+	var needed float64
+	if cycle > 0 {
+		needed = (stored - fresh) / (s.cfg.ScrubPeriod.Seconds() * readWithin)
+	}
 	if s.cfg.ReadBack > 0 { // a burst of writes needs a faster scrub
-		rate = max(rate, float64(fresh)/(s.cfg.ReadBack/4).Seconds())
+		needed += fresh / (s.cfg.ReadBack / 4).Seconds()
 	}
-	pause := func(n int) {
-		_ = wait.Sleep(ctx, time.Duration(float64(n)/rate*float64(time.Second))) // the loop checks ctx
+	rate := max(float64(s.cfg.ScrubRate), needed, 1)
+	next := time.Now()
+	pause := func(n int) { // the time of the read counts, but a slow disk saves up no burst
+		next = time.Now().Add(max(time.Until(next), -time.Second) + time.Duration(float64(n)/rate*float64(time.Second)))
+		_ = wait.Sleep(ctx, time.Until(next)) // the loop checks ctx
 	}
 	for _, r := range due {
-		for more := true; more; {
-			select {
-			case doubtful := <-s.store.ToCheck():
-				s.scrubReplica(doubtful, nil)
-			default:
-				more = false
-			}
+		if ctx.Err() != nil || !r.checked.IsZero() && time.Now().After(end) {
+			break
 		}
-		if ctx.Err() != nil {
-			return
-		}
-		s.scrubReplica(r, pause)
+		s.scrubReplica(r.Replica, pause)
 	}
+	s.oldestChecks.Store(dir, store.FindOldestCheck(s.store.ListIntact(dir)))
+}
+
+// findOverdueDisk returns the disk with the oldest check, and that check's age, if it is well
+// beyond Config.ScrubPeriod. It judges no disk before the first round of its scrub.
+func (s *Server) findOverdueDisk() (dir string, age time.Duration) {
+	for d, at := range s.oldestChecks.Range {
+		if since := time.Since(at.(time.Time)); s.cfg.ScrubPeriod > 0 && since > max(age, s.cfg.ScrubPeriod/14*15) {
+			dir, age = d.(string), since
+		}
+	}
+	return dir, age
 }
 
 func (s *Server) scrubReplica(r *store.Replica, pause func(n int)) {

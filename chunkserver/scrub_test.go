@@ -1,6 +1,8 @@
 package chunkserver
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -8,6 +10,8 @@ import (
 
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/merkle"
+	"lcfs/pkg/seal"
 )
 
 // TestScrubRate counts, in virtual time, what a scrub reads: never more than the stated bandwidth
@@ -37,13 +41,13 @@ func TestScrubRate(t *testing.T) {
 		{20 * time.Second, total / 5},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &Server{cfg: Config{ReadBack: test.readBack, ScrubPeriod: time.Nanosecond, ScrubRate: 1 << 20},
+			s := &Server{cfg: Config{ReadBack: test.readBack, ScrubPeriod: time.Hour, ScrubRate: 1 << 20},
 				store: c.servers[0].store,
 				log:   slog.New(slog.DiscardHandler)}
 			c.servers[0].store.Distrust()
 			began, ended := time.Now(), make(chan struct{})
 			go func() {
-				s.scrubRound(t.Context())
+				s.scrubRound(t.Context(), c.servers[0].cfg.Disks[0], began)
 				close(ended)
 			}()
 			const step = 1 << 20 // bytes read at once
@@ -63,4 +67,47 @@ func TestScrubRate(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestScrubKeepsUp scrubs two disks that ScrubRate alone would never get through, in virtual time.
+func TestScrubKeepsUp(t *testing.T) {
+	const day = 24 * time.Hour
+	synctest.Test(t, func(t *testing.T) {
+		cfg := Default()
+		cfg.Disks, cfg.ScrubRate, cfg.ReadBack = []string{t.TempDir(), t.TempDir()}, 1, day
+		check(t, errors.Join(store.Format(cfg.Disks[0], store.Owner{}), store.Format(cfg.Disks[1], store.Owner{})))
+		st, err := store.Open(store.Config{Disks: cfg.Disks})
+		check(t, err)
+		defer st.Close()
+		st.All() // waits until the disks are loaded
+		s := &Server{cfg: cfg, store: st, log: slog.New(slog.DiscardHandler)}
+		for id := range lcfs.ChunkID(8) {
+			h := seal.Header{Chunk: id + 1, Suite: 1, Salt: lcfs.NewSalt()}
+			r, err := s.store.Create([lcfs.ChunkHeaderSize]byte(h.Append(nil)), 1, merkle.BLAKE3)
+			check(t, err)
+			root, err := r.Reserve(r.Length(), make([]byte, 1<<20))
+			check(t, errors.Join(err, r.Append(r.Length(), make([]byte, 1<<20))))
+			check(t, s.store.Finalize(store.Final{Chunk: h.Chunk, Salt: h.Salt, Epoch: 1, Length: r.Length(),
+				Root: root}))
+		}
+		s.store.Stop() // its goroutines would make a system call every few virtual seconds
+		ctx, stop := context.WithCancel(t.Context())
+		s.running.Go(func() { s.scrub(ctx) })
+		for n := range 40 {
+			time.Sleep(day)
+			dir, _ := s.findOverdueDisk()
+			if age := time.Since(store.FindOldestCheck(s.store.All())); age > cfg.ScrubPeriod || dir != "" {
+				t.Fatalf("on day %d, the oldest check is %v old; %q is overdue", n, age, dir)
+			}
+		}
+		if n := s.counts.checked.Load() >> 20; n > 8*5 {
+			t.Errorf("the scrub has read %d MiB", n)
+		}
+		stop()
+		s.running.Wait()
+		time.Sleep(16 * day)
+		if dir, age := s.findOverdueDisk(); dir == "" || age < 16*day {
+			t.Errorf("without a scrub, %q is overdue by %v", dir, age)
+		}
+	})
 }

@@ -55,7 +55,9 @@ type Server struct {
 	keysOnce sync.Once
 	copying  sync.Map // chunks that are being copied
 	counts   dataCounters
-	latency  diskLatency
+	// oldestChecks has the time.Time of each disk, by its directory, as of its last scrub.
+	oldestChecks sync.Map
+	latency      diskLatency
 
 	mu sync.Mutex
 	// conns maps each connection to its peer's ticket. Guarded by mu; nil when the server ends.
@@ -123,7 +125,7 @@ func startServer(c Config, identity *pki.Identity) (*Server, error) {
 	id := lcfs.ServerID(identity.ID)
 	st, err := store.Open(store.Config{
 		Owner: store.Owner{CID: identity.CID, Server: id}, Disks: c.Disks, Log: c.Log, Fault: c.Fault,
-		Patience: c.Patience,
+		FastDisks: c.FastDisks, Patience: c.Patience,
 	})
 	if err != nil {
 		return nil, err

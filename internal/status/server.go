@@ -83,6 +83,8 @@ type Chunkserver struct {
 	Sick        []SickDisk    `json:"sick_disks"`     // the failed disks; an older chunkserver lists none
 	Unreached   *Unreached    `json:"unreached,omitempty"`
 	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
+	Fast        *FastDisks    `json:"fast_disks,omitempty"`
+	Overdue     *OverdueScrub `json:"overdue_scrub,omitempty"`
 	Build
 	Certificate
 
@@ -96,6 +98,19 @@ type Chunkserver struct {
 	PortsJudged  bool   `json:"-"` // the server has run long enough for Unreached to count
 	WasUnreached bool   `json:"-"` // the last recorded judgement, if PortsJudged is false
 	ClosedGossip string `json:"-"` // HOST:PORT of its gossip, if the leader cannot connect to it
+}
+
+// FastDisks describes the working fast disks of a chunkserver together.
+type FastDisks struct {
+	Used     uint64 `json:"used"`
+	Capacity uint64 `json:"capacity"`
+	Reach    uint64 `json:"reach_seconds"` // the age of the replica that leaves them next; 0: they have none
+}
+
+// OverdueScrub is the disk of a chunkserver whose scrub is furthest behind.
+type OverdueScrub struct {
+	Dir string `json:"dir"`
+	Age uint64 `json:"age_seconds"` // of its oldest check
 }
 
 // SickDisk is a disk of a chunkserver that takes no new data.

@@ -8109,18 +8109,23 @@ func (x *Held) GetCode() *Code {
 }
 
 type Usage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
-	Used          uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
-	Free          uint64                 `protobuf:"varint,3,opt,name=free,proto3" json:"free,omitempty"`
-	Chunks        uint64                 `protobuf:"varint,4,opt,name=chunks,proto3" json:"chunks,omitempty"`
-	FailedDisks   uint32                 `protobuf:"varint,5,opt,name=failed_disks,json=failedDisks,proto3" json:"failed_disks,omitempty"` // all that are sick
-	Unreached     []string               `protobuf:"bytes,9,rep,name=unreached,proto3" json:"unreached,omitempty"`                         // chunkservers to which this one cannot connect, at most 64
-	Sick          []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
-	Disks         uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
-	Resting       uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Capacity       uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	Used           uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	Free           uint64                 `protobuf:"varint,3,opt,name=free,proto3" json:"free,omitempty"`
+	Chunks         uint64                 `protobuf:"varint,4,opt,name=chunks,proto3" json:"chunks,omitempty"`
+	FailedDisks    uint32                 `protobuf:"varint,5,opt,name=failed_disks,json=failedDisks,proto3" json:"failed_disks,omitempty"` // all that are sick
+	Unreached      []string               `protobuf:"bytes,9,rep,name=unreached,proto3" json:"unreached,omitempty"`                         // chunkservers to which this one cannot connect, at most 64
+	OverdueDisk    string                 `protobuf:"bytes,10,opt,name=overdue_disk,json=overdueDisk,proto3" json:"overdue_disk,omitempty"`
+	OverdueSeconds uint64                 `protobuf:"varint,11,opt,name=overdue_seconds,json=overdueSeconds,proto3" json:"overdue_seconds,omitempty"` // the disk whose scrub is late, and the age of its oldest check
+	FastCapacity   uint64                 `protobuf:"varint,12,opt,name=fast_capacity,json=fastCapacity,proto3" json:"fast_capacity,omitempty"`
+	FastUsed       uint64                 `protobuf:"varint,13,opt,name=fast_used,json=fastUsed,proto3" json:"fast_used,omitempty"`
+	FastSeconds    uint64                 `protobuf:"varint,14,opt,name=fast_seconds,json=fastSeconds,proto3" json:"fast_seconds,omitempty"` // of the fast disks; how far back they reach
+	Sick           []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
+	Disks          uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
+	Resting        uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Usage) Reset() {
@@ -8193,6 +8198,41 @@ func (x *Usage) GetUnreached() []string {
 		return x.Unreached
 	}
 	return nil
+}
+
+func (x *Usage) GetOverdueDisk() string {
+	if x != nil {
+		return x.OverdueDisk
+	}
+	return ""
+}
+
+func (x *Usage) GetOverdueSeconds() uint64 {
+	if x != nil {
+		return x.OverdueSeconds
+	}
+	return 0
+}
+
+func (x *Usage) GetFastCapacity() uint64 {
+	if x != nil {
+		return x.FastCapacity
+	}
+	return 0
+}
+
+func (x *Usage) GetFastUsed() uint64 {
+	if x != nil {
+		return x.FastUsed
+	}
+	return 0
+}
+
+func (x *Usage) GetFastSeconds() uint64 {
+	if x != nil {
+		return x.FastSeconds
+	}
+	return 0
 }
 
 func (x *Usage) GetSick() []*SickDisk {
@@ -15044,14 +15084,20 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
 	"\x04root\x18\x06 \x01(\fR\x04root\x12\x14\n" +
 	"\x05shard\x18\a \x01(\rR\x05shard\x12!\n" +
-	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xfb\x01\n" +
+	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xac\x03\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
 	"\x04free\x18\x03 \x01(\x04R\x04free\x12\x16\n" +
 	"\x06chunks\x18\x04 \x01(\x04R\x06chunks\x12!\n" +
 	"\ffailed_disks\x18\x05 \x01(\rR\vfailedDisks\x12\x1c\n" +
-	"\tunreached\x18\t \x03(\tR\tunreached\x12%\n" +
+	"\tunreached\x18\t \x03(\tR\tunreached\x12!\n" +
+	"\foverdue_disk\x18\n" +
+	" \x01(\tR\voverdueDisk\x12'\n" +
+	"\x0foverdue_seconds\x18\v \x01(\x04R\x0eoverdueSeconds\x12#\n" +
+	"\rfast_capacity\x18\f \x01(\x04R\ffastCapacity\x12\x1b\n" +
+	"\tfast_used\x18\r \x01(\x04R\bfastUsed\x12!\n" +
+	"\ffast_seconds\x18\x0e \x01(\x04R\vfastSeconds\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
 	"\aresting\x18\b \x01(\x04R\aresting\"F\n" +

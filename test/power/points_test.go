@@ -52,8 +52,8 @@ var lonePoints = []string{"consensus.lone.begin", "consensus.lone.catchup", "con
 var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.built", "journal.recorded",
 	"takeover.probe", "takeover.start"}
 
-// shardPoints are passed when a replica changes its form; the tests of chunkserver/internal/store
-// cut the power there.
+// shardPoints are passed when a replica changes its form or disk; the tests of
+// chunkserver/internal/store cut the power there.
 var shardPoints = []string{"store.version", "store.place", "store.replace"}
 
 // convertPoints are passed by 'lcfs project create'; test/cli kills that command there.

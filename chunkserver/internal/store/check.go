@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"slices"
@@ -111,11 +112,17 @@ func (r *Replica) Check(pause func(n int)) error {
 	if state != Good || r.isDamaged() {
 		return nil
 	}
-	leaves, err := r.chunkLeaves(length, pause)
+	moves, d := r.moves.Load(), r.disk()
+	leaves, err := r.chunkLeaves(length, func(p []byte) error {
+		if pause != nil {
+			pause(len(p))
+		}
+		return nil
+	})
 	if err == nil && merkle.RootOf(r.tree, leaves) != root {
 		err = r.wrapError("check", lcfs.Corrupt, errRoot)
 	}
-	if !r.inUse() {
+	if !r.inUse() || r.moves.Load() != moves { // a move has checked the new file
 		return nil
 	}
 	if errors.Is(err, lcfs.Unavailable) {
@@ -123,11 +130,11 @@ func (r *Replica) Check(pause func(n int)) error {
 		return err
 	}
 	if err != nil {
-		r.store.noteReadError(r.disk, err)
+		r.store.noteReadError(d, err)
 		r.store.markDamaged(r, err.Error())
 		return err
 	}
-	r.disk.reading.reset()
+	d.reading.reset()
 	return r.noteChecked(length, root, leaves)
 }
 
@@ -146,11 +153,41 @@ func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 			return r.noteWriteError("check", err)
 		}
 	}
+	r.stampChecked()
+	return nil
+}
+
+func (r *Replica) stampChecked() {
 	now := time.Now()
 	r.checked.Store(now.Unix())
 	// if this fails, the replica is checked again after a restart
 	_ = os.Chtimes(r.leavesFile(), time.Time{}, now)
-	return nil
+}
+
+// ListIntact waits until the disks are loaded, and returns the finalized replicas of one disk that
+// are not known to be damaged.
+func (s *Store) ListIntact(dir string) []*Replica {
+	return s.listIntact(s.disks[slices.IndexFunc(s.disks, func(d *disk) bool { return d.dir == dir })])
+}
+
+func (s *Store) listIntact(d *disk) []*Replica {
+	return slices.DeleteFunc(s.All(), func(r *Replica) bool {
+		if r.disk() != d {
+			return true
+		}
+		state, _, _ := r.Status()
+		return state != Good || r.isDamaged()
+	})
+}
+
+// FindOldestCheck returns since when the least recently checked of the replicas was not read, or
+// the present time.
+func FindOldestCheck(replicas []*Replica) time.Time {
+	oldest := time.Now().Unix()
+	for _, r := range replicas {
+		oldest = min(oldest, cmp.Or(r.checked.Load(), r.written.Load()))
+	}
+	return time.Unix(oldest, 0)
 }
 
 func (s *Store) markDamaged(r *Replica, why string) {
@@ -162,10 +199,12 @@ func (s *Store) markDamaged(r *Replica, why string) {
 	}
 }
 
-// Reading makes scrubs of the replica's disk yield to the caller, until the caller calls done.
+// Reading makes scrubs and moves of the replica's disk yield to the caller, until the caller calls
+// done.
 func Reading(r *Replica) (done func()) {
-	r.disk.readers.Add(1)
-	return func() { r.disk.readers.Add(-1) }
+	d := r.disk()
+	d.readers.Add(1)
+	return func() { d.readers.Add(-1) }
 }
 
 // yieldToReaders waits until no program reads from the disk, but at most longestWay, because a
@@ -194,9 +233,8 @@ func (r *Replica) readBackLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	if state != Good && !r.IsShard() {
 		return r.Leaves()
 	}
-	r.disk.readingBack.Lock()
-	leaves, err := r.chunkLeaves(length, nil)
-	r.disk.readingBack.Unlock()
+	var leaves []lcfs.Hash
+	err := r.readInTurn(func() (err error) { leaves, err = r.chunkLeaves(length, nil); return err })
 	if err != nil || merkle.RootOf(r.tree, leaves) != root {
 		r.CheckSoon()
 	} else {
@@ -205,19 +243,29 @@ func (r *Replica) readBackLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	return r.tree, length, leaves, err
 }
 
+// readInTurn runs a read of the whole replica while no other request reads one on its disk.
+func (r *Replica) readInTurn(read func() error) error {
+	return r.followMoves(func() error {
+		d := r.disk()
+		d.readingBack.Lock()
+		defer d.readingBack.Unlock()
+		return read()
+	})
+}
+
 // chunkLeaves returns the leaves of the whole chunk. It hashes those that the replica holds from
 // the disk; a shard takes the others from its .shardleaves file. Kind Corrupt if a parity shard
-// does not have its root.
-func (r *Replica) chunkLeaves(length uint32, pause func(int)) ([]lcfs.Hash, error) {
+// does not have its root. visit may be nil; it gets the bytes of each read, and may end the scan.
+func (r *Replica) chunkLeaves(length uint32, visit func([]byte) error) ([]lcfs.Hash, error) {
 	if !r.IsShard() {
-		return r.leavesOnDisk(length, pause)
+		return r.leavesOnDisk(length, visit)
 	}
 	h, leaves, err := r.readLeaves()
 	if err != nil {
 		return nil, err
 	}
 	off, size := h.Part.Code.Range(h.Length, h.Part.Shard)
-	own, err := r.leavesOnDisk(size, pause)
+	own, err := r.leavesOnDisk(size, visit)
 	switch {
 	case err != nil:
 		return nil, err
@@ -230,25 +278,36 @@ func (r *Replica) chunkLeaves(length uint32, pause func(int)) ([]lcfs.Hash, erro
 }
 
 // leavesOnDisk hashes the first bytes of the replica's file, bypassing the page cache.
-func (r *Replica) leavesOnDisk(length uint32, pause func(int)) ([]lcfs.Hash, error) {
-	f, err := r.openDirect()
+func (r *Replica) leavesOnDisk(length uint32, visit func([]byte) error) ([]lcfs.Hash, error) {
+	leaves := make([]lcfs.Hash, 0, merkle.LeafCount(int64(length)))
+	err := r.scanFile(r.dataFile(), length, func(p []byte) error {
+		if leaves = appendHashes(leaves, r.tree, p); visit != nil {
+			return visit(p)
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
+	return leaves, nil
+}
+
+// scanFile passes the first bytes of a file on the replica's disk to visit, bypassing the page
+// cache.
+func (r *Replica) scanFile(path string, length uint32, visit func([]byte) error) error {
+	f, err := r.openDirect(path)
+	if err != nil {
+		return err
+	}
 	defer f.Close()
-	leaves := make([]lcfs.Hash, 0, merkle.LeafCount(int64(length)))
 	buf := alignedBuffer(min(scanBuffer, (int(length)+pageSize-1)&^(pageSize-1)))
-	for off := 0; off < int(length); off += len(buf) {
-		p, err := r.readDirect(f, buf, off, int(length))
-		if err != nil {
-			return nil, err
-		}
-		leaves = appendHashes(leaves, r.tree, p)
-		if pause != nil {
-			pause(len(p))
+	for off := 0; off < int(length) && err == nil; off += len(buf) {
+		var p []byte
+		if p, err = r.readDirect(f, buf, off, int(length)); err == nil {
+			err = visit(p)
 		}
 	}
-	return leaves, nil
+	return err
 }
 
 // appendHashes appends the hash of each leaf in p.
@@ -259,11 +318,11 @@ func appendHashes(leaves []lcfs.Hash, tree merkle.Algo, p []byte) []lcfs.Hash {
 	return leaves
 }
 
-// openDirect opens the replica's file for reads that bypass the page cache.
-func (r *Replica) openDirect() (*os.File, error) {
-	f, err := os.OpenFile(r.dataFile(), os.O_RDONLY|unix.O_DIRECT, 0)
+// openDirect opens a file for reads that bypass the page cache.
+func (r *Replica) openDirect(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT, 0)
 	if errors.Is(err, unix.EINVAL) { // the filesystem does not support direct reads
-		if f, err = os.Open(r.dataFile()); err == nil {
+		if f, err = os.Open(path); err == nil {
 			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 		}
 	}
@@ -279,7 +338,7 @@ func (r *Replica) readDirect(f *os.File, buf []byte, off, end int) ([]byte, erro
 	if off >= end {
 		return nil, nil
 	}
-	r.disk.yieldToReaders()
+	r.disk().yieldToReaders()
 	want := min(len(buf), end-off)
 	if n, err := f.ReadAt(buf, int64(off)); n < want {
 		if err = errors.Join(errShort, err); isTransient(err) {

@@ -69,10 +69,10 @@ func TestCheck(t *testing.T) {
 	}
 
 	damage := map[string]func(r *Replica){
-		"flipped":   func(r *Replica) { damageFile(t, r.disk.chunkFile(r.ID), 200_000) },
-		"header":    func(r *Replica) { damageFile(t, r.disk.chunkFile(r.ID), 20) },
-		"truncated": func(r *Replica) { damageFile(t, r.disk.chunkFile(r.ID), -100_000) },
-		"deleted":   func(r *Replica) { check(t, os.Remove(r.disk.chunkFile(r.ID))) },
+		"flipped":   func(r *Replica) { damageFile(t, r.disk().chunkFile(r.ID), 200_000) },
+		"header":    func(r *Replica) { damageFile(t, r.disk().chunkFile(r.ID), 20) },
+		"truncated": func(r *Replica) { damageFile(t, r.disk().chunkFile(r.ID), -100_000) },
+		"deleted":   func(r *Replica) { check(t, os.Remove(r.disk().chunkFile(r.ID))) },
 	}
 	id := lcfs.ChunkID(2)
 	for name, do := range damage {
@@ -88,7 +88,7 @@ func TestCheck(t *testing.T) {
 	}
 
 	leaves := finalized(id)
-	damageFile(t, leaves.disk.leavesFile(id), leavesHeadSize+3)
+	damageFile(t, leaves.disk().leavesFile(id), leavesHeadSize+3)
 	check(t, leaves.Check(nil))
 	if _, _, _, err := leaves.NotedLeaves(); err != nil {
 		t.Errorf("leaves were not written anew: %v", err)
@@ -109,7 +109,7 @@ func testFailedDisk(t *testing.T) {
 		if restart {
 			h.restart()
 		} else {
-			h.failDisk(r.disk, os.ErrInvalid)
+			h.failDisk(r.disk(), os.ErrInvalid)
 		}
 		for end := time.Now().Add(time.Minute); len(h.Damaged()) != 1; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
@@ -131,8 +131,8 @@ func testFailedDisk(t *testing.T) {
 	h.restart()
 	now, err := h.Get(1)
 	check(t, err)
-	if now.Epoch != 6 || now.disk.dir == old.disk.dir || len(h.Damaged()) != 0 {
-		t.Errorf("epoch %d on %s, damaged %v", now.Epoch, now.disk.dir, h.Damaged())
+	if now.Epoch != 6 || now.disk().dir == old.disk().dir || len(h.Damaged()) != 0 {
+		t.Errorf("epoch %d on %s, damaged %v", now.Epoch, now.disk().dir, h.Damaged())
 	}
 	c.checkStored(t, h.Store, len(c.bytes))
 }

@@ -63,12 +63,13 @@ func (s *Store) BeginCopy(t Target) (*Copy, error) {
 	if err := s.Admits(h.Chunk, &t); err != nil {
 		return nil, err
 	}
-	d, err := s.chooseEmptiestDisk()
+	d, err := s.chooseDisk(false)
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica{ID: h.Chunk, Header: t.Header, Epoch: t.Epoch, store: s, disk: d, tree: t.Tree, state: Good,
+	r := &Replica{ID: h.Chunk, Header: t.Header, Epoch: t.Epoch, store: s, tree: t.Tree, state: Good,
 		root: t.Root, part: t.Part.nilIfWhole()}
+	r.placeOn(d, time.Now().Unix())
 	r.length.Store(t.Length)
 	f, err := os.OpenFile(r.tempPath(), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
@@ -107,7 +108,9 @@ func (s *Store) Admits(id lcfs.ChunkID, t *Target) error {
 	return nil
 }
 
-func (r *Replica) tempPath() string { return r.disk.path("tmp", r.ID.String()+r.fileExtensions().data) }
+func (r *Replica) tempPath() string {
+	return r.disk().path("tmp", r.ID.String()+r.fileExtensions().data)
+}
 
 // Write writes leaf i. Kind Corrupt means that the bytes are wrong: try another source. After IO or
 // NoSpace, give up. Wrong parity may show only in Verify.
@@ -200,7 +203,7 @@ func (c *Copy) Finish() (err error) {
 		return r.wrapError(op, lcfs.Corrupt, errRoot)
 	}
 	if err := c.file.Sync(); err != nil {
-		r.store.failDisk(r.disk, err)
+		r.store.failDisk(r.disk(), err)
 		return r.wrapError(op, lcfs.IO, err)
 	}
 	r.store.Position.noteCopy(r)
@@ -228,7 +231,7 @@ func (c *Copy) Finish() (err error) {
 	r.store.replicas[r.ID] = r // in one step: no inventory may miss a shard that grows
 	r.store.mu.Unlock()
 	r.store.trackOpenFile(r)
-	r.disk.writing.reset()
+	r.disk().writing.reset()
 	if old != nil {
 		r.retireReplaced(old)
 	}
@@ -238,11 +241,11 @@ func (c *Copy) Finish() (err error) {
 // installFiles moves the copy's files to their final names, durably.
 func (c *Copy) installFiles(old *Replica) error {
 	r := c.replica
-	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk.makeChunkDir(r.ID)); err != nil {
+	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk().makeChunkDir(r.ID)); err != nil {
 		return err
 	}
 	if r.IsShard() {
-		if err := r.store.raiseVersionForShards(r.disk); err != nil {
+		if err := r.store.raiseVersionForShards(r.disk()); err != nil {
 			return err
 		}
 	}
@@ -262,9 +265,9 @@ func (c *Copy) installCodedFiles(old *Replica) (err error) {
 	if c.Part.isParity() {
 		leaves = slices.Concat(leaves, c.leaves)
 	}
-	staged := r.disk.path("tmp", filepath.Base(r.leavesFile()))
+	staged := r.disk().path("tmp", filepath.Base(r.leavesFile()))
 	defer os.Remove(staged)
-	if err := r.writeLeavesIn(r.disk.path("tmp"), c.Length, c.Root, leaves); err != nil {
+	if err := r.writeLeavesIn(r.disk().path("tmp"), c.Length, c.Root, leaves); err != nil {
 		return err
 	}
 	// Over an earlier file the leaves come last, or a crash would leave the new epoch on old bytes.
@@ -301,23 +304,28 @@ func (r *Replica) moveFileDurably(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return osdisk.SyncDir(r.disk.chunkDir(r.ID))
+	return osdisk.SyncDir(r.disk().chunkDir(r.ID))
 }
 
 // retireReplaced takes the replica that r has replaced out of use, and frees its space. old.mu is
 // held.
 func (r *Replica) retireReplaced(old *Replica) {
-	s := r.store
 	if old.dataFile() != r.dataFile() {
-		err := s.cfg.Fault.At("store.replace")
-		if err == nil {
-			err = s.moveToTrash(old)
-		}
-		if err != nil { // after a restart, the newer replica wins
-			s.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk.dir, "err", err)
-		}
+		r.retireFiles(old)
 	}
-	s.unregisterReplica(old)
+	r.store.unregisterReplica(old)
+}
+
+// retireFiles moves the files of the replica that r has replaced into the trash.
+func (r *Replica) retireFiles(old *Replica) {
+	s := r.store
+	err := s.cfg.Fault.At("store.replace")
+	if err == nil {
+		err = s.moveToTrash(old)
+	}
+	if err != nil { // after a restart, the newer replica wins
+		s.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk().dir, "err", err)
+	}
 }
 
 // PrefixLeaves computes the leaves over the first length bytes of the replica on the disk. The
@@ -327,7 +335,8 @@ func (r *Replica) PrefixLeaves(length uint32) (merkle.Algo, uint32, []lcfs.Hash,
 	if r.Length() < length || r.IsShard() {
 		return 0, 0, nil, r.wrapError("read leaves", lcfs.RangeInvalid, errGap)
 	}
-	leaves, err := r.leavesOnDisk(length, nil)
+	var leaves []lcfs.Hash
+	err := r.followMoves(func() (err error) { leaves, err = r.leavesOnDisk(length, nil); return err })
 	return r.tree, length, leaves, err
 }
 
@@ -337,7 +346,7 @@ func (r *Replica) quarantineIfLonger(old *Replica, length uint32) error {
 	if old == nil || old.Length() <= length || old.Epoch>>48 >= r.Epoch>>48 {
 		return nil
 	}
-	r.store.cfg.Log.Warn("longer replica put into quarantine", "chunk", r.ID, "disk", old.disk.dir, "length",
+	r.store.cfg.Log.Warn("longer replica put into quarantine", "chunk", r.ID, "disk", old.disk().dir, "length",
 		old.Length())
 	files := []string{old.dataFile()}
 	if old.IsShard() { // its bytes mean nothing without its leaves
@@ -345,12 +354,12 @@ func (r *Replica) quarantineIfLonger(old *Replica, length uint32) error {
 	}
 	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
 	for _, from := range files {
-		err := os.Link(from, old.disk.path("quarantine", stamp+filepath.Ext(from)))
+		err := os.Link(from, old.disk().path("quarantine", stamp+filepath.Ext(from)))
 		if err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}
 	}
-	return osdisk.SyncDir(old.disk.path("quarantine"))
+	return osdisk.SyncDir(old.disk().path("quarantine"))
 }
 
 // Abort ends the copy and removes its file.

@@ -135,6 +135,10 @@ type disk struct {
 
 	writing, reading failureStreak
 
+	fast   bool
+	credit float64      // see takeTurn; guarded by Store.turns
+	since  atomic.Int64 // of a fast disk: when the replica that leaves it next was written; 0: none
+
 	folders [256]folder  // by the last byte of their chunks' ids
 	read    atomic.Int64 // .leaves files that loading had to read because the index lacked them
 

@@ -29,7 +29,7 @@ func testHangingDisk(t *testing.T) {
 		time.Sleep(time.Second)
 	}
 	for id := range lcfs.ChunkID(4) {
-		if _, other := h.createReplica(id + 10); other.disk == r.disk {
+		if _, other := h.createReplica(id + 10); other.disk() == r.disk() {
 			t.Errorf("chunk %s is on the disk that hangs", other.ID)
 		}
 	}

@@ -54,7 +54,7 @@ func TestVerdicts(t *testing.T) {
 				t.Errorf("%v: sick are %+v, want a failed disk: %v", errno, sick, k.failed)
 			}
 			for id := range lcfs.ChunkID(3) {
-				if _, r := h.createReplica(id + 10); k.failed && r.disk.dir == sick[0].Dir {
+				if _, r := h.createReplica(id + 10); k.failed && r.disk().dir == sick[0].Dir {
 					t.Errorf("%v: the next chunk is on the disk that has failed", errno)
 				}
 			}
@@ -87,14 +87,17 @@ func TestRest(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := newStore(t, first, second)
+		h.Stop() // the mover would use the disks, too
 		id := lcfs.ChunkID(0)
 		var bad *disk
 		// tries makes chunks, of which those on the bad disk fail, and gives how many did.
 		tries := func(n int) (failed int) {
 			for range n {
 				id++
-				d, err := h.chooseEmptiestDisk()
+				h.disks[0].credit, h.disks[1].credit = 0, 0 // so the emptiest disk is next
+				d, err := h.chooseDisk(true)
 				check(t, err)
+				h.disks[0].credit, h.disks[1].credit = 0, 0
 				if d == bad {
 					h.faults.Fail("store.create", h.faults.Hits("store.create")+1,
 						&fs.PathError{Op: "mkdir", Path: "there", Err: unix.EDQUOT})
@@ -228,7 +231,7 @@ func TestDamagedFilesystem(t *testing.T) {
 			newMounter(t, small)("-t", "tmpfs", "-o", "size=100m", "none")
 			h := newStore(t, small, dir)
 			c, r := h.createReplica(1)
-			if r.disk.dir != dir {
+			if r.disk().dir != dir {
 				t.Fatal("the chunk is not in the image")
 			}
 			check(t, h.Finalize(c.finalOrder(lcfs.ChunkHeaderSize, lcfs.ChunkHeaderSize)))
@@ -251,7 +254,7 @@ func TestDamagedFilesystem(t *testing.T) {
 			if sick := h.Usage().Sick; len(sick) != 1 || !sick[0].Failed || sick[0].Dir != dir {
 				t.Errorf("sick are %+v", sick)
 			}
-			if _, r := h.createReplica(3); r.disk.dir != small {
+			if _, r := h.createReplica(3); r.disk().dir != small {
 				t.Error("the next chunk is on the damaged disk")
 			}
 			h.Store.Close()
@@ -262,8 +265,8 @@ func TestDamagedFilesystem(t *testing.T) {
 			mount("-o", "loop", image)
 			_ = os.Remove(filepath.Join(dir, failedFile))
 			h.start()
-			if _, r := h.createReplica(4); r.disk.dir != dir || len(h.Usage().Sick) > 0 {
-				t.Errorf("the next chunk is on %s, sick are %+v", r.disk.dir, h.Usage().Sick)
+			if _, r := h.createReplica(4); r.disk().dir != dir || len(h.Usage().Sick) > 0 {
+				t.Errorf("the next chunk is on %s, sick are %+v", r.disk().dir, h.Usage().Sick)
 			}
 		})
 	}

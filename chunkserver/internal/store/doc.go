@@ -25,6 +25,16 @@
 // file. The earlier replica stays in use until the new one is durable. If a start finds both, the
 // newer epoch wins, and of one epoch the complete whole replica: see finishInterruptedReplacement.
 //
+// New replicas go to the disks in turn (choose.go). The mover takes closed replicas off fast disks,
+// and evens out the others (mover.go). A move (move.go) keeps the Replica, its epoch and its root,
+// so the leader learns nothing of it. The new files are verified, durable and read back before the
+// old ones go. Failures of a move:
+//
+//   - A crash may leave two equal replicas. The start keeps one that is intact.
+//   - A damaged replica does not move, and is checked.
+//   - An erasure or a replacement meanwhile wins, and the move gives up.
+//   - A read that has begun on the old disk may fail, and then begins again (followMoves).
+//
 // Open returns before the disks are loaded. They load in parallel, folder by folder. A call that
 // needs a replica waits only for that replica's folder, and All waits for all folders: a replica
 // wrongly reported as missing would be repaired needlessly.
@@ -49,10 +59,10 @@
 // Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu, and before the mu of
 // the replica that replaces it. Replica.mu is held during writes to the page cache, which keeps
 // appends in order. It is held during a sync only by Finalize, by a copy that replaces the replica,
-// and by Erase; no writer waits for those.
+// by a move, and by Erase; no writer waits for those.
 //
-// Goroutines: one empties the trash, and one writes the masters' position. Each disk has one that
-// watches it, and one that loads it, with a few helpers, and then maintains its index. A disk that
-// fails briefly gets one more. All end with Close. Usage runs for each heartbeat, so the slow
-// checks of a disk belong in the goroutine that watches it.
+// Goroutines: one empties the trash, one moves replicas, and one writes the masters' position. Each
+// disk has one that watches it, and one that loads it, with a few helpers, and then maintains its
+// index. A disk that fails briefly gets one more. All end with Close. Usage runs for each
+// heartbeat, so the slow checks of a disk belong in the goroutine that watches it.
 package store

@@ -91,7 +91,7 @@ func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	defer r.mu.Unlock()
 	if r.inUse() {
 		s.unregisterReplica(r)
-		s.quarantine(r.disk, id, r.fileExtensions(), errUnknown)
+		s.quarantine(r.disk(), id, r.fileExtensions(), errUnknown)
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *Store) discardReplica(r *Replica) error {
 		return nil
 	}
 	r.freeze()
-	if err := s.moveToTrash(r); err != nil && !r.disk.failed.Load() {
+	if err := s.moveToTrash(r); err != nil && !r.disk().failed.Load() {
 		return err // on a failed disk the files may stay: they do not count
 	}
 	s.unregisterReplica(r)
@@ -115,7 +115,7 @@ func (s *Store) discardReplica(r *Replica) error {
 // moveToTrash moves the files of r into the trash, or deletes them if space is scarce. The leaves
 // go last, so that a crash leaves no bytes without their epoch.
 func (s *Store) moveToTrash(r *Replica) (err error) {
-	now := r.disk.isNearlyFull()
+	now := r.disk().isNearlyFull()
 	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
 	size := bytesOnDisk(r.dataFile())
 	for _, from := range []string{r.dataFile(), r.leavesFile()} {
@@ -123,15 +123,15 @@ func (s *Store) moveToTrash(r *Replica) (err error) {
 		if now {
 			e = deleteAndTruncate(from)
 		} else {
-			e = os.Rename(from, r.disk.path("trash", stamp+filepath.Ext(from)))
+			e = os.Rename(from, r.disk().path("trash", stamp+filepath.Ext(from)))
 		}
 		if !errors.Is(e, fs.ErrNotExist) { // an earlier attempt may have moved this file
 			err = errors.Join(err, e)
 		}
 	}
-	err = s.noteWriteResult(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
+	err = s.noteWriteResult(r.disk(), errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk().chunkDir(r.ID))))
 	if err == nil && !now {
-		r.disk.trash.Add(size)
+		r.disk().trash.Add(size)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -66,7 +67,7 @@ func (s *Store) Finalize(f Final) error {
 	file := r.writer
 	if file == nil { // frozen by a restart
 		var err error
-		if file, err = os.OpenFile(r.disk.chunkFile(r.ID), os.O_RDWR, 0); err != nil {
+		if file, err = os.OpenFile(r.disk().chunkFile(r.ID), os.O_RDWR, 0); err != nil {
 			return r.noteWriteError(op, err)
 		}
 		defer file.Close()
@@ -80,7 +81,8 @@ func (s *Store) Finalize(f Final) error {
 	if err := r.finalizeFile(file, &f, leaves); err != nil {
 		return err
 	}
-	r.disk.writing.reset()
+	r.disk().writing.reset()
+	r.written.Store(time.Now().Unix())
 	r.setState(Good, f.Root)
 	if r.writer != nil {
 		r.writer = nil
@@ -105,7 +107,7 @@ func (r *Replica) finalizeFile(file *os.File, f *Final, leaves []lcfs.Hash) erro
 	if leaves == nil {
 		var err error
 		if _, _, leaves, err = r.Leaves(); err != nil {
-			r.store.noteReadError(r.disk, err)
+			r.store.noteReadError(r.disk(), err)
 			return err
 		}
 		if merkle.RootOf(r.tree, leaves) != f.Root {
@@ -171,7 +173,7 @@ func (r *Replica) finalLeavesHead(length uint32, root lcfs.Hash) leavesHead {
 }
 
 func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
-	return r.writeLeavesIn(r.disk.chunkDir(r.ID), length, root, leaves)
+	return r.writeLeavesIn(r.disk().chunkDir(r.ID), length, root, leaves)
 }
 
 func (r *Replica) writeLeavesIn(dir string, length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
@@ -180,7 +182,7 @@ func (r *Replica) writeLeavesIn(dir string, length uint32, root lcfs.Hash, leave
 	if err := r.store.cfg.Fault.At("store.leaves"); err != nil {
 		return err
 	}
-	if err := replaceFile(r.disk.path("tmp"), dir, r.ID.String()+r.fileExtensions().leaves, content, never); err != nil {
+	if err := replaceFile(r.disk().path("tmp"), dir, r.ID.String()+r.fileExtensions().leaves, content, never); err != nil {
 		return err
 	}
 	r.checked.Store(0)
@@ -207,10 +209,13 @@ func (r *Replica) readLeaves() (h leavesHead, leaves []lcfs.Hash, err error) {
 	if state != Good {
 		return h, nil, r.wrapError(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
 	}
-	b, err := os.ReadFile(r.leavesFile())
-	if err == nil {
-		h, leaves, err = parseLeaves(b)
-	}
+	err = r.followMoves(func() error {
+		b, err := os.ReadFile(r.leavesFile())
+		if err == nil {
+			h, leaves, err = parseLeaves(b)
+		}
+		return err
+	})
 	if err != nil {
 		return h, nil, r.wrapError(op, lcfs.KindOf(err), err)
 	}

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/seal"
@@ -272,7 +271,7 @@ func (l folderLoader) loadOrQuarantine(id lcfs.ChunkID, shard bool) error {
 	}
 	s.mu.Lock()
 	old := s.replicas[id]
-	if old != nil && old.disk == d && old.IsShard() == shard { // this is a second scan of the folder
+	if old != nil && old.disk() == d && old.IsShard() == shard { // this is a second scan of the folder
 		s.mu.Unlock()
 		return nil
 	}
@@ -291,7 +290,14 @@ func (l folderLoader) loadOrQuarantine(id lcfs.ChunkID, shard bool) error {
 	s.mu.Unlock()
 	// a crash has interrupted a replacement, or a failed disk could not erase the older replica
 	if old != nil && (damage != "" || !s.finishInterruptedReplacement(old, r)) {
-		s.quarantine(old.disk, id, old.fileExtensions(), fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
+		if damage == "" && old.isTwinOf(r) && !r.isIntactAndDurable() && !old.disk().failed.Load() {
+			old, r = r, old // of the two replicas of a move, the other one may be intact
+			s.mu.Lock()
+			s.replicas[id] = r
+			s.mu.Unlock()
+			r.CheckSoon()
+		}
+		s.quarantine(old.disk(), id, old.fileExtensions(), fmt.Errorf("there is a newer replica on disk %s", r.disk().dir))
 	}
 	return nil
 }
@@ -309,22 +315,14 @@ func (r *Replica) loadPriority(damage string) (n int) {
 }
 
 // finishInterruptedReplacement moves old into the trash if a crash has interrupted its replacement
-// by r, and if r is intact on its disk. One of the two must be a shard. It reports whether old is
-// gone.
+// by r, and if r is intact on its disk. One of the two must be a shard, or both must be equal. It
+// reports whether old is gone.
 func (s *Store) finishInterruptedReplacement(old, r *Replica) bool {
-	state, length, root := r.Status()
 	grown := old.Epoch == r.Epoch && !r.IsShard()
 	later := old.Epoch < r.Epoch && old.Epoch != 0 && old.Epoch>>48 == r.Epoch>>48
-	if !old.IsShard() && !r.IsShard() || !grown && !later || state != Good || old.Header != r.Header ||
-		old.disk.failed.Load() || s.settled.Add(1) > maxSettled {
-		return false
-	}
-	leaves, err := r.chunkLeaves(length, nil)
-	if err != nil || merkle.RootOf(r.tree, leaves) != root {
-		return false
-	}
-	// the last process may have died before this sync
-	return osdisk.SyncDir(r.disk.chunkDir(r.ID)) == nil && s.moveToTrash(old) == nil
+	converted := (old.IsShard() || r.IsShard()) && (grown || later) && r.state == Good && old.Header == r.Header
+	return (converted || old.isTwinOf(r)) && !old.disk().failed.Load() && s.settled.Add(1) <= maxSettled &&
+		r.isIntactAndDurable() && s.moveToTrash(old) == nil
 }
 
 // isInconclusive reports whether an error concerns this machine's resources or the file's owner,
@@ -345,8 +343,9 @@ func (l folderLoader) readReplica(id lcfs.ChunkID, shard bool) (r *Replica, dama
 	if err != nil {
 		return nil, "", err
 	}
-	r = &Replica{store: l.s, disk: l.d, ID: id, Header: head.Header, Epoch: head.Epoch, tree: head.Tree,
+	r = &Replica{store: l.s, ID: id, Header: head.Header, Epoch: head.Epoch, tree: head.Tree,
 		state: head.State, root: head.Root, part: head.Part.nilIfWhole()}
+	r.placeOn(l.d, st.Mtim.Sec)
 	_, size := head.Part.Code.Range(head.Length, head.Part.Shard)
 	if head.State == Writing {
 		if st.Size < lcfs.ChunkHeaderSize || st.Size > lcfs.MaxChunkSize {
@@ -365,7 +364,8 @@ func (l folderLoader) readReplica(id lcfs.ChunkID, shard bool) (r *Replica, dama
 // may still need its bytes. Its epoch is unknown, so the leader does not count the replica, and has
 // it repaired or quarantined.
 func (l folderLoader) loadWithoutLeaves(id lcfs.ChunkID, why error) (*Replica, error) {
-	r := &Replica{store: l.s, disk: l.d, ID: id, tree: merkle.BLAKE3, state: Frozen}
+	r := &Replica{store: l.s, ID: id, tree: merkle.BLAKE3, state: Frozen}
+	r.placeOn(l.d, 0)
 	f, err := os.Open(l.d.chunkFile(id))
 	if err != nil {
 		return nil, errors.Join(why, err)
@@ -395,7 +395,8 @@ func (l folderLoader) loadShardWithoutLeaves(id lcfs.ChunkID, why error) (*Repli
 		return nil, errors.Join(why, err)
 	}
 	l.s.cfg.Log.Error("shard without its leaves", "chunk", id, "disk", l.d.dir, "err", why)
-	r := &Replica{store: l.s, disk: l.d, ID: id, tree: merkle.BLAKE3, state: Frozen, part: &Part{}}
+	r := &Replica{store: l.s, ID: id, tree: merkle.BLAKE3, state: Frozen, part: &Part{}}
+	r.placeOn(l.d, 0)
 	r.length.Store(uint32(st.Size))
 	return r, nil
 }

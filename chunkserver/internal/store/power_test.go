@@ -18,9 +18,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestPowerCutInReplacement cuts the power at each step at which a replica changes its form, and
-// afterwards. A start finds the old replica or the new one, and after Finish only the new one.
-func TestPowerCutInReplacement(t *testing.T) {
+func needLossFS(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -28,6 +26,12 @@ func TestPowerCutInReplacement(t *testing.T) {
 		t.Skip("lossfs needs root and /dev/fuse")
 	}
 	t.Parallel()
+}
+
+// TestPowerCutInReplacement cuts the power at each step at which a replica changes its form, and
+// afterwards. A start finds the old replica or the new one, and after Finish only the new one.
+func TestPowerCutInReplacement(t *testing.T) {
+	needLossFS(t)
 	power, c := lossfs.Mount(t), sample
 	for _, k := range []struct {
 		name  string
@@ -84,10 +88,10 @@ func (c *coded) checkSurvival(h *harness, old erasure.Shard, made Target, finish
 	} else {
 		c.checkReplica(h, old, 5)
 	}
-	if version, _ := os.ReadFile(r.disk.path(VersionFile)); r.IsShard() && string(version) != shardVersion {
+	if version, _ := os.ReadFile(r.disk().path(VersionFile)); r.IsShard() && string(version) != shardVersion {
 		h.t.Errorf("a shard lies on a disk of version %q", version)
 	}
-	if kept, _ := filepath.Glob(filepath.Join(r.disk.dir, "../*/quarantine/*")); slices.ContainsFunc(kept,
+	if kept, _ := filepath.Glob(filepath.Join(r.disk().dir, "../*/quarantine/*")); slices.ContainsFunc(kept,
 		func(name string) bool { return !strings.HasSuffix(name, "leaves") }) {
 		h.t.Errorf("garbage in quarantine: %q", kept)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -30,14 +31,17 @@ type Replica struct {
 	Epoch  lcfs.Epoch
 
 	store *Store
-	disk  *disk
+	home  atomic.Pointer[disk] // changed only by moveTo, under mu
+	moves atomic.Uint32        // grows after each change of home, before the earlier files go
 	tree  merkle.Algo
 	part  *Part // nil for a whole replica; zero for a shard whose .shardleaves file is lost
 	state State // guarded by mu; changed by setState
 
 	length  atomic.Uint32 // of the chunk; changed under mu
 	checked atomic.Int64  // when Check last found the replica intact, in Unix seconds; 0: never
-	file    atomic.Pointer[os.File]
+	// when the replica was created or finalized, and when a mount last read it, in Unix seconds
+	written, read atomic.Int64
+	file          atomic.Pointer[os.File]
 	// syncing is held during a sync: of two concurrent syncs, the kernel reports lost bytes to only
 	// one.
 	syncing sync.Mutex
@@ -50,6 +54,14 @@ type Replica struct {
 	recent   int64        // end of the bytes given to Store.recent; guarded by mu
 
 	status sync.Mutex // also guards state and root: Status must not wait for a hanging disk
+}
+
+func (r *Replica) disk() *disk { return r.home.Load() }
+
+// placeOn completes a new Replica.
+func (r *Replica) placeOn(d *disk, written int64) {
+	r.home.Store(d)
+	r.written.Store(written)
 }
 
 // Salt returns the chunk's salt. The salt is zero for a shard whose .shardleaves file is lost.
@@ -78,7 +90,7 @@ func (r *Replica) wrapError(op string, k lcfs.Kind, why error) error {
 
 // noteWriteError is like wrapError, and also counts the failed write against the replica's disk.
 func (r *Replica) noteWriteError(op string, why error) error {
-	return r.wrapError(op, lcfs.KindOf(why), r.store.noteWriteResult(r.disk, why))
+	return r.wrapError(op, lcfs.KindOf(why), r.store.noteWriteResult(r.disk(), why))
 }
 
 // Create creates an empty, writable replica: it syncs header, file and directory, and reserves
@@ -91,12 +103,13 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 		return nil, err
 	}
 	s.awaitFolderOf(h.Chunk)
-	d, err := s.chooseEmptiestDisk()
+	d, err := s.chooseDisk(true)
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica{ID: h.Chunk, Header: header, Epoch: epoch, store: s, disk: d, tree: tree, state: Writing,
+	r := &Replica{ID: h.Chunk, Header: header, Epoch: epoch, store: s, tree: tree, state: Writing,
 		hashed: merkle.NewTree(tree)}
+	r.placeOn(d, time.Now().Unix())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.mu.Lock()
@@ -129,15 +142,15 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 }
 
 func (r *Replica) create() (err error) {
-	defer r.store.beginDiskWait(r.disk)()
-	leaves, chunk := r.disk.leavesFile(r.ID), r.disk.chunkFile(r.ID)
+	defer r.store.beginDiskWait(r.disk())()
+	leaves, chunk := r.disk().leavesFile(r.ID), r.disk().chunkFile(r.ID)
 	defer func() {
 		if err != nil {
 			os.Remove(chunk)
 			os.Remove(leaves)
 		}
 	}()
-	if err := errors.Join(r.store.cfg.Fault.At("store.create"), r.disk.makeChunkDir(r.ID)); err != nil {
+	if err := errors.Join(r.store.cfg.Fault.At("store.create"), r.disk().makeChunkDir(r.ID)); err != nil {
 		return err
 	}
 	head := leavesHead{Tree: r.tree, State: Writing, Epoch: r.Epoch, Header: r.Header}
@@ -164,7 +177,7 @@ func (r *Replica) create() (err error) {
 	if _, err := f.Write(r.Header[:]); err != nil {
 		return err
 	}
-	if err := errors.Join(l.Sync(), f.Sync(), osdisk.SyncDir(r.disk.chunkDir(r.ID))); err != nil {
+	if err := errors.Join(l.Sync(), f.Sync(), osdisk.SyncDir(r.disk().chunkDir(r.ID))); err != nil {
 		return err
 	}
 	r.reserved = firstReserve
@@ -183,14 +196,14 @@ func (r *Replica) create() (err error) {
 // leaves are hashes that this process has computed from p, as for merkle.Tree.WriteHashed.
 func (r *Replica) Reserve(off uint32, p []byte, leaves ...lcfs.Hash) (root lcfs.Hash, err error) {
 	const op = "append"
-	defer r.store.beginDiskWait(r.disk)()
+	defer r.store.beginDiskWait(r.disk())()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	end := int64(off) + int64(len(p))
 	switch {
 	case r.state != Writing:
 		return root, r.wrapError(op, lcfs.ChunkClosed, nil)
-	case r.disk.failed.Load():
+	case r.disk().failed.Load():
 		return root, r.wrapError(op, lcfs.IO, errDiskFailed)
 	case end > lcfs.MaxChunkSize:
 		return root, r.wrapError(op, lcfs.Limit, nil)
@@ -224,14 +237,14 @@ func (r *Replica) reserveAhead(end int64) error {
 // reserveSpace reserves space up to an offset, and empties the trash if necessary. mu is held.
 func (r *Replica) reserveSpace(f *os.File, to int64) error {
 	try := func() error {
-		if _, free := r.disk.capacityAndFree(); free < to-r.reserved+lcfs.DiskSpare {
+		if _, free := r.disk().capacityAndFree(); free < to-r.reserved+lcfs.DiskSpare {
 			return unix.ENOSPC
 		}
 		return preallocate(f, r.reserved, to)
 	}
 	err := try()
-	if errors.Is(err, unix.ENOSPC) && r.disk.trash.Load() > 0 {
-		r.store.emptyTrashOf(r.disk, 0)
+	if errors.Is(err, unix.ENOSPC) && r.disk().trash.Load() > 0 {
+		r.store.emptyTrashOf(r.disk(), 0)
 		err = try()
 	}
 	return err
@@ -248,7 +261,7 @@ var (
 // Append writes the bytes of the preceding Reserve. Kinds: ChunkClosed, IO.
 func (r *Replica) Append(off uint32, p []byte) error {
 	const op = "append"
-	defer r.store.beginDiskWait(r.disk)()
+	defer r.store.beginDiskWait(r.disk())()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != Writing {
@@ -275,7 +288,7 @@ func (r *Replica) freeze() {
 // replica is shorter, IO.
 func (r *Replica) Verify(upTo uint32, root lcfs.Hash) error {
 	const op = "sync"
-	defer r.store.beginDiskWait(r.disk)()
+	defer r.store.beginDiskWait(r.disk())()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != Writing {
@@ -291,7 +304,7 @@ func (r *Replica) Verify(upTo uint32, root lcfs.Hash) error {
 
 // Flush syncs all earlier appends to the disk. Kinds: ChunkClosed; IO if the disk has failed.
 func (r *Replica) Flush() error {
-	defer r.store.beginDiskWait(r.disk)()
+	defer r.store.beginDiskWait(r.disk())()
 	r.mu.Lock()
 	p := fileRange{r.writer, r.recent, int64(r.length.Load()) - r.recent}
 	if p.n >= dropAtOnce {
@@ -311,7 +324,7 @@ func (r *Replica) Flush() error {
 func (r *Replica) syncFile(op string, file *os.File) error {
 	r.syncing.Lock()
 	defer r.syncing.Unlock()
-	if r.disk.failed.Load() {
+	if r.disk().failed.Load() {
 		return r.wrapError(op, lcfs.IO, errDiskFailed)
 	}
 	err := r.store.cfg.Fault.At("store.sync")
@@ -323,7 +336,7 @@ func (r *Replica) syncFile(op string, file *os.File) error {
 		return r.wrapError(op, lcfs.ChunkClosed, nil)
 	}
 	if err != nil {
-		r.store.failDisk(r.disk, err)
+		r.store.failDisk(r.disk(), err)
 		return r.wrapError(op, lcfs.IO, err)
 	}
 	r.store.Position.active.Store(true)
@@ -381,6 +394,10 @@ func (r *Replica) ReadAt(p []byte, off uint32) error {
 // ReadFile fills p from offset off of the replica's file. Kinds: RangeInvalid if the file is
 // shorter, IO.
 func (r *Replica) ReadFile(p []byte, off uint32) error {
+	return r.followMoves(func() error { return r.readFile(p, off) })
+}
+
+func (r *Replica) readFile(p []byte, off uint32) error {
 	const op = "read"
 	if uint64(off)+uint64(len(p)) > uint64(r.Size()) {
 		return r.wrapError(op, lcfs.RangeInvalid, nil)
@@ -408,7 +425,12 @@ func (r *Replica) ReadFile(p []byte, off uint32) error {
 
 // File checks that the replica's file has n bytes from off, starts prefetching them, and returns
 // the file. The store may close it at any time, to limit its open files. Kinds as for ReadFile.
-func (r *Replica) File(off, n uint32) (*os.File, error) {
+func (r *Replica) File(off, n uint32) (f *os.File, err error) {
+	err = r.followMoves(func() error { f, err = r.prefetchFile(off, n); return err })
+	return f, err
+}
+
+func (r *Replica) prefetchFile(off, n uint32) (*os.File, error) {
 	if uint64(off)+uint64(n) > uint64(r.Size()) {
 		return nil, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
@@ -431,8 +453,8 @@ func (r *Replica) Share() (*os.File, error) {
 	if r.IsShard() {
 		return nil, r.wrapError("open", lcfs.Invalid, errShard)
 	}
-	f, err := os.Open(r.dataFile())
-	if err != nil {
+	var f *os.File
+	if err := r.followMoves(func() (err error) { f, err = os.Open(r.dataFile()); return err }); err != nil {
 		r.CheckSoon()
 		return nil, r.wrapError("open", lcfs.KindOf(err), err)
 	}
@@ -444,6 +466,7 @@ func (r *Replica) openFile() (*os.File, error) {
 	if f := r.file.Load(); f != nil {
 		return f, nil
 	}
+	moves := r.moves.Load()
 	f, err := os.Open(r.dataFile())
 	if err != nil {
 		r.CheckSoon()
@@ -455,6 +478,11 @@ func (r *Replica) openFile() (*os.File, error) {
 			return nil, os.ErrClosed
 		}
 		return f, nil
+	}
+	if r.moves.Load() != moves { // the file may be that of the earlier disk
+		r.file.CompareAndSwap(f, nil)
+		f.Close()
+		return r.openFile()
 	}
 	r.store.trackOpenFile(r)
 	return f, nil

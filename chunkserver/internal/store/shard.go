@@ -54,8 +54,8 @@ func (r *Replica) IsShard() bool { return r.part != nil }
 
 func (r *Replica) isBareShard() bool          { return r.part != nil && !r.part.isShard() }
 func (r *Replica) fileExtensions() extensions { return extensionsOf(r.IsShard()) }
-func (r *Replica) dataFile() string           { return r.disk.filePath(r.ID, r.fileExtensions().data) }
-func (r *Replica) leavesFile() string         { return r.disk.filePath(r.ID, r.fileExtensions().leaves) }
+func (r *Replica) dataFile() string           { return r.disk().filePath(r.ID, r.fileExtensions().data) }
+func (r *Replica) leavesFile() string         { return r.disk().filePath(r.ID, r.fileExtensions().leaves) }
 
 // Size returns the length of the replica's file.
 func (r *Replica) Size() uint32 {
@@ -114,9 +114,8 @@ func (r *Replica) ParityRoots(code erasure.Code) ([]lcfs.Hash, error) {
 	case !code.Fits(length):
 		return nil, r.wrapError(op, lcfs.Invalid, errors.New("the code does not fit the chunk"))
 	}
-	r.disk.readingBack.Lock()
-	shards, err := r.shardLeaves(code, length)
-	r.disk.readingBack.Unlock()
+	var shards [erasure.MaxShards][]lcfs.Hash
+	err := r.readInTurn(func() (err error) { shards, err = r.shardLeaves(code, length); return err })
 	leaves := slices.Concat(shards[:code.Data]...)
 	if err == nil && merkle.RootOf(r.tree, leaves) != root {
 		err = r.wrapError(op, lcfs.Corrupt, errRoot)
@@ -134,7 +133,7 @@ func (r *Replica) ParityRoots(code erasure.Code) ([]lcfs.Hash, error) {
 
 // shardLeaves computes the leaves of each shard from a whole replica's bytes on the disk.
 func (r *Replica) shardLeaves(code erasure.Code, length uint32) (leaves [erasure.MaxShards][]lcfs.Hash, err error) {
-	f, err := r.openDirect()
+	f, err := r.openDirect(r.dataFile())
 	if err != nil {
 		return leaves, err
 	}

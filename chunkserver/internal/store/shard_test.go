@@ -155,7 +155,7 @@ func TestShardLife(t *testing.T) {
 		_, err = h.Create(c.whole.Header, r.Epoch, merkle.BLAKE3)
 		wantKind(t, "create over a shard", err, lcfs.Exist)
 		wantKind(t, "cut a shard", h.Finalize(Final{Chunk: 1, Salt: c.salt, Epoch: r.Epoch, Length: 64}), lcfs.Corrupt)
-		h.emptyTrashOf(r.disk, 0)
+		h.emptyTrashOf(r.disk(), 0)
 		h.restart()
 		c.checkReplica(h, s+1, r.Epoch)
 		h.checkFileEndings("chunks/01", shardExt, shardLeavesExt)

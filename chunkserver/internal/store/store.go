@@ -1,8 +1,10 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,8 +29,9 @@ const (
 // Config configures a Store.
 type Config struct {
 	Owner
-	Disks []string // directories that Format has prepared
-	Log   *slog.Logger
+	Disks     []string // directories that Format has prepared
+	FastDisks []string // those of Disks that take the new chunks
+	Log       *slog.Logger
 	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .version, .place,
 	// .replace and .erase.
 	Fault *fault.Set
@@ -62,6 +65,7 @@ type Store struct {
 	maxOpen int
 	recent  pageCacheWindow
 	done    sync.WaitGroup
+	turns   sync.Mutex // guards disk.credit
 
 	mu       sync.RWMutex
 	replicas map[lcfs.ChunkID]*Replica    // guarded by mu
@@ -99,6 +103,7 @@ func Open(cfg Config) (*Store, error) {
 			s.unlockDisks()
 			return nil, err
 		}
+		d.fast = slices.Contains(cfg.FastDisks, dir)
 		s.disks = append(s.disks, d)
 		if err := s.removeTempFiles(d); err != nil {
 			s.unlockDisks()
@@ -118,6 +123,9 @@ func Open(cfg Config) (*Store, error) {
 	for _, d := range s.disks {
 		s.done.Go(func() { s.watchDisk(d) })
 		s.done.Go(func() { s.loadDisk(d) })
+	}
+	if len(s.disks) > 1 {
+		s.done.Go(s.runMover)
 	}
 	return s, nil
 }
@@ -167,7 +175,7 @@ func (r *Replica) inUse() bool {
 }
 
 // DiskOf returns the directory of the disk that has a replica.
-func DiskOf(r *Replica) string { return r.disk.dir }
+func DiskOf(r *Replica) string { return r.disk().dir }
 
 // Usage is the state of all disks together, in bytes. Failed disks add nothing to Free. Other sick
 // disks do, because they may recover.
@@ -177,6 +185,11 @@ type Usage struct {
 	Chunks, Damaged      int
 	Disks                []DiskUsage
 	Sick                 []Sick
+
+	// These describe the fast disks that have not failed. FastReach is the least age of a replica
+	// that leaves its disk next, or 0.
+	FastCapacity, FastUsed int64
+	FastReach              time.Duration
 }
 
 // DiskUsage is the state of one disk, in bytes.
@@ -199,6 +212,13 @@ func (s *Store) Usage() (u Usage) {
 		if !failed {
 			u.Free += free
 		}
+		if d.fast && !failed {
+			u.FastCapacity, u.FastUsed = u.FastCapacity+capacity, u.FastUsed+max(0, capacity-free)
+			if since := d.since.Load(); since != 0 {
+				age := max(time.Since(time.Unix(since, 0)), time.Second)
+				u.FastReach = min(cmp.Or(u.FastReach, age), age)
+			}
+		}
 		if why != "" {
 			u.Sick = append(u.Sick, Sick{Dir: d.dir, Failed: failed, Why: why})
 			if !failed {
@@ -211,38 +231,6 @@ func (s *Store) Usage() (u Usage) {
 	s.mu.RUnlock()
 	return u
 }
-
-// chooseEmptiestDisk returns the disk for the next chunk: the disk with the most free space that
-// has not failed and does not hang. A resting disk is chosen only if all candidates rest. Kinds: IO
-// if all disks have failed, Unavailable if a disk may answer again.
-func (s *Store) chooseEmptiestDisk() (*disk, error) {
-	const op = "choose disk"
-	var best *disk
-	most, rests, hangs := int64(-1), false, false
-	for _, d := range s.disks {
-		if d.failed.Load() {
-			continue
-		}
-		if d.isHanging() {
-			hangs = true
-			continue
-		}
-		_, free := d.capacityAndFree()
-		free += d.trash.Load()
-		if resting := d.describeProblem() != ""; best == nil || rests && !resting || rests == resting && free > most {
-			best, most, rests = d, free, resting
-		}
-	}
-	switch {
-	case best != nil:
-		return best, nil
-	case hangs:
-		return nil, lcfs.E(op, lcfs.Unavailable, errHangs)
-	}
-	return nil, lcfs.Errorf(op, lcfs.IO, "every disk has failed")
-}
-
-var errHangs = errors.New("the disk does not answer")
 
 // beginDiskWait records that an operation waits for a disk, until end is called. The disk hangs
 // while any operation has waited longer than Patience, not counting stalls of the process.
@@ -262,7 +250,7 @@ func (s *Store) beginDiskWait(d *disk) (end func()) {
 // Hangs returns an error of Kind Unavailable if the chunk lies, or is being created, on a hanging
 // disk.
 func (s *Store) Hangs(id lcfs.ChunkID) error {
-	if r, err := s.Get(id); err == nil && r.disk.isHanging() {
+	if r, err := s.Get(id); err == nil && r.disk().isHanging() {
 		return r.wrapError("write", lcfs.Unavailable, errHangs)
 	}
 	return nil
@@ -299,11 +287,11 @@ func (s *Store) failDisk(d *disk, why error) {
 	s.writeFailedMarker(d, why)
 	s.done.Go(func() { // the caller may hold a replica's mu
 		for _, r := range s.loadedReplicas() { // loading marks the replicas that it finds later
-			if r.disk != d {
+			if r.disk() != d {
 				continue
 			}
 			r.mu.Lock() // so that a replica being finalized is not missed
-			if r.state == Good {
+			if r.state == Good && r.disk() == d {
 				s.markDamaged(r, errDiskFailed.Error())
 			}
 			r.mu.Unlock()

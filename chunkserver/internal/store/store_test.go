@@ -440,12 +440,14 @@ func TestFullDisk(t *testing.T) {
 }
 
 // smallDisk mounts a tmpfs of 32 MiB.
-func smallDisk(t *testing.T) string {
+func smallDisk(t *testing.T) string { return diskOfSize(t, "32m") }
+
+func diskOfSize(t *testing.T, size string) string {
 	dir := t.TempDir()
 	if os.Getuid() != 0 {
 		t.Skip("needs root to mount a small disk")
 	}
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=32m"); err != nil {
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
 		if os.Getenv("CI") != "" {
 			t.Fatal("cannot mount a small disk: ", err)
 		}

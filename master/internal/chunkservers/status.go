@@ -34,6 +34,12 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 		if u := info.Usage; u != nil {
 			c.Reported, c.Chunks, c.Used, c.Capacity = true, u.Chunks, u.Used, u.Capacity
 			c.FailedDisks, c.Trouble = u.FailedDisks, info.Trouble
+			if u.FastCapacity > 0 {
+				c.Fast = &status.FastDisks{Used: u.FastUsed, Capacity: u.FastCapacity, Reach: u.FastSeconds}
+			}
+			if u.OverdueDisk != "" {
+				c.Overdue = &status.OverdueScrub{Dir: state.CleanText(u.OverdueDisk), Age: u.OverdueSeconds}
+			}
 			for _, d := range u.Sick {
 				c.Sick = append(c.Sick, status.SickDisk{Dir: d.Dir, Failed: d.Failed, Why: d.Why})
 			}

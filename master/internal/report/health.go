@@ -298,6 +298,12 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			}
 			out = append(out, r)
 		}
+		if late := c.Overdue; late != nil {
+			out = append(out, newReason(c.ID, status.Healthy,
+				fmt.Sprintf("the scrub of disk %s of %s is overdue: some replicas were not checked for %s", late.Dir, c.ID,
+					units.RoughDuration(time.Duration(late.Age)*time.Second)),
+				"wait while it catches up; if the age grows, the disk is too slow or too busy"))
+		}
 		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
 			out = append(out, newReason(c.ID, status.Degraded,
 				fmt.Sprintf("%s of %s failed", units.Count(uint64(c.FailedDisks), "disk"), c.ID),

@@ -50,7 +50,7 @@ var options = map[string]cobra.CompletionFunc{
 	"role": offerWords("master chunkserver client"), "roles": offerWords("master chunkserver client"),
 	"snapshots": offerWords("on off"), "projects": offerWords("true own false"), "only": offerWords("controller node"),
 	"data-dir": cli.CompleteDir, "state-dir": cli.CompleteDir, "master-dir": cli.CompleteDir,
-	"disk": cli.CompleteDir, "keys-from": cli.CompleteDir, "cache-dir": cli.CompleteDir,
+	"disk": cli.CompleteDir, "fast-disk": cli.CompleteDir, "keys-from": cli.CompleteDir, "cache-dir": cli.CompleteDir,
 	"all-of": offerNames(listClusterVolumes),
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,7 +33,7 @@ needs --join and a token of role chunkserver; later starts find all they need on
 If a chunkserver has lost its first disk, remove the chunkserver on a master, and let it join as a new one: see
 docs/12-repair.md. To replace any other disk, mount an empty disk at the same place.`,
 		Example: `  lcfs chunkserver --join - --disk /srv/lcfs
-  lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2`,
+  lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2 --fast-disk /mnt/nvme`,
 		Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
@@ -45,11 +46,14 @@ docs/12-repair.md. To replace any other disk, mount an empty disk at the same pl
 			if c.Fault, err = process.ReadFaults(); err != nil {
 				return err
 			}
-			for i := range c.Disks {
-				if err := settings.MakeAbsolute(&c.Disks[i]); err != nil {
-					return err
+			for _, dirs := range [][]string{c.Disks, c.FastDisks} {
+				for i := range dirs {
+					if err := settings.MakeAbsolute(&dirs[i]); err != nil {
+						return err
+					}
 				}
 			}
+			c.Disks = appendMissing(c.Disks, c.FastDisks)
 			if ifNew && len(c.Disks) > 0 && chunkserver.Exists(c.Disks[0]) && !chunkserver.Ended(c.Disks[0]) {
 				join = ""
 			}
@@ -75,6 +79,7 @@ docs/12-repair.md. To replace any other disk, mount an empty disk at the same pl
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters choose one")
 	f.StringSliceVar(&c.Disks, "disk", []string{settings.DefaultDataDir() + "/chunkserver"},
 		"directory for chunks; several for several disks")
+	f.StringSliceVar(&c.FastDisks, "fast-disk", nil, fastDiskHelp)
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of the data plane")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
@@ -82,6 +87,19 @@ docs/12-repair.md. To replace any other disk, mount an empty disk at the same pl
 	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: the replicas of a chunk go to different zones")
 	f.Var(settings.NewAddressList(&c.Masters), "master", "HOST:PORT of the masters, if they have moved")
 	return cmd
+}
+
+const fastDiskHelp = "directory on an SSD for new chunks, which move to the other disks as it fills"
+
+// appendMissing returns dirs, and behind them each of more that dirs lacks.
+func appendMissing(dirs, more []string) []string {
+	dirs = slices.Clone(dirs)
+	for _, dir := range more {
+		if !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }
 
 // createChunkserverData creates the data of a chunkserver, or renews its expired certificate.

@@ -37,7 +37,7 @@ type machinePlan struct {
 	newRoot func() *cobra.Command // makes the commands with which lines of /etc/fstab are read
 	cmd     *cobra.Command
 	given   struct { // flags
-		roles, disks             []string
+		roles, disks, fastDisks  []string
 		masterDir, address, zone string
 	}
 	force, keepVolume, asJSON bool
@@ -61,6 +61,7 @@ func (p *machinePlan) declareFlags(cmd *cobra.Command) {
 	f.StringSliceVar(&p.given.roles, "roles", nil, "only these of master, chunkserver and client (may mount)")
 	f.StringSliceVar(&p.given.disks, "disk", nil,
 		"directory for chunks; several for several disks (default /var/lib/lcfs/chunkserver)")
+	f.StringSliceVar(&p.given.fastDisks, "fast-disk", nil, fastDiskHelp)
 	f.StringVar(&p.given.masterDir, "master-dir", "", "directory for the master's data (default /var/lib/lcfs/master)")
 	f.StringVar(&p.given.address, "address", "", "IP address or name under which other machines reach this one")
 	f.StringVar(&p.given.zone, "zone", "", "failure domain, such as a rack or site: replicas go to different zones")
@@ -159,7 +160,7 @@ var hostName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,251}[a-zA-Z0-9])
 
 func (p *machinePlan) readFlags() error {
 	cmd, given := p.cmd, &p.given
-	for _, name := range []string{"roles", "disk", "master-dir", "address", "zone"} {
+	for _, name := range []string{"roles", "disk", "fast-disk", "master-dir", "address", "zone"} {
 		if f := cmd.Flag(name); f != nil && f.Changed && strings.Trim(f.Value.String(), "[] ") == "" {
 			return cli.UsageError(cmd, "--%s is empty", name)
 		}
@@ -185,11 +186,13 @@ func (p *machinePlan) readFlags() error {
 		return cli.UsageError(cmd, "--address cannot be %q: want an IP address or a name, without a port", a)
 	}
 	dirs := []*string{&given.masterDir}
-	for i, dir := range given.disks {
-		if dir == "" {
-			return cli.UsageError(cmd, "a --disk is empty")
+	for name, disks := range map[string][]string{"disk": given.disks, "fast-disk": given.fastDisks} {
+		for i, dir := range disks {
+			if dir == "" {
+				return cli.UsageError(cmd, "a --%s is empty", name)
+			}
+			dirs = append(dirs, &disks[i])
 		}
-		dirs = append(dirs, &given.disks[i])
 	}
 	return settings.MakeAbsolute(dirs...)
 }
@@ -207,6 +210,8 @@ func (p *machinePlan) readSettings() error {
 	p.master.Listen, p.master.Gossip, p.master.HTTP = m("listen"), m("gossip"), m("http")
 	p.chunks.ID, p.chunks.Disks, p.chunks.Advertise = lcfs.ServerID(c("id")), strings.Split(c("disk"), ","), c("advertise")
 	p.chunks.Listen, p.chunks.Gossip, p.chunks.HTTP = c("listen"), c("gossip"), c("http")
+	p.chunks.FastDisks = strings.FieldsFunc(c("fast-disk"), func(r rune) bool { return r == ',' })
+	p.chunks.Disks = appendMissing(p.chunks.Disks, p.chunks.FastDisks)
 	p.stateDir, _ = settings.ExpandHome(p.stateDir)
 	for _, dir := range append([]string{p.stateDir, p.master.Dir}, p.chunks.Disks...) {
 		if !filepath.IsAbs(dir) { // the services have another home and working directory
@@ -227,12 +232,14 @@ func (p *machinePlan) readSettings() error {
 	} else if chunkserver.Exists(p.chunks.Disks[0]) { // further disks: the first ones hold replicas
 		disks = append(slices.Clone(p.chunks.Disks), disks...)
 	}
-	seen := map[string]bool{}
-	disks = slices.DeleteFunc(disks, func(dir string) bool {
-		defer func() { seen[dir] = true }()
-		return seen[dir]
-	})
-	if len(disks) > 0 && !slices.Equal(disks, p.chunks.Disks) {
+	if len(disks) == 0 {
+		disks = p.chunks.Disks
+	}
+	if fast := appendMissing(p.chunks.FastDisks, p.given.fastDisks); len(fast) > len(p.chunks.FastDisks) {
+		p.chunks.FastDisks = fast
+		p.addSetting(lcfs.RoleChunkserver, "fast-disk", fast)
+	}
+	if disks = appendMissing(nil, slices.Concat(disks, p.chunks.FastDisks)); !slices.Equal(disks, p.chunks.Disks) {
 		p.chunks.Disks = disks
 		p.addSetting(lcfs.RoleChunkserver, "disk", disks)
 	}
@@ -362,5 +369,6 @@ func (p *machinePlan) mustEnrolAs(role lcfs.Role, cid lcfs.ClusterID) bool {
 // settings may be the mount point of a missing disk.
 func (p *machinePlan) isNewDisk(dir string) bool {
 	return !chunkserver.Exists(dir) &&
-		(p.resumed || slices.Contains(p.given.disks, dir) || !chunkserver.Exists(p.chunks.Disks[0]))
+		(p.resumed || slices.Contains(slices.Concat(p.given.disks, p.given.fastDisks), dir) ||
+			!chunkserver.Exists(p.chunks.Disks[0]))
 }

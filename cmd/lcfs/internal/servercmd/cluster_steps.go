@@ -139,7 +139,8 @@ func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 	}
 	changed := slices.ContainsFunc(p.settings, func(s host.Setting) bool { return s.Section == unit })
 	// The interrupted run may have written the settings, and not have restarted the service.
-	changed = changed || p.resumed && (p.given.address != "" || p.given.zone != "" || len(p.given.disks) > 0)
+	changed = changed || p.resumed && (p.given.address != "" || p.given.zone != "" ||
+		len(p.given.disks)+len(p.given.fastDisks) > 0)
 	if changed || !systemd.Running(ctx, unit) {
 		p.say("Starting %s as the service %s.", identity.ID, unit)
 	} else {

@@ -18,7 +18,7 @@ import (
 // pathFlags lists the flags that take paths, each with the text that stands before the path. The
 // state directory comes first, because it records where data directories were.
 var pathFlags = []struct{ name, prefix string }{
-	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
+	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"fast-disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
 	{"master-dir", ""}, {"token-file", ""}, {"keys-from", ""}, {"cache-dir", ""}, {"volume-key", ""},
 	{"passphrase-file", ""}, {"new-passphrase-file", ""},
 }
