@@ -50,7 +50,7 @@ func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, cache int64, l li
 	a.clock++
 	s, known := a.findOrAddReader(ino, r)
 	s.used = a.clock
-	header := l.isFar() && size > unit && r.Len < gap // the program may want no more than that
+	header := size > unit && r.Len < gap // the program may want no more than that
 	if !known && (r.Off > 0 || header) {
 		return a.noteScatteredRead(ino, r, size, l)
 	}

@@ -109,3 +109,14 @@ func TestAheadFollowsLine(t *testing.T) {
 		}
 	}
 }
+
+// TestHeaderStartsNoPrefetch: a program that only learns a file's type must not fetch a whole unit.
+func TestHeaderStartsNoPrefetch(t *testing.T) {
+	var a readAhead
+	if got := a.noteRead(1, lcfs.Range{Len: 4 * page}, 8<<20, 64<<20, line{}); got != nil {
+		t.Errorf("the first read prefetches %v", got)
+	}
+	if got := a.noteRead(1, lcfs.Range{Off: 4 * page, Len: 4 * page}, 8<<20, 64<<20, line{}); got == nil {
+		t.Error("the second read prefetches nothing")
+	}
+}
