@@ -286,7 +286,7 @@ func (c *controlStream) dispatchOrder(ctx context.Context, o *wire.Order) error 
 			}
 		}
 		c.s.keysOnce.Do(func() { close(c.s.keyed) })
-		c.s.prober.Probe(reach.ShortestRound)
+		c.s.prober.Probe(reach.RoundFor(c.s.peers.Count(), c.s.peers.Count()))
 		return nil
 	case *wire.Order_Distrust:
 		c.s.store.Distrust()

@@ -9,8 +9,8 @@
 //
 // A Prober has no clock of its own: its owner calls Probe at each heartbeat of the leader. So a
 // process that is suspended, or has no network at all, gathers no failures. Each call starts a
-// limited number of probes, however many servers there are. In a large cluster a process therefore
-// takes minutes to try all servers, but each server is tried by some process every second.
+// limited number of probes, however many servers there are. In a large cluster a process takes
+// hours to try all servers (RoundFor), but some process tries each server every few seconds.
 //
 // Each probe has a goroutine, which ends with Close at the latest. Prober.mu is never held over
 // I/O.

@@ -26,6 +26,14 @@ const (
 	maxRetries  = 16                      // probes in one call, of servers that have failed
 )
 
+// probesPerSecond is the rate of all mounts of a cluster together, and that of all its chunkservers.
+const probesPerSecond = 320
+
+// RoundFor returns the round with which so many processes probe so many servers.
+func RoundFor(processes, servers int) time.Duration {
+	return min(max(ShortestRound, time.Duration(processes*servers)*time.Second/probesPerSecond), 24*time.Hour)
+}
+
 // Prober probes a changing set of servers. It is safe for concurrent use.
 type Prober struct {
 	self    lcfs.ServerID
@@ -37,6 +45,7 @@ type Prober struct {
 	mu      sync.Mutex
 	targets map[lcfs.ServerID]*target
 	started time.Time // when Probe last looked for due servers
+	credit  float64   // routine probes that may start; it spreads them over their round
 }
 
 // target is one server. Prober.mu guards all fields but addr, which never changes.
@@ -119,7 +128,8 @@ func (p *Prober) Probe(round time.Duration) {
 	if round <= 0 || now.Sub(p.started) < leastPause || p.ctx.Err() != nil {
 		return
 	}
-	p.started = now
+	elapsed := min(now.Sub(p.started), ShortestRound)
+	p.started, p.credit = now, min(p.credit+float64(len(p.targets))*elapsed.Seconds()/round.Seconds(), maxRoutine)
 	var routine, retries []*target
 	for _, t := range p.targets { // in random order, so that processes begin with different servers
 		switch {
@@ -130,7 +140,9 @@ func (p *Prober) Probe(round time.Duration) {
 			routine = append(routine, t)
 		}
 	}
-	for _, t := range slices.Concat(longestWaiting(retries, maxRetries), longestWaiting(routine, maxRoutine)) {
+	routine = longestWaiting(routine, int(p.credit))
+	p.credit -= float64(len(routine))
+	for _, t := range slices.Concat(longestWaiting(retries, maxRetries), routine) {
 		t.probed, t.probing, t.doubted = now, true, false
 		p.running.Go(func() { p.probe(t) })
 	}

@@ -126,3 +126,15 @@ func TestManyServers(t *testing.T) {
 		n.passHeartbeats(t, maxFailures, time.Hour, "s7")
 	})
 }
+
+// TestLargeClusterProbesRarely: 5,000 mounts must not probe 1,000 servers at their start, nor later.
+func TestLargeClusterProbesRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const mounts, servers, seconds = 5000, 1000, 600
+		n := newNetwork(t, servers)
+		n.passHeartbeats(t, seconds/2, RoundFor(mounts, servers))
+		if rate := len(n.dialed) * mounts / seconds; rate < probesPerSecond/2 || rate > probesPerSecond {
+			t.Errorf("the mounts make %d probes a second", rate)
+		}
+	})
+}

@@ -20,12 +20,7 @@ const (
 	// A member that could not connect while a server was away needs this long to try again, and to
 	// take its finding back.
 	settleAfter = 6 * time.Second
-	// Up to fewFollowers, mounts probe as often as servers do. Each further follower lengthens the
-	// mounts' round by roundStep, up to longestRound.
-	fewFollowers = 60
-	roundStep    = time.Second
-	longestRound = 5 * time.Minute
-	maxNamed     = 10 // members in status.Unreached.By
+	maxNamed    = 10 // members in status.Unreached.By
 )
 
 // witness is a member that reports the chunkservers to which it cannot connect.
@@ -94,7 +89,7 @@ func (all *Servers) MountRound() time.Duration {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return min(reach.ShortestRound+time.Duration(max(0, len(all.followers)-fewFollowers))*roundStep, longestRound)
+	return reach.RoundFor(len(all.followers), len(all.byID))
 }
 
 // watchPorts probes the chunkservers' ports, and gathers the findings of all members, until the
