@@ -1,6 +1,9 @@
 package metadata
 
-import "maps"
+import (
+	"maps"
+	"slices"
+)
 
 // evictNames evicts names of a directory that has too many cached. It evicts the negative entries,
 // or all names if that is not enough. It keeps the names of pending changes, because the masters
@@ -32,6 +35,29 @@ func (j *journal) evictNames(n *Node) {
 		}
 	}
 	n.loose, n.complete, n.wide, n.vast = false, false, true, true
+}
+
+// evictListedNames is evictNames for a vast directory that a program has listed up to a cookie. It
+// keeps the names that came last: du, find and rm read 100,000 names before they look up the first.
+func (j *journal) evictListedNames(n *Node, at uint64) {
+	most := j.cache.maxNames
+	if len(n.names) <= most {
+		return
+	}
+	n.kept = j.cache.advanceClock()
+	ages := make([]uint64, 0, len(n.names))
+	for _, e := range n.names {
+		ages = append(ages, at-cookieOf(e.Name)) // a later cookie wraps around, and so is old
+	}
+	slices.Sort(ages)
+	pending, tooOld := j.pendingNames(n), ages[most-most/8]
+	for name, e := range n.names {
+		if _, keep := pending[name]; !keep && at-cookieOf(e.Name) >= tooOld {
+			if delete(n.names, name); e.Ino != 0 {
+				n.entries--
+			}
+		}
+	}
 }
 
 // pendingNames returns the names of a directory that pending changes touch.

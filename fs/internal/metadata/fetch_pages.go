@@ -178,9 +178,13 @@ func (f *fetcher) cachePage(n *Node, page map[string]entry, all bool) {
 	if !f.cache.leases.hasAnyLease(n) {
 		return
 	}
-	f.journal.evictNames(n)
 	n.inOrder.listed = true
+	var last uint64
 	for name, e := range page {
 		n.cacheNameIfNew(name, e)
+		last = max(last, cookieOf(e.Name))
+	}
+	if !n.complete {
+		f.journal.evictListedNames(n, last)
 	}
 }

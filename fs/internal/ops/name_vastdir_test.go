@@ -120,9 +120,16 @@ func testVastRemoved(t *testing.T) {
 
 // TestVastRemovedInOrder removes names as rm does: it reads many, and removes them in the order of
 // their inodes. The masters are asked for many at a time, however many have been removed before.
-func TestVastRemovedInOrder(t *testing.T) { harness.RunInVirtualTime(t, testVastRemovedInOrder) }
+func TestVastRemovedInOrder(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) { visitVastInOrder(t, true) })
+}
 
-func testVastRemovedInOrder(t *testing.T) {
+// TestVastSummedInOrder does the same for du, which leaves the names in the cache.
+func TestVastSummedInOrder(t *testing.T) {
+	harness.RunInVirtualTime(t, func(t *testing.T) { visitVastInOrder(t, false) })
+}
+
+func visitVastInOrder(t *testing.T, remove bool) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -143,12 +150,14 @@ func testVastRemovedInOrder(t *testing.T) {
 		for _, e := range read {
 			_, err := m.Lookup(bg, dir, e.Name)
 			must(t, err)
-			must(t, m.Unlink(bg, dir, e.Name))
+			if remove {
+				must(t, m.Unlink(bg, dir, e.Name))
+			}
 		}
 		read = nil
 	})
 	if n := asked.Load(); n > count/20 {
-		t.Errorf("the masters were asked %d times while %d names were removed", n, count)
+		t.Errorf("the masters were asked %d times while %d names were visited", n, count)
 	}
 }
 
