@@ -14,6 +14,9 @@ const (
 	minBuffer    = 512       // bytes that even the smallest buffer counts for
 	maxBuffer    = 1 << 20   // size limit of one buffer of dirty data
 	streamBuffer = 128 << 10 // small sequential writes get buffers that grow up to this size
+	// A file's first buffer also counts for the file, its job and its pinned metadata. They outweigh the
+	// bytes of a small file.
+	fileOverhead = 4 << 10
 )
 
 // file holds the uncommitted bytes of one file. It exists while it is pinned, dirty or being
@@ -63,6 +66,7 @@ type buffer struct {
 	b     []byte       // all bytes written so far, live or not
 	size  int          // the length to which b may grow
 	live  int64        // bytes that belong to pieces
+	extra int64        // fileOverhead, or 0
 	party shares.Party // whose share of the budget has the buffer
 
 	record handover.Record // whose body b is; see inherit.go
@@ -114,7 +118,11 @@ func (f *file) addDirty(off int64, p []byte) (took int64) {
 		b := f.newBuffer(off, want)
 		b.party = f.party
 		n := min(want, len(p))
-		took += int64(cap(b.b))
+		if f.dirty.Len()+f.flushing.Len() == 0 {
+			b.extra = fileOverhead
+			f.d.overhead.Add(b.extra)
+		}
+		took += int64(cap(b.b)) + b.extra
 		b.append(p[:n])
 		f.dirty.Put(lcfs.Range{Off: off, Len: int64(n)}, piece{buf: b})
 		off, p = off+int64(n), p[n:]
@@ -128,7 +136,8 @@ func (f *file) releaseBuffers(gone []ranges.Item[piece]) {
 		b := it.Value.buf
 		b.live -= it.Len
 		if b.live == 0 {
-			f.d.mem.add(b.party, -int64(cap(b.b)))
+			f.d.mem.add(b.party, -int64(cap(b.b))-b.extra)
+			f.d.overhead.Add(-b.extra)
 			f.d.freeBuffer(b)
 		} else {
 			b.recordDroppedRange(f.d.cfg.Shared, it.Range)

@@ -27,22 +27,23 @@ const (
 // Data reads and writes the content of a volume's files for one mount. Data is safe for concurrent
 // use.
 type Data struct {
-	cfg     Config
-	pool    *buf.Pool
-	writer  *chunkio.Writer
-	reader  *chunkio.Reader
-	cache   *cache
-	ahead   readAhead
-	queue   prefetchQueue
-	mem     budget       // memory of dirty data and data in flight
-	dirty   atomic.Int64 // bytes that no flush has taken
-	waiting atomic.Int64 // the sum of file.waiting
-	unsent  atomic.Int64 // bytes written since sendEarlierFiles last sent any
-	kept    atomic.Int64 // bytes held in Lost values
-	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
-	block   int64        // plaintext in a full block
-	kick    chan struct{}
-	soonDue chan struct{} // signals that the files in soon have waited for soonAfter
+	cfg      Config
+	pool     *buf.Pool
+	writer   *chunkio.Writer
+	reader   *chunkio.Reader
+	cache    *cache
+	ahead    readAhead
+	queue    prefetchQueue
+	mem      budget       // memory of dirty data and data in flight
+	dirty    atomic.Int64 // bytes that no flush has taken
+	overhead atomic.Int64 // the part of mem that is fileOverhead
+	waiting  atomic.Int64 // the sum of file.waiting
+	unsent   atomic.Int64 // bytes written since sendEarlierFiles last sent any
+	kept     atomic.Int64 // bytes held in Lost values
+	piece    int64        // sequential writes are flushed in pieces that end at multiples of piece
+	block    int64        // plaintext in a full block
+	kick     chan struct{}
+	soonDue  chan struct{} // signals that the files in soon have waited for soonAfter
 
 	loads      slots        // requests that reads wait for
 	prefetches slots        // other requests
@@ -154,7 +155,7 @@ func (d *Data) requestFlushAll() { wait.Wake(d.kick) }
 // Memory returns the bytes used by dirty data and data in flight, by the cache, and by free
 // buffers.
 func (d *Data) Memory() (writes, cache, unused int64) {
-	return d.mem.Used(), d.cache.size(), d.pool.Held()
+	return max(d.mem.Used()-d.overhead.Load(), 0), d.cache.size(), d.pool.Held()
 }
 
 // pinFile pins and returns a file's state, or returns nil if there is none and create is not set.

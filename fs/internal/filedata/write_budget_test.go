@@ -42,3 +42,26 @@ func testSharesOfDirtyBytes(t *testing.T) {
 		t.Errorf("%d bytes are left", n)
 	}
 }
+
+// TestSmallFilesCountInFull: the memory limit holds for files whose bookkeeping outweighs their bytes.
+func TestSmallFilesCountInFull(t *testing.T) {
+	_, c := startData(t, 0)
+	const limit = 16 << 20
+	d := New(newConfig(c, limit)) // without Run
+	defer d.Close()
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	files := lcfs.Ino(1)
+	for d.Write(impatient, files, lcfs.FID{1}, 0, []byte("x"), 1) == nil {
+		files++
+	}
+	if files > limit/(4<<10) {
+		t.Errorf("%d files wait in memory", files)
+	}
+	for ino := range files {
+		d.Forget(ino + 1)
+	}
+	if n := d.mem.Used() | d.overhead.Load(); n != 0 {
+		t.Errorf("%d bytes are left", n)
+	}
+}
