@@ -116,6 +116,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 // setUpDisks gives the chunkserver the disks that it does not have yet.
 func (p *machinePlan) setUpDisks(masters []string) error {
 	c := p.chunks
+	c.FastDisks = nil // Setup formats all disks alike, and would miss the old fast ones in Disks
 	c.Disks = slices.DeleteFunc(slices.Clone(c.Disks), func(dir string) bool {
 		return dir != p.chunks.Disks[0] && !p.isNewDisk(dir)
 	})
