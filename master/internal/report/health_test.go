@@ -135,6 +135,18 @@ func TestHealth(t *testing.T) {
 	}
 }
 
+// TestOverdueScrub warns, but leaves the cluster healthy.
+func TestOverdueScrub(t *testing.T) {
+	f := newDiagnosis(1)
+	f.Masters = []status.Master{{ID: "m1", Alive: true, Votes: true}}
+	f.Chunkservers = []status.Chunkserver{{ID: "a", State: "alive",
+		Overdue: &status.OverdueScrub{Dir: "/srv/x", Age: 20 * 86400}}}
+	const want = "the scrub of disk /srv/x of a is overdue: some replicas were not checked for 20d; wait"
+	if health, reasons := f.judgeHealth(); health != status.Healthy || !strings.Contains(joinReasons(reasons), want) {
+		t.Errorf("%s:\n%s", health, joinReasons(reasons))
+	}
+}
+
 // newDiagnosis returns the diagnosis of an empty cluster that wants so many replicas.
 func newDiagnosis(wanted int) *diagnosis {
 	d := &diagnosis{Cluster: status.New(), backlog: &replicas.Backlog{}}

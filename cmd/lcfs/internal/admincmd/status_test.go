@@ -52,6 +52,12 @@ func TestStatusText(t *testing.T) {
 			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 replicas of each\n" +
 				"master       m     alive  x:1  a  \n" +
 				"chunkserver  c-2   alive  x:3  c      \nchunkserver  c-10  dead   x:2  b      \n"},
+		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "chunkservers": [
+			{"id": "a", "used": 3072, "capacity": 8192, "fast_disks": {"used": 1024, "capacity": 2048, "reach_seconds": 777600}},
+			{"id": "b", "used": 3072, "capacity": 8192, "fast_disks": {"used": 1024, "capacity": 2048}}]}`,
+			"HEALTHY: no chunks yet\n" +
+				"chunkserver  a          disks: 3 KiB of 8 KiB used, fast: 1 KiB of 2 KiB with the last 9d  \n" +
+				"chunkserver  b          disks: 3 KiB of 8 KiB used, fast: 1 KiB of 2 KiB                   \n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live"},
 			{"mount": "/b", "host": "i", "state": "live", "forgeable": true}]}`,
 			"HEALTHY: no chunks yet\nmount  /a  live    h    \n" +
