@@ -16,7 +16,10 @@ func newCluster(t *testing.T) (*cluster.Cluster, *rig) {
 	if why := cluster.Unavailable(); why != "" {
 		t.Skip(why)
 	}
-	disk := lossfs.Mount(t)
+	return newClusterOn(t, lossfs.Mount(t))
+}
+
+func newClusterOn(t *testing.T, disk *lossfs.Disk) (*cluster.Cluster, *rig) {
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 2, Mounts: 1, Data: disk.Dir,
 		Faults: true,
 		Set:    []string{"snapshot-bytes=1000000"}})

@@ -53,7 +53,7 @@ var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.bu
 	"takeover.probe", "takeover.start"}
 
 // shardPoints are passed when a replica changes its form or disk; the tests of
-// chunkserver/internal/store cut the power there.
+// chunkserver/internal/store cut the power there, and so does TestMoves.
 var shardPoints = []string{"store.version", "store.place", "store.replace"}
 
 // convertPoints are passed by 'lcfs project create'; test/cli kills that command there.
