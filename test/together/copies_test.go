@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -154,9 +153,8 @@ func (r *rig) countCopies(chunk fs.ChunkInfo) (copies int, complete bool) {
 		if replica.Shard != "" {
 			file = chunk.ID + ".shard"
 		}
-		_, err := os.Stat(filepath.Join(r.dataDir(replica.Server), "chunks", chunk.ID[len(chunk.ID)-2:], file))
 		switch {
-		case err != nil:
+		case !r.hasFile(replica.Server, filepath.Join("chunks", chunk.ID[len(chunk.ID)-2:], file)):
 			complete = false
 		case replica.Shard == "":
 			copies++

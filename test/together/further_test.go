@@ -169,8 +169,8 @@ func (r *rig) fillDisks() {
 	point, content := r.createVolume(passingVolume), r.randomBytes(8<<20)
 	r.settle(func() {
 		r.closeChunks()
-		r.Must(r.leaveFree(1 << 30))
-		defer r.resizeDisk(diskSize)
+		cluster.Wait(r, "the disks to shrink", func() error { return r.leaveFree(1 << 30) }) // a move may take the room
+		defer r.restoreDisks()
 		checkProtected := r.beginProtection()
 		var err error
 		for n := 0; err == nil; n++ {
@@ -193,20 +193,6 @@ func (r *rig) fillDisks() {
 		}
 	})
 	r.awaitSpare()
-}
-
-func (r *rig) resizeDisk(size string) {
-	r.Must(syscall.Mount("", r.disk, "", syscall.MS_REMOUNT, "size="+size))
-}
-
-// leaveFree resizes the disk so that it has so many free bytes.
-func (r *rig) leaveFree(free int64) error {
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(r.disk, &disk); err != nil {
-		return err
-	}
-	size := int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize) + free
-	return syscall.Mount("", r.disk, "", syscall.MS_REMOUNT, fmt.Sprint("size=", size))
 }
 
 func writeSynced(path string, content []byte) error {

@@ -181,9 +181,11 @@ func (r *rig) loseDisks() {
 		r.note("  %v lose their replicas", victims)
 		for _, name := range victims {
 			r.Kill(r, name)
-			folders, _ := filepath.Glob(r.dataDir(name) + "/chunks/*") // a valid pattern
-			for _, folder := range folders {
-				r.Must(os.RemoveAll(folder))
+			for _, dir := range r.listDisks(name) {
+				folders, _ := filepath.Glob(dir + "/chunks/*") // a valid pattern
+				for _, folder := range folders {
+					r.Must(os.RemoveAll(folder))
+				}
 			}
 		}
 		r.Up(r)

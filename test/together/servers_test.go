@@ -1,7 +1,6 @@
 package together
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -29,6 +28,9 @@ func (r *rig) listServers(role string) (names []string) {
 func (r *rig) addServers(role string, members int) {
 	left, _ := filepath.Glob(filepath.Join(r.Dir, "run", role+"-*.left")) // a valid pattern
 	r.note("  new %ss join", role)
+	if role == "chunkserver" {
+		r.Must(r.giveFurtherDisks(members + len(left)))
+	}
 	r.Up(r, "--"+role+"s", fmt.Sprint(members+len(left)))
 }
 
@@ -38,7 +40,10 @@ func (r *rig) discardServer(name string) {
 		r.Kill(r, name)
 	}
 	mark := filepath.Join(r.Dir, "run", name)
-	r.Must(errors.Join(os.Rename(mark+".joined", mark+".left"), os.RemoveAll(r.dataDir(name))))
+	r.Must(os.Rename(mark+".joined", mark+".left"))
+	for _, dir := range r.listDisks(name) {
+		r.Must(os.RemoveAll(dir))
+	}
 	if r.away == name {
 		r.away = ""
 	}

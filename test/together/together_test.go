@@ -76,7 +76,7 @@ type commons struct {
 	volumes  []*rig // the first and the lasting one
 	seed     uint64
 	began    time.Time
-	disk     string // has the data of all servers
+	disk     string // has the data of all servers, apart from furtherDisks
 	cacheDir string
 	calls    *rpc.Client
 	line     *line.Line // to the far machine
@@ -99,10 +99,14 @@ type commons struct {
 
 // newRig starts the cluster, and returns its first volume.
 func newRig(t *testing.T) *rig {
-	data := t.TempDir()
+	data := filepath.Join(t.TempDir(), "disk")
 	heal.SmallDisk(t, data, diskSize) // a slow disk would make servers fall silent
 	r := &rig{commons: &commons{seed: harness.Seed(t), began: time.Now(), disk: data, calls: startCalls(t)}}
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
+	r.mountFurtherDisks(t)
+	if err := r.giveFurtherDisks(chunkservers); err != nil {
+		t.Fatal(err)
+	}
 	far := r.makeFarMachine(t, data)
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
 		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far, Apart: isSoak()})

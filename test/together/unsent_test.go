@@ -216,11 +216,11 @@ func (r *rig) keepDisksFull(probe string) (makeRoom func()) {
 			}
 		}
 	})
-	makeRoom = sync.OnceFunc(func() { close(over); shrinking.Wait(); r.resizeDisk(diskSize) })
+	makeRoom = sync.OnceFunc(func() { close(over); shrinking.Wait(); r.restoreDisks() })
 	r.Cleanup(makeRoom)
 	r.awaitStatus("full disks", func(s *status.Cluster) bool { // an earlier probe would make more trash
 		return !slices.ContainsFunc(s.Chunkservers, func(c status.Chunkserver) bool {
-			return c.State == status.Alive && c.Capacity > c.Used+free+mostTrash
+			return c.State == status.Alive && c.Capacity > c.Used+free+2*furtherFree+mostTrash
 		})
 	})
 	r.note("  the chunkservers report full disks")
