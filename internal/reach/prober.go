@@ -26,7 +26,8 @@ const (
 	maxRetries  = 16                      // probes in one call, of servers that have failed
 )
 
-// probesPerSecond is the rate of all mounts of a cluster together, and that of all its chunkservers.
+// probesPerSecond is the rate of all mounts of a cluster together, and that of all its
+// chunkservers.
 const probesPerSecond = 320
 
 // RoundFor returns the round with which so many processes probe so many servers.

@@ -127,7 +127,8 @@ func TestManyServers(t *testing.T) {
 	})
 }
 
-// TestLargeClusterProbesRarely: 5,000 mounts must not probe 1,000 servers at their start, nor later.
+// TestLargeClusterProbesRarely: 5,000 mounts must not probe 1,000 servers at their start, nor
+// later.
 func TestLargeClusterProbesRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mounts, servers, seconds = 5000, 1000, 600

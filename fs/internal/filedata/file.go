@@ -14,8 +14,8 @@ const (
 	minBuffer    = 512       // bytes that even the smallest buffer counts for
 	maxBuffer    = 1 << 20   // size limit of one buffer of dirty data
 	streamBuffer = 128 << 10 // small sequential writes get buffers that grow up to this size
-	// A file's first buffer also counts for the file, its job and its pinned metadata. They outweigh the
-	// bytes of a small file.
+	// A file's first buffer also counts for the file, its job and its pinned metadata. They
+	// outweigh the bytes of a small file.
 	fileOverhead = 4 << 10
 )
 

@@ -43,7 +43,8 @@ func testSharesOfDirtyBytes(t *testing.T) {
 	}
 }
 
-// TestSmallFilesCountInFull: the memory limit holds for files whose bookkeeping outweighs their bytes.
+// TestSmallFilesCountInFull: the memory limit holds for files whose bookkeeping outweighs their
+// bytes.
 func TestSmallFilesCountInFull(t *testing.T) {
 	_, c := startData(t, 0)
 	const limit = 16 << 20
