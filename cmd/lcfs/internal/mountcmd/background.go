@@ -191,8 +191,14 @@ func (o *mountOptions) orderShutdown(cmd *cobra.Command) (scope []string, mounte
 	}
 	scope, err := m.Scope(cmd.Context())
 	warn(err)
+	byMount8 := o.netdev && o.Show.Source != ""
+	if m.Network && byMount8 && caller == systemd.Session {
+		// mount(8) records _netdev only afterwards. If systemd sees the mount before that, it may
+		// keep the order of a local mount, which makes a cycle at shutdown.
+		warn(m.MarkNetwork(cmd.Context(), o.Show.Source))
+	}
 	return scope, func() {
-		if byMount8 := o.netdev && o.Show.Source != ""; m.Network && !byMount8 {
+		if m.Network && !byMount8 {
 			warn(m.MarkNetwork(cmd.Context(), daemon.Source(o.point)))
 		}
 	}
