@@ -141,7 +141,8 @@ func (c *cache) advanceClock() uint64 {
 }
 
 // evictIdleNodes makes room for a new node. It visits some idle nodes and evicts up to two that
-// were not used since their last visit.
+// were not used since their last visit. It leaves large directories to evictToMemoryLimit: one
+// prefetch can visit a node twice, and a program in such a directory would lose all its names.
 //
 // A node that this mount has changed stays cached until all reads have ended that began before the
 // masters applied the change. Their answers may be older than the change, and without the node the
@@ -163,7 +164,7 @@ func (c *cache) evictIdleNodes() {
 			return
 		}
 		visits++
-		if c.tryEvict(ino, n) {
+		if len(n.names) <= maxAhead && c.tryEvict(ino, n) {
 			freed++
 		}
 	}
