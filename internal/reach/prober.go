@@ -45,12 +45,16 @@ type Prober struct {
 
 	mu      sync.Mutex
 	targets map[lcfs.ServerID]*target
-	started time.Time // when Probe last looked for due servers
-	credit  float64   // routine probes that may start; it spreads them over their round
+	// the targets that are doubted or have failed; most heartbeats look at no others
+	troubled map[lcfs.ServerID]*target
+	next     []*target // due for a routine probe
+	started  time.Time // when Probe last looked for due servers
+	credit   float64   // routine probes that may start; it spreads them over their round
 }
 
-// target is one server. Prober.mu guards all fields but addr, which never changes.
+// target is one server. Prober.mu guards all fields but id and addr, which never change.
 type target struct {
+	id       lcfs.ServerID
 	addr     string
 	probed   time.Time // start of the last probe
 	probing  bool
@@ -60,7 +64,8 @@ type target struct {
 
 // New returns a Prober without servers. It never probes self, which may be "".
 func New(self lcfs.ServerID, dial func(ctx context.Context, addr string) (net.Conn, error)) *Prober {
-	p := &Prober{self: self, dial: dial, targets: map[lcfs.ServerID]*target{}}
+	p := &Prober{self: self, dial: dial, targets: map[lcfs.ServerID]*target{},
+		troubled: map[lcfs.ServerID]*target{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -106,9 +111,10 @@ func (p *Prober) SetAddrs(addrs map[lcfs.ServerID]string) {
 func (p *Prober) addTargets(addrs map[lcfs.ServerID]string) {
 	for id, addr := range addrs {
 		if t := p.targets[id]; id != p.self && addr != "" && (t == nil || t.addr != addr) {
-			p.targets[id] = &target{addr: addr}
+			p.targets[id] = &target{id: id, addr: addr}
 		}
 	}
+	maps.DeleteFunc(p.troubled, func(id lcfs.ServerID, t *target) bool { return p.targets[id] != t })
 }
 
 // Doubt has a server probed out of turn, because a real connection to it has failed.
@@ -116,7 +122,7 @@ func (p *Prober) Doubt(id lcfs.ServerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t := p.targets[id]; t != nil {
-		t.doubted = true
+		t.doubted, p.troubled[id] = true, t
 	}
 }
 
@@ -131,27 +137,35 @@ func (p *Prober) Probe(round time.Duration) {
 	}
 	elapsed := min(now.Sub(p.started), ShortestRound)
 	p.started, p.credit = now, min(p.credit+float64(len(p.targets))*elapsed.Seconds()/round.Seconds(), maxRoutine)
-	var routine, retries []*target
-	for _, t := range p.targets { // in random order, so that processes begin with different servers
-		switch {
-		case t.probing:
-		case t.failures > 0 || t.doubted:
-			retries = append(retries, t)
-		case now.Sub(t.probed) >= round:
-			routine = append(routine, t)
-		}
+	for _, t := range longestWaiting(p.troubled, maxRetries, func(*target) bool { return true }) {
+		p.startProbe(t, now)
 	}
-	routine = longestWaiting(routine, int(p.credit))
-	p.credit -= float64(len(routine))
-	for _, t := range slices.Concat(longestWaiting(retries, maxRetries), routine) {
-		t.probed, t.probing, t.doubted = now, true, false
-		p.running.Go(func() { p.probe(t) })
+	isDue := func(t *target) bool {
+		return p.targets[t.id] == t && p.troubled[t.id] == nil && !t.probing && now.Sub(t.probed) >= round
+	}
+	if p.next = slices.DeleteFunc(p.next, func(t *target) bool { return !isDue(t) }); len(p.next) < int(p.credit) {
+		p.next = slices.Clone(longestWaiting(p.targets, maxRoutine, isDue))
+	}
+	for ; p.credit >= 1 && len(p.next) > 0; p.credit, p.next = p.credit-1, p.next[1:] {
+		p.startProbe(p.next[0], now)
 	}
 }
 
-func longestWaiting(all []*target, most int) []*target {
-	slices.SortFunc(all, func(a, b *target) int { return a.probed.Compare(b.probed) })
-	return all[:min(len(all), most)]
+// startProbe probes a server in the background. mu is held.
+func (p *Prober) startProbe(t *target, now time.Time) {
+	t.probed, t.probing, t.doubted = now, true, false
+	p.running.Go(func() { p.probe(t) })
+}
+
+// longestWaiting returns the due targets whose last probes are the oldest.
+func longestWaiting(all map[lcfs.ServerID]*target, most int, isDue func(*target) bool) (due []*target) {
+	for _, t := range all { // in random order, so that processes begin with different servers
+		if !t.probing && isDue(t) {
+			due = append(due, t)
+		}
+	}
+	slices.SortFunc(due, func(a, b *target) int { return a.probed.Compare(b.probed) })
+	return due[:min(len(due), most)]
 }
 
 func (p *Prober) probe(t *target) {
@@ -167,6 +181,13 @@ func (p *Prober) probe(t *target) {
 	if t.failures++; err == nil {
 		t.failures = 0
 	}
+	switch {
+	case p.targets[t.id] != t: // the server has left or moved
+	case t.failures > 0 || t.doubted:
+		p.troubled[t.id] = t
+	default:
+		delete(p.troubled, t.id)
+	}
 }
 
 // Unreached returns the sorted names of the servers to which this process cannot connect, at most
@@ -174,7 +195,7 @@ func (p *Prober) probe(t *target) {
 func (p *Prober) Unreached() (ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, t := range p.targets {
+	for id, t := range p.troubled {
 		if t.failures >= maxFailures {
 			ids = append(ids, string(id))
 		}

@@ -49,7 +49,7 @@ type refusedProcess struct {
 
 // refusedDuplicate returns the process that is being refused, or nil. Servers.mu is held.
 func (all *Servers) refusedDuplicate(s *server) *status.Duplicate {
-	if all.term.RunningClock().After(s.refused.until) {
+	if s.refused.until.IsZero() || all.term.RunningClock().After(s.refused.until) { // the clock costs a lock
 		return nil
 	}
 	d := s.refused.shown

@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	joining = 64      // players that are made at once
-	maxHeap = 9 << 30 // of those that this process plays; masters need room for their state
+	profileTime = 10 * time.Second
+	joining     = 64      // players that are made at once
+	maxHeap     = 9 << 30 // of those that this process plays; masters need room for their state
 )
 
 // world is a cluster of real masters, and all others played.
@@ -49,7 +50,7 @@ func main() {
 	chunks := flag.Int("chunks", 0, "how many; each lies on two chunkservers")
 	kills := flag.Int("kills", 3, "how often the leader is killed")
 	rest := flag.Duration("rest", 20*time.Second, "time between two kills, in which processor time is measured")
-	profiles := flag.String("profiles", "", "directory for profiles of the masters after each kill")
+	profiles := flag.String("profiles", "", "directory for profiles of the start, the rests and the kills")
 	flag.Parse()
 	// Thousands of mounts have a small heap each, not one of gigabytes that is looked through while
 	// the leader changes. It is emptied before.
@@ -85,6 +86,9 @@ func measureRecovery(dir, profiles string, servers, mounts, chunks, kills int, r
 		if err := w.printIdleCost(rest); err != nil {
 			return err
 		}
+		if w.startProfiles("idle", nil); profiles != "" {
+			time.Sleep(profileTime + time.Second)
+		}
 		o, err := w.killLeader(ctx)
 		if err != nil {
 			return err
@@ -110,9 +114,15 @@ func (w *world) startAll(ctx context.Context, servers, mounts, chunks int) error
 			return err
 		}
 	}
-	w.startProfiles("begin", nil)
 	w.mounts = make([]*mount, mounts)
+	began := time.Now()
 	return forEachParallel(mounts, func(i int) (err error) {
+		if i > 0 && i%500 == 0 {
+			fmt.Fprintf(os.Stderr, "%d mounts have started after %.0f s\n", i, time.Since(began).Seconds())
+		}
+		if i == mounts*3/4 {
+			w.startProfiles("begin", nil)
+		}
 		w.mounts[i], err = w.openMount(ctx, i)
 		return err
 	})

@@ -164,18 +164,22 @@ func (w *world) startProfiles(when string, but *masterProcess) {
 			w.running.Go(func() { m.writeCPUProfile(filepath.Join(w.profiles, when+"-"+string(m.config.ID))) })
 		}
 	}
+	if f, err := os.Create(filepath.Join(w.profiles, when+"-players-heap")); err == nil {
+		_ = pprof.WriteHeapProfile(f) // go tool pprof reports a bad one
+		f.Close()
+	}
 	f, err := os.Create(filepath.Join(w.profiles, when+"-players"))
 	if err == nil && pprof.StartCPUProfile(f) == nil {
-		time.AfterFunc(5*time.Second, func() {
+		time.AfterFunc(profileTime, func() {
 			pprof.StopCPUProfile()
 			f.Close()
 		})
 	}
 }
 
-// writeCPUProfile writes what the process does in the next 5 seconds to a file, for go tool pprof.
+// writeCPUProfile writes what the process does in the next seconds to a file, for go tool pprof.
 func (m *masterProcess) writeCPUProfile(name string) {
-	reply, err := http.Get("http://" + m.config.HTTP + "/debug/pprof/profile?seconds=5")
+	reply, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", m.config.HTTP, profileTime.Seconds()))
 	if err != nil {
 		return
 	}
