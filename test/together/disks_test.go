@@ -12,30 +12,34 @@ import (
 	"lcfs/test/heal"
 )
 
-// furtherDisks are the disks of each chunkserver beside its first one, by the endings that
-// scripts/cluster-up knows. The servers share one filesystem of each kind. Other files fill the
+// chunkDisks are the disks of each chunkserver, by the endings that scripts/cluster-up knows. The
+// servers share one filesystem of each kind, and the masters have another one. Other files fill the
 // fast one beyond three quarters, so each closed replica moves.
-var furtherDisks = []struct {
-	ending       string
-	size, others int64
-}{{".fast", 640 << 20, 484 << 20}, {".disk", 2 << 30, 0}}
+var chunkDisks = []chunkDisk{{".fast", 640 << 20, 484 << 20}, {".disk", 2 << 30, 0}, {"", 16 << 30, 0}}
 
-func (r *rig) mountFurtherDisks(t *testing.T) {
-	for _, d := range furtherDisks {
-		heal.SmallDisk(t, r.disk+d.ending, fmt.Sprint(d.size))
-		f, err := os.Create(r.disk + d.ending + "/others")
+type chunkDisk struct {
+	ending       string
+	size, others int64 // the size is mostly for what open chunks reserve
+}
+
+func (r *rig) pointOf(d chunkDisk) string { return r.disk + "-chunks" + d.ending }
+
+func (r *rig) mountChunkDisks(t *testing.T) {
+	for _, d := range chunkDisks {
+		heal.SmallDisk(t, r.pointOf(d), fmt.Sprint(d.size))
+		f, err := os.Create(r.pointOf(d) + "/others")
 		if err = errors.Join(err, syscall.Fallocate(int(f.Fd()), 0, 0, d.others+1), f.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// giveFurtherDisks prepares the first n chunkservers, unless they have their disks.
-func (r *rig) giveFurtherDisks(n int) error {
+// giveChunkDisks prepares the first n chunkservers, unless they have their disks.
+func (r *rig) giveChunkDisks(n int) error {
 	err := os.MkdirAll(r.disk+"/data", 0o755)
 	for i := range n {
-		for _, d := range furtherDisks {
-			dir := filepath.Join(r.disk+d.ending, heal.Server(i))
+		for _, d := range chunkDisks {
+			dir := filepath.Join(r.pointOf(d), heal.Server(i))
 			link := filepath.Join(r.disk, "data", heal.Server(i)+d.ending)
 			if _, missing := os.Lstat(link); missing != nil {
 				err = errors.Join(err, os.Mkdir(dir, 0o700), os.Symlink(dir, link))
@@ -45,12 +49,15 @@ func (r *rig) giveFurtherDisks(n int) error {
 	return err
 }
 
-// listDisks returns the directories of a server, the fast one first.
+// listDisks returns the directories that a server may have, the fast one first.
 func (r *rig) listDisks(server string) (dirs []string) {
-	for _, d := range furtherDisks {
-		dirs = append(dirs, filepath.Join(r.disk+d.ending, server))
+	if _, err := os.Readlink(r.dataDir(server)); err != nil { // a master
+		return []string{r.dataDir(server)}
 	}
-	return append(dirs, r.dataDir(server))
+	for _, d := range chunkDisks {
+		dirs = append(dirs, filepath.Join(r.pointOf(d), server))
+	}
+	return dirs
 }
 
 // hasFile reports whether a disk of a chunkserver has a file. It looks twice, as the file may move.
@@ -63,32 +70,31 @@ func (r *rig) hasFile(server, path string) bool {
 
 // restoreDisks undoes leaveFree.
 func (r *rig) restoreDisks() {
-	r.Must(resize(r.disk, diskSize))
-	for _, d := range furtherDisks {
-		r.Must(resize(r.disk+d.ending, d.size))
+	for _, d := range chunkDisks {
+		r.Must(resize(r.pointOf(d), d.size))
 	}
 }
 
 // furtherFree leaves a further disk room for small files, but for no chunk.
 const furtherFree = 2 << 20
 
-// leaveFree resizes the disks so that the first one has so many free bytes, and the others are
-// full.
-func (r *rig) leaveFree(free int64) error {
-	shrink := func(dir string, free int64) error {
+// leaveFree resizes the chunkservers' disks so that the first one has so many free bytes, and the
+// others are full.
+func (r *rig) leaveFree(free int64) (err error) {
+	for _, d := range chunkDisks {
 		var disk syscall.Statfs_t
-		if err := syscall.Statfs(dir, &disk); err != nil {
+		if err := syscall.Statfs(r.pointOf(d), &disk); err != nil {
 			return err
 		}
-		return resize(dir, int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize)+free)
-	}
-	err := shrink(r.disk, free)
-	for _, d := range furtherDisks {
-		err = errors.Join(err, shrink(r.disk+d.ending, furtherFree))
+		left := int64(furtherFree)
+		if d.ending == "" {
+			left = free
+		}
+		err = errors.Join(err, resize(r.pointOf(d), int64(disk.Blocks-disk.Bfree)*int64(disk.Bsize)+left))
 	}
 	return err
 }
 
-func resize(dir string, size any) error {
+func resize(dir string, size int64) error {
 	return syscall.Mount("", dir, "", syscall.MS_REMOUNT, fmt.Sprint("size=", size))
 }

@@ -29,7 +29,7 @@ func (r *rig) addServers(role string, members int) {
 	left, _ := filepath.Glob(filepath.Join(r.Dir, "run", role+"-*.left")) // a valid pattern
 	r.note("  new %ss join", role)
 	if role == "chunkserver" {
-		r.Must(r.giveFurtherDisks(members + len(left)))
+		r.Must(r.giveChunkDisks(members + len(left)))
 	}
 	r.Up(r, "--"+role+"s", fmt.Sprint(members+len(left)))
 }

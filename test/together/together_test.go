@@ -22,8 +22,8 @@ import (
 
 const (
 	masters, chunkservers = 3, 4
-	leastReplicas         = 2     // so that any one server may be away
-	diskSize              = "16g" // mostly for what open chunks reserve
+	leastReplicas         = 2 // so that any one server may be away
+	diskSize              = "16g"
 )
 
 // isSoak reports whether scripts/soak runs the test.
@@ -76,7 +76,7 @@ type commons struct {
 	volumes  []*rig // the first and the lasting one
 	seed     uint64
 	began    time.Time
-	disk     string // has the data of all servers, apart from furtherDisks
+	disk     string // has the data of all servers, apart from chunkDisks
 	cacheDir string
 	calls    *rpc.Client
 	line     *line.Line // to the far machine
@@ -103,8 +103,8 @@ func newRig(t *testing.T) *rig {
 	heal.SmallDisk(t, data, diskSize) // a slow disk would make servers fall silent
 	r := &rig{commons: &commons{seed: harness.Seed(t), began: time.Now(), disk: data, calls: startCalls(t)}}
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
-	r.mountFurtherDisks(t)
-	if err := r.giveFurtherDisks(chunkservers); err != nil {
+	r.mountChunkDisks(t)
+	if err := r.giveChunkDisks(chunkservers); err != nil {
 		t.Fatal(err)
 	}
 	far := r.makeFarMachine(t, data)

@@ -199,7 +199,7 @@ func (l *laptop) expectNoRoom(command string) {
 	}
 }
 
-// keepDisksFull leaves room for the masters, but for no chunk, until makeRoom is called. The disk
+// keepDisksFull leaves room for small files, but for no chunk, until makeRoom is called. The disk
 // shrinks whenever the cluster frees space. probe is a path in the mount that must find no room.
 func (r *rig) keepDisksFull(probe string) (makeRoom func()) {
 	const free, mostTrash = 48 << 20, 16 << 20 // the trash counts as free; a chunk needs 65 MiB
