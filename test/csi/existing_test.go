@@ -21,6 +21,43 @@ func (r *rig) forPath(path string, readOnly bool) *spec.NodePublishVolumeRequest
 	return q
 }
 
+// wantLocked does what a container's runtime does to make a read-only mount writable.
+func (r *rig) wantLocked(target string) {
+	inner := r.TempDir()
+	r.must(unix.Mount(target, inner, "", unix.MS_BIND, ""))
+	defer func() { r.must(unix.Unmount(inner, 0)) }()
+	r.wantErr("make the mount writable",
+		unix.Mount("", inner, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_NOSUID|unix.MS_NODEV, ""), unix.EPERM)
+	r.wantErr("write to the locked mount", os.Mkdir(inner+"/new", 0o755), unix.EROFS)
+}
+
+// TestLockedMount has pods that lack readOnly. The second one has a subPath, and gets a new mount.
+func TestLockedMount(t *testing.T) {
+	r := newRig(t)
+	r.shell(shared.Mounts[0], "mkdir -p "+r.name+"/ro/x")
+	d := r.startDriverIn(r.path(1, "k8s"), "--allow-read", r.name+"/ro")
+	byMode := r.forPath(r.name+"/ro/x", false) // the container's runtime would make it writable
+	byMode.VolumeCapability.AccessMode.Mode = spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
+	r.wantCode("read-only by the access mode alone", d.send(byMode), codes.PermissionDenied)
+	r.must(errors.Join(d.send(byMode), d.send(byMode))) // a lasting refusal would delay other pods
+	r.wantLocked(byMode.TargetPath)
+	d.unpublish(byMode.VolumeId, byMode.TargetPath)
+
+	q := r.forPath(r.name+"/ro", false)
+	q.TargetPath = r.local + "/pod/volumes/kubernetes.io~csi/a/mount"
+	r.must(os.MkdirAll(filepath.Dir(q.TargetPath), 0o755))
+	r.wantCode("the first request", d.send(q), codes.PermissionDenied)
+	r.must(d.send(q))
+	subPath := r.bindAs(q.TargetPath+"/x", r.local+"/pod/volume-subpaths/a/app/0")
+	r.restartMount("")
+	r.must(d.send(q))
+	r.wantLocked(q.TargetPath)
+	r.wantLocked(subPath)
+	for unix.Unmount(subPath, 0) == nil {
+	}
+	d.unpublish(q.VolumeId, q.TargetPath)
+}
+
 func TestExistingDirectory(t *testing.T) {
 	r := newRig(t)
 	top := "/" + r.name
@@ -45,11 +82,9 @@ func TestExistingDirectory(t *testing.T) {
 		r.wantMounts(q.TargetPath, 0)
 	}
 
-	byMode := r.forPath(top+"/rw/ro/x", false) // the container's runtime would make it writable
-	byMode.VolumeCapability.AccessMode.Mode = spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
-	r.wantCode("read-only by the access mode alone", d.send(byMode), codes.PermissionDenied)
-	r.must(os.Mkdir(byMode.TargetPath, 0o755))
-	r.wantCode("a refusal after a reboot", d.send(byMode), codes.Unavailable)
+	refused := r.forPath(top+"/secret", true)
+	r.must(os.Mkdir(refused.TargetPath, 0o755))
+	r.wantCode("a refusal after a reboot", d.send(refused), codes.Unavailable)
 
 	writer, reader := r.forPath(" "+r.name+"//rw/photos/\r\n", false), r.forPath(top+"/rw/ro/x", true)
 	r.must(errors.Join(d.send(writer), d.send(reader), d.send(writer)))

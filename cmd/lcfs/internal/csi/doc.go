@@ -17,6 +17,8 @@
 //   - The driver changes and copies only entries whose record names it. It publishes those, and the
 //     existing directories that Config.Allowed covers (existing.go). It unmounts only bind mounts
 //     of the volume that the request names.
+//   - No container's runtime can make a directory writable that Config.Allowed only lets pods read
+//     (lock.go).
 //   - A volume is unpublished only when its mount has no earlier change in memory, or is
 //     dead (health.go).
 //   - Every request first checks that DIR lies in an lcfs mount. Without that check, a missing

@@ -53,10 +53,9 @@ func cleanPath(text string) (string, error) {
 }
 
 // checkPath returns the clean form of a volume's path, if the administrator allows it.
-func (a Allowed) checkPath(text string, readOnly bool) (string, error) {
-	path, err := cleanPath(text)
-	if err != nil {
-		return "", invalidArgument("%v", err)
+func (a Allowed) checkPath(text string) (path string, onlyReads bool, err error) {
+	if path, err = cleanPath(text); err != nil {
+		return "", false, invalidArgument("%v", err)
 	}
 	innermost := func(dirs []string) (length int) {
 		for _, dir := range dirs {
@@ -66,16 +65,28 @@ func (a Allowed) checkPath(text string, readOnly bool) (string, error) {
 		}
 		return length
 	}
-	switch write, read := innermost(a.Write), innermost(a.Read); {
-	case write == 0 && read == 0:
-		return "", status.Errorf(codes.PermissionDenied, "%.200q lies in no directory that the driver allows; "+
+	write, read := innermost(a.Write), innermost(a.Read)
+	if write == 0 && read == 0 {
+		return "", false, status.Errorf(codes.PermissionDenied, "%.200q lies in no directory that the driver allows; "+
 			"add it to --allow or --allow-read of the nodes' driver", path)
-	case read >= write && !readOnly:
-		return "", status.Errorf(codes.PermissionDenied, "the driver allows only reading in %.200q; "+
-			"set 'readOnly: true' in the pod's persistentVolumeClaim. Delete this pod: "+
-			"the kubelet delays the node's other pods with this volume", path)
 	}
-	return path, nil
+	return path, read >= write, nil
+}
+
+const onlyReading = "the driver allows only reading here; set 'readOnly: true' in the pod's persistentVolumeClaim"
+
+// warnOnce refuses the first request for a locked mount, so that the pod's events name the remedy:
+// some runtimes start no container with such a mount. A lasting refusal would make the kubelet
+// delay the node's other pods with this volume.
+func (n *node) warnOnce(p publication) error {
+	if p.attributes&lockedReadOnly == 0 || needsUnpublishing(p) {
+		return nil
+	}
+	if _, warned := n.warned.LoadAndDelete(p.target); warned {
+		return nil
+	}
+	n.warned.Store(p.target, true)
+	return status.Error(codes.PermissionDenied, onlyReading+". Without it, the volume is read-only, or no container starts")
 }
 
 // openExisting opens the directory of a publication. It refuses every path to the driver's entries.
@@ -91,7 +102,7 @@ func (n *node) openExisting(p publication) (*treecopy.Dir, error) {
 			return d, err
 		}
 	}
-	path, err := n.allowed.checkPath(p.path, p.onlyReads)
+	path, _, err := n.allowed.checkPath(p.path)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sync/singleflight"
@@ -35,6 +36,7 @@ type node struct {
 	opening, reading claims
 
 	walks  groupWalks
+	warned sync.Map           // of the targets that warnOnce has just refused
 	checks singleflight.Group // of the mount's health
 }
 
@@ -58,7 +60,6 @@ type publication struct {
 	id, target string
 	exists     bool   // the volume is the existing directory at path, and no entry
 	path       string // as in the request
-	onlyReads  bool   // the pod says so; else its runtime may make a read-only mount writable
 	attributes uint64 // of the bind mount
 	alone      bool   // the access mode has a single writer
 	group      uint32 // gets the files; may be noGroup
@@ -75,17 +76,21 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 	} else if p.attributes, err = parseCapability(r.VolumeCapability); err != nil {
 		return p, err
 	}
-	if p.onlyReads = r.Readonly; p.onlyReads {
+	if r.Readonly {
 		p.attributes |= unix.MOUNT_ATTR_RDONLY
 	}
-	readOnly := p.attributes&unix.MOUNT_ATTR_RDONLY != 0
 	p.alone = r.VolumeCapability.GetAccessMode().GetMode() == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
 	if p.policy, err = takeGroupPolicy(r.VolumeContext); err != nil {
 		return p, err
 	}
 	if p.path, p.exists = takeValue(r.VolumeContext, pathKey); p.exists {
 		p.policy = cmp.Or(p.policy, Never) // the files have other users
+		// unless the pod says that it only reads, its runtime may make a read-only mount writable
+		if _, onlyReads, _ := n.allowed.checkPath(p.path); onlyReads && !r.Readonly {
+			p.attributes |= lockedReadOnly
+		}
 	}
+	readOnly := p.attributes&(unix.MOUNT_ATTR_RDONLY|lockedReadOnly) != 0
 	p.policy = cmp.Or(p.policy, n.policy)
 	// a pod that may only read must not take the files from their writers
 	if p.group, err = parseGroup(r.VolumeCapability); readOnly || p.policy == Never {
@@ -136,6 +141,9 @@ func (n *node) publishVolume(ctx context.Context, p publication) error {
 		return err
 	}
 	defer data.Close()
+	if err := n.warnOnce(p); err != nil {
+		return err
+	}
 	release, err := n.targets.claim(p.target)
 	if err != nil {
 		return err
@@ -154,6 +162,12 @@ func (n *node) publishVolume(ctx context.Context, p publication) error {
 	defer n.walks.forget(p.target)
 	if err := n.publish(p, data, &st); err != nil {
 		return err
+	}
+	if p.attributes&lockedReadOnly != 0 { // a subPath gets the lock from the target
+		if data, err = treecopy.Open(p.target); err != nil {
+			return err
+		}
+		defer data.Close()
 	}
 	return n.healSubPaths(p, data)
 }
@@ -245,7 +259,11 @@ func checkPublished(t target, data *treecopy.Dir, ino uint64, id string, attribu
 		return status.Errorf(codes.AlreadyExists, "%s shows an earlier directory of the volume %s; delete the pod", t.path, id)
 	}
 	inherited, err := enclosingMountAttributes(data)
-	if err == nil && attributesOf(t.mount) != attributes|inherited {
+	differing := attributesOf(t.mount) ^ (attributes | inherited)
+	if attributes&lockedReadOnly != 0 { // a pod keeps a directory that was writable at its start
+		differing &^= lockedReadOnly | unix.MOUNT_ATTR_RDONLY
+	}
+	if err == nil && differing != 0 {
 		err = status.Errorf(codes.AlreadyExists, "the volume %s is published at %s with other options: %s", id, t.path,
 			t.mount.Options)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/pkg/lcfs"
@@ -104,6 +106,10 @@ func enclosingMountAttributes(d *treecopy.Dir) (uint64, error) {
 // bind mounts an open file at the target. The mount has its attributes before it appears: a later
 // remount would not reach the copies in other mount namespaces, and the driver may die in between.
 func (t target) bind(fd int, attributes uint64) error {
+	lock := attributes&lockedReadOnly != 0
+	if lock {
+		attributes = attributes&^lockedReadOnly | unix.MOUNT_ATTR_RDONLY
+	}
 	tree, err := unix.OpenTree(fd, "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH)
 	if err == nil {
 		defer unix.Close(tree)
@@ -119,6 +125,12 @@ func (t target) bind(fd int, attributes uint64) error {
 	}
 	if err := os.Mkdir(t.path, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
+	}
+	if lock {
+		if tree, err = lockAttributes(tree, t.path); err != nil {
+			return status.Errorf(codes.PermissionDenied, "%s. The driver cannot enforce that itself: %v", onlyReading, err)
+		}
+		defer unix.Close(tree)
 	}
 	return pathError("mount at", t.path, unix.MoveMount(tree, "", unix.AT_FDCWD, t.path, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }

@@ -1,0 +1,62 @@
+package csi
+
+import (
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// lockedReadOnly is an attribute of a bind mount, beside the kernel's. The mount is read-only, and
+// no container's runtime can make it writable.
+const lockedReadOnly = 1 << 63
+
+// lockAttributes returns a detached copy of a detached mount. Nobody can take attributes from the
+// copy, or from bind mounts of it. dir is any directory, and stays as it is.
+func lockAttributes(tree int, dir string) (locked int, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread()
+		if unix.Gettid() == os.Getpid() { // /proc/self shows this thread
+			defer runtime.UnlockOSThread()
+			locked, err = lockAttributes(tree, dir)
+		} else { // the thread ends with the goroutine
+			locked, err = copyThroughUserNamespace(tree, dir)
+		}
+	}()
+	<-done
+	return locked, err
+}
+
+// copyThroughUserNamespace uses a rule of mount_namespaces(7): the kernel locks the attributes of
+// all mounts that a new user namespace gets. It leaves the thread in another mount namespace.
+func copyThroughUserNamespace(tree int, dir string) (int, error) {
+	err := unix.Unshare(unix.CLONE_NEWNS)
+	if err == nil {
+		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	}
+	if err == nil {
+		err = unix.MoveMount(tree, "", unix.AT_FDCWD, dir, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	}
+	if err != nil {
+		return 0, err
+	}
+	var pidfd int
+	child := exec.Command("/proc/self/exe") // Ptrace stops it before its first instruction
+	child.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, Ptrace: true,
+		Pdeathsig: unix.SIGKILL, PidFD: &pidfd}
+	if err := child.Start(); err != nil {
+		return 0, err
+	}
+	defer unix.Close(pidfd)
+	err = unix.Setns(pidfd, unix.CLONE_NEWNS)
+	_ = child.Process.Kill() // it is our child, and cannot have ended
+	_ = child.Wait()         // reports the kill
+	if err != nil {
+		return 0, err
+	}
+	return unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+}
