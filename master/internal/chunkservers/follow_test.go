@@ -418,3 +418,24 @@ func (w *world) check() {
 		}
 	}
 }
+
+// TestMountRound checks that all mounts together probe no more often in a larger cluster.
+func TestMountRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const servers, mounts = 20, 300
+		w := newWorld(t, servers)
+		defer w.machine.Close()
+		defer func() { w.leads.Stop(); w.all.Close() }()
+		w.all.mu.Lock()
+		for _, row := range w.rows { // as if they had attached
+			w.all.ensureRecord(row.ID)
+		}
+		w.all.mu.Unlock()
+		for range mounts {
+			w.all.Follow(lcfs.NewSessionID(), nil, (&told{has: &wire.KnownServers{}}).tell)
+		}
+		if rate := servers * mounts / w.all.MountRound().Seconds(); rate > 400 {
+			t.Errorf("the mounts are told to start %.0f probes a second", rate)
+		}
+	})
+}

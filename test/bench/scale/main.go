@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,8 +37,10 @@ type world struct {
 	authority     *pki.CA
 	keys          *keys.Identity
 	servers       int
-	playing       *exec.Cmd  // plays them
-	dirs          []lcfs.Ino // one for each mount
+	playing       *exec.Cmd    // plays them
+	port          net.Listener // of all chunkservers
+	probes        atomic.Int64 // connections to port
+	dirs          []lcfs.Ino   // one for each mount
 	mounts        []*mount
 	running       sync.WaitGroup
 }
@@ -181,6 +184,9 @@ func (w *world) stopAll(cancel context.CancelFunc) {
 		killProcess(m.cmd)
 	}
 	killProcess(w.playing)
+	if w.port != nil {
+		w.port.Close()
+	}
 	w.running.Wait()
 }
 

@@ -29,8 +29,8 @@ type masterProcess struct {
 }
 
 // These environment variables give a child process its role. A master gets its directory, ID and
-// addresses. The process for all chunkservers gets their number, a master's directory and the
-// addresses of all masters.
+// addresses. The process for all chunkservers gets their number, their address, a master's
+// directory and the addresses of all masters.
 const (
 	childMaster  = "LCFS_WORLD_MASTER"
 	childServers = "LCFS_WORLD_SERVERS"
@@ -46,9 +46,9 @@ func runAsChild() {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer stop()
 		err = master.Run(ctx, c, func(*master.Master) { fmt.Println("ready") })
-	} else if args := strings.Split(os.Getenv(childServers), "|"); len(args) > 2 {
+	} else if args := strings.Split(os.Getenv(childServers), "|"); len(args) > 3 {
 		n, _ := strconv.Atoi(args[0])
-		err = simulateServers(n, args[1], args[2:])
+		err = simulateServers(n, args[1], args[2], args[3:])
 	} else {
 		return
 	}

@@ -35,24 +35,23 @@ type chunkserver struct {
 // startServers starts the process that plays the chunkservers: a process may not have as many
 // connections as these and the mounts have together.
 func (w *world) startServers(n int) (err error) {
+	if w.port, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	w.running.Go(w.acceptProbes)
 	w.servers = n
 	w.playing, err = startChild(childServers, filepath.Join(w.dir, "chunkservers.log"),
-		append([]string{strconv.Itoa(n), w.masters[0].config.Dir}, w.masterAddrs()...)...)
+		append([]string{strconv.Itoa(n), w.port.Addr().String(), w.masters[0].config.Dir}, w.masterAddrs()...)...)
 	return err
 }
 
-// simulateServers plays n chunkservers. master is the directory of one of the masters.
-func simulateServers(n int, master string, masters []string) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	go acceptProbes(l)
+// simulateServers plays n chunkservers at addr. master is the directory of one of the masters.
+func simulateServers(n int, addr, master string, masters []string) error {
 	ctx := context.Background()
 	if err := forEachParallel(n, func(i int) error {
 		identity, err := enrolServer(ctx, master, fmt.Sprint("chunkserver-", i+1))
 		if err == nil {
-			s := &chunkserver{held: heldChunksPath(filepath.Dir(master), identity.ID), addr: l.Addr().String(),
+			s := &chunkserver{held: heldChunksPath(filepath.Dir(master), identity.ID), addr: addr,
 				last: &wire.Attach{}, known: &wire.KnownServers{},
 				masters: client.NewMasters(masters, client.Network{}.Master(identity))}
 			go s.run(ctx)
@@ -65,13 +64,16 @@ func simulateServers(n int, master string, masters []string) error {
 	select {} // until it is killed
 }
 
-// acceptProbes lets masters see that there is a machine behind the servers' address.
-func acceptProbes(l net.Listener) {
+// acceptProbes lets masters and mounts see that there is a machine behind the servers' address.
+func (w *world) acceptProbes() {
 	for {
-		conn, err := l.Accept()
-		if err != nil {
+		conn, err := w.port.Accept()
+		if errors.Is(err, net.ErrClosed) {
 			return
+		} else if err != nil {
+			continue
 		}
+		w.probes.Add(1)
 		conn.Close()
 	}
 }
