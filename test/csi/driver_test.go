@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -27,6 +28,8 @@ type driver struct {
 	cmd    *exec.Cmd
 	ended  chan struct{}
 	conn   *grpc.ClientConn
+
+	wrapper []string // a command that executes its further arguments; may be nil
 }
 
 // startDriver starts a driver for the test's directory in a mount.
@@ -62,6 +65,10 @@ func (r *rig) startDriverIn(dir string, flags ...string) *driver {
 func (d *driver) start(fault string) {
 	d.Helper()
 	cmd, ended := shared.Command(d.args...), make(chan struct{})
+	if d.wrapper != nil {
+		outer := exec.Command(d.wrapper[0], slices.Concat(d.wrapper[1:], []string{cmd.Path}, cmd.Args[1:])...)
+		outer.Env, cmd = cmd.Env, outer
+	}
 	cmd.Env = append(cmd.Env, "LCFS_FAULT="+fault)
 	cmd.Stdout, cmd.Stderr = d.log, d.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

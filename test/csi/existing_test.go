@@ -5,11 +5,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"lcfs/test/cluster"
 )
@@ -55,6 +57,61 @@ func TestLockedMount(t *testing.T) {
 	r.wantLocked(subPath)
 	for unix.Unmount(subPath, 0) == nil {
 	}
+	d.unpublish(q.VolumeId, q.TargetPath)
+}
+
+// TestLockedLater has a pod that names its claim twice, once with readOnly. The kubelet keeps one
+// target for both, and gives the containers the readOnly of its latest request.
+func TestLockedLater(t *testing.T) {
+	r := newRig(t)
+	r.must(unix.Mount("", r.local, "", unix.MS_SHARED, ""))
+	r.shell(shared.Mounts[0], "mkdir -p "+r.name+"/ro/x")
+	d := r.startDriverIn(r.path(1, "k8s"), "--allow-read", r.name+"/ro")
+	q := r.forPath(r.name+"/ro", true)
+	q.TargetPath = r.local + "/pod/volumes/kubernetes.io~csi/a/mount"
+	r.must(errors.Join(os.MkdirAll(filepath.Dir(q.TargetPath), 0o755), d.send(q)))
+	subPath := r.bindAs(q.TargetPath+"/x", r.local+"/pod/volume-subpaths/a/app/0")
+	for _, q.Readonly = range []bool{false, true, false} {
+		r.must(d.send(q))
+		for _, path := range []string{q.TargetPath, subPath} {
+			r.wantLocked(path)
+			r.wantMounts(path, 2)
+		}
+	}
+	for unix.Unmount(subPath, 0) == nil {
+	}
+	d.unpublish(q.VolumeId, q.TargetPath)
+}
+
+// TestWarningsInARow has the replicas of a pod that lacks readOnly. With each refusal in a row, the
+// kubelet doubles the delay of all pods with that volume.
+func TestWarningsInARow(t *testing.T) {
+	r := newRig(t)
+	r.shell(shared.Mounts[0], "mkdir -p "+r.name+"/ro")
+	d := r.startDriverIn(r.path(1, "k8s"), "--allow-read", r.name+"/ro")
+	first, second := r.forPath(r.name+"/ro", false), r.forPath(r.name+"/ro", false)
+	r.wantCode("the first request", d.send(first), codes.PermissionDenied)
+	r.must(d.send(second))
+	r.wantLocked(second.TargetPath)
+	d.unpublish(second.VolumeId, second.TargetPath)
+}
+
+// TestNodeWithoutUserNamespaces forbids them to the driver alone, in a user namespace of its own.
+func TestNodeWithoutUserNamespaces(t *testing.T) {
+	r := newRig(t)
+	r.shell(shared.Mounts[0], "mkdir -p "+r.name+"/ro")
+	d := r.startDriverIn(r.path(1, "k8s"), "--only", "node", "--allow-read", r.name+"/ro")
+	d.wrapper = []string{"unshare", "--map-root-user", "--mount", "sh", "-c",
+		`echo 0 >/proc/sys/user/max_user_namespaces && exec "$0" "$@"`}
+	d.restart("")
+	q := r.forPath(r.name+"/ro", false)
+	r.wantCode("the first request", d.send(q), codes.PermissionDenied)
+	said := status.Convert(d.send(q)).Message()
+	if !strings.HasPrefix(said, "the driver allows only reading") || !strings.Contains(said, "user namespaces") {
+		t.Errorf("the refusal is %q", said)
+	}
+	q.Readonly = true
+	r.must(d.send(q))
 	d.unpublish(q.VolumeId, q.TargetPath)
 }
 

@@ -76,16 +76,16 @@ func (a Allowed) checkPath(text string) (path string, onlyReads bool, err error)
 const onlyReading = "the driver allows only reading here; set 'readOnly: true' in the pod's persistentVolumeClaim"
 
 // warnOnce refuses the first request for a locked mount, so that the pod's events name the remedy:
-// some runtimes start no container with such a mount. A lasting refusal would make the kubelet
-// delay the node's other pods with this volume.
+// some runtimes start no container with such a mount. It never refuses a volume twice in a row,
+// even for another pod: the kubelet would double the delay of the node's pods with this volume.
 func (n *node) warnOnce(p publication) error {
 	if p.attributes&lockedReadOnly == 0 || needsUnpublishing(p) {
 		return nil
 	}
-	if _, warned := n.warned.LoadAndDelete(p.target); warned {
+	if _, warned := n.warned.LoadAndDelete(p.id); warned {
 		return nil
 	}
-	n.warned.Store(p.target, true)
+	n.warned.Store(p.id, true)
 	return status.Error(codes.PermissionDenied, onlyReading+". Without it, the volume is read-only, or no container starts")
 }
 

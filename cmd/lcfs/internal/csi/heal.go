@@ -113,9 +113,10 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 }
 
 // isCurrent reports whether a container can start with a subPath. Another machine may have replaced
-// its file, as editors do.
+// its file, as editors do, and the volume may have got a lock.
 func isCurrent(subPath, volume *mountinfo.Info) bool {
-	return deviceOf(subPath) == deviceOf(volume) && (!showsDeleted(subPath) || showsDeleted(volume))
+	return deviceOf(subPath) == deviceOf(volume) && (!showsDeleted(subPath) || showsDeleted(volume)) &&
+		(!isLocked(volume) || isLocked(subPath))
 }
 
 // healSubPath heals the mount at path, unless it is healed. volume is the mount of data.

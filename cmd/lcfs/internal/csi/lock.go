@@ -6,12 +6,43 @@ import (
 	"runtime"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // lockedReadOnly is an attribute of a bind mount, beside the kernel's. The mount is read-only, and
 // no container's runtime can make it writable.
 const lockedReadOnly = 1 << 63
+
+// isLocked reports whether the uppermost mount at the place of m is read-only for good. The mount
+// table does not show that, so isLocked tries to make a detached copy writable.
+func isLocked(m *mountinfo.Info) bool {
+	if attributesOf(m)&unix.MOUNT_ATTR_RDONLY == 0 {
+		return false
+	}
+	tree, err := unix.OpenTree(unix.AT_FDCWD, m.Mountpoint, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(tree)
+	err = unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+	return err == unix.EPERM
+}
+
+// addLock covers a read-only mount with a locked one, if a repeated request needs that. A pod may
+// name its claim twice, once with readOnly. The kubelet then sends either request for the same
+// target, and starts all containers as the latest one says.
+func (t target) addLock(fd int, attributes uint64) error {
+	if attributes&lockedReadOnly == 0 || attributesOf(t.mount)&unix.MOUNT_ATTR_RDONLY == 0 || isLocked(t.mount) {
+		return nil
+	}
+	if wouldHarmContainer(t.mount, attributes|unix.MOUNT_ATTR_RDONLY) {
+		return status.Error(codes.PermissionDenied, onlyReading)
+	}
+	return t.bind(fd, attributes)
+}
 
 // lockAttributes returns a detached copy of a detached mount. Nobody can take attributes from the
 // copy, or from bind mounts of it. dir is any directory, and stays as it is.

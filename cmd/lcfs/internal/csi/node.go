@@ -36,7 +36,7 @@ type node struct {
 	opening, reading claims
 
 	walks  groupWalks
-	warned sync.Map           // of the targets that warnOnce has just refused
+	warned sync.Map           // of the volumes that warnOnce has just refused
 	checks singleflight.Group // of the mount's health
 }
 
@@ -226,7 +226,10 @@ func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error
 		return n.heal(t, data.Fd(), p.attributes, false)
 	}
 	if t.mount != nil {
-		return checkPublished(t, data, st.Ino, p.id, p.attributes)
+		if err := checkPublished(t, data, st.Ino, p.id, p.attributes); err != nil {
+			return err
+		}
+		return t.addLock(data.Fd(), p.attributes)
 	}
 	if p.alone {
 		if other := t.findOtherTarget(p.id); other != "" {

@@ -9,8 +9,6 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/pkg/lcfs"
@@ -128,7 +126,8 @@ func (t target) bind(fd int, attributes uint64) error {
 	}
 	if lock {
 		if tree, err = lockAttributes(tree, t.path); err != nil {
-			return status.Errorf(codes.PermissionDenied, "%s. The driver cannot enforce that itself: %v", onlyReading, err)
+			return fmt.Errorf("%s. The driver cannot lock the mount, for which it needs user namespaces and ptrace: %w",
+				onlyReading, err)
 		}
 		defer unix.Close(tree)
 	}
