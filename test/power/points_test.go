@@ -54,7 +54,7 @@ var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.bu
 
 // shardPoints are passed when a replica changes its form or disk; the tests of
 // chunkserver/internal/store cut the power there, and so does TestMoves.
-var shardPoints = []string{"store.version", "store.place", "store.replace"}
+var shardPoints = []string{"store.move", "store.version", "store.place", "store.replace"}
 
 // convertPoints are passed by 'lcfs project create'; test/cli kills that command there.
 var convertPoints = []string{"convert.created", "convert.filled", "convert.exchanged"}

@@ -27,6 +27,7 @@ import (
 type cluster struct {
 	*testing.T
 	disk     *lossfs.Disk
+	disks    []string // the directories below process.dir that each chunkserver has
 	net      *memnet.Network
 	log      *slog.Logger
 	replicas int
@@ -56,10 +57,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newCluster starts a cluster. Its chunkservers take the zones, if any, in turn.
-func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, replicas int,
+// newCluster starts a cluster whose chunkservers have one disk each.
+func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, replicas int) *cluster {
+	return newClusterWith(t, disk, []string{firstDisk}, seed, masters, servers, replicas)
+}
+
+// newClusterWith starts a cluster. Its chunkservers have these disks, and take the zones, if any,
+// in turn.
+func newClusterWith(t *testing.T, disk *lossfs.Disk, disks []string, seed uint64, masters, servers, replicas int,
 	zones ...string) *cluster {
-	c := &cluster{T: t, disk: disk, net: memnet.NewRandom(seed), log: slog.New(slog.DiscardHandler), replicas: replicas}
+	c := &cluster{T: t, disk: disk, disks: disks, net: memnet.NewRandom(seed), log: slog.New(slog.DiscardHandler),
+		replicas: replicas}
 	if testing.Verbose() {
 		c.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
@@ -153,6 +161,7 @@ func (c *cluster) processes() []*process { return append(slices.Clone(c.masters)
 func (c *cluster) stop() {
 	for _, p := range append(c.processes(), c.leaving...) {
 		p.cancel()
+		p.releaseMove()
 	}
 	c.zombies.Wait()
 }

@@ -43,10 +43,12 @@ func newCoding(s *simulation) *coding {
 func (c *coding) convertFirstChunk() {
 	c.Helper()
 	c.eventually("set", func() error { return c.changeSetting("coding-after", "2s") })
+	c.holdMoves(c.servers) // a move passes the same fault points, and would find the spoilt shard
 	c.addArchiveFile(true)
 	if c.rots {
 		c.spoilShard()
 	}
+	c.releaseMoves()
 	c.awaitChunksAtRest()
 	if !strings.Contains(c.describeLargeChunks(), "parity") {
 		c.Fatal("no chunk has become shards")

@@ -74,7 +74,7 @@ type trapped struct {
 
 // trapAtPoints stops chunkservers at their next pass of fault points, until release is called. They
 // may hold locks there, so virtual time must not pass between reached and release.
-func (c *coding) trapAtPoints(servers []*process, points ...string) (reached <-chan trapped, release func()) {
+func (c *cluster) trapAtPoints(servers []*process, points ...string) (reached <-chan trapped, release func()) {
 	all := make(chan trapped, len(servers)*len(points))
 	ctx, release := context.WithCancel(c.Context())
 	for _, p := range servers {
@@ -102,7 +102,7 @@ func (c *coding) spoilShard() {
 	c.eventually("set", c.applyCodingSetting)
 	select {
 	case p := <-reached:
-		files, err := filepath.Glob(filepath.Join(p.dir(), "tmp", "*.shard"))
+		files, err := filepath.Glob(filepath.Join(p.dir(), "*", "tmp", "*.shard"))
 		must(c.T, err)
 		c.addToTrace("%s writes a wrong byte into a shard: %v", p.name, c.flipRandomByte(files[0]))
 	case <-time.After(patience):
@@ -126,7 +126,11 @@ func (c *coding) replaceDisk(ctx context.Context, p *process) {
 	sleepUnlessDone(ctx, c.randomDuration(4*time.Second))
 	c.addToTrace("%s gets an empty disk", p.name)
 	p.kill(false, 0)
-	for _, file := range append(c.replicaFiles(p), filepath.Join(p.dir(), "failed")) {
+	files := c.replicaFiles(p)
+	for _, name := range c.disks {
+		files = append(files, filepath.Join(p.dir(), name, "failed"))
+	}
+	for _, file := range files {
 		must(c.T, os.RemoveAll(file))
 		must(c.T, disk.SyncDir(filepath.Dir(file)))
 	}
@@ -158,8 +162,10 @@ func (c *coding) corruptScatteredShards() {
 			}
 			inShard := func(leaf int) bool { return int64(leaf)*lcfs.LeafSize < k.Size(r.Shard) }
 			if i := slices.IndexFunc(leaves, inShard); i >= 0 {
-				c.addToTrace("leaf %d of chunk %s rots on %s: %v", leaves[i], k.ID, p.name,
-					c.flipByteAt(p.replicaPath(k.ID, ".shard"), func(int64) int64 { return int64(leaves[i]) * lcfs.LeafSize }))
+				for _, file := range p.findFiles("*", k.ID, ".shard") {
+					c.addToTrace("leaf %d of chunk %s rots on %s: %v", leaves[i], k.ID, p.name,
+						c.flipByteAt(file, func(int64) int64 { return int64(leaves[i]) * lcfs.LeafSize }))
+				}
 				leaves = slices.Delete(leaves, i, i+1)
 			}
 		}

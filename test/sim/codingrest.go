@@ -163,10 +163,8 @@ func (c *coding) hasServersForCode() bool {
 // others.
 func (c *coding) checkOnDisks(k master.Chunk) error {
 	for _, p := range c.servers {
-		files, err := filepath.Glob(p.replicaPath(k.ID, ".*"))
-		must(c.T, err)
 		var have, want []string
-		for _, file := range files {
+		for _, file := range p.findFiles("*", k.ID, ".*") {
 			have = append(have, filepath.Ext(file))
 		}
 		if r := k.Replica(lcfs.ServerID(p.name)); r != nil && r.Shard == erasure.Whole {

@@ -26,6 +26,10 @@
 // replicas changes. After each round, every chunk must come to rest in its wanted form, with no
 // other files on any disk (codingrest.go). At the end a lone master forgets some conversions.
 //
+// In those clusters and the plain ones, each chunkserver has a fast disk and one or two others. The
+// disks seem so full that every closed replica moves. The moves of a round's victims wait halfway,
+// so that erasures, conversions and kills meet them (moves.go).
+//
 // With every third seed, the programs work in a further volume. Without coding, other volumes are
 // in use beside it (volumes.go). Their mounts die, change their keys and hold removed files open.
 // One volume is always at its quota, and the operator destroys it during the faults of a round.

@@ -13,7 +13,8 @@ func (s *simulation) injectFaults(ctx context.Context) {
 		s.rekey(ctx, s.workers[s.rnd.IntN(len(s.workers))])
 	}
 	rollbacks{s}.maybeRollBack(ctx)
-	for sleepUnlessDone(ctx, s.randomDuration(time.Second)) {
+	defer s.endHeldMoves()
+	for s.holdMoves(s.victims); sleepUnlessDone(ctx, s.randomDuration(time.Second)); s.holdMoves(s.victims) {
 		master := s.masters[s.rnd.IntN(len(s.masters))]
 		victim := s.victims[s.rnd.IntN(len(s.victims))]
 		i := s.rnd.IntN(len(s.workers))
@@ -76,9 +77,11 @@ func (s *simulation) lossSeed() uint64 { return s.rnd.Uint64() * s.rnd.Uint64N(3
 
 // crashAndRestart kills a process, or cuts its power, and starts it again later.
 func (s *simulation) crashAndRestart(ctx context.Context, p *process) {
-	powerStays := s.rnd.IntN(2) == 0
-	s.addToTrace("%s is killed, power stays %v", p.name, powerStays)
-	p.kill(powerStays, s.lossSeed())
+	if !s.killInMove(p) {
+		powerStays := s.rnd.IntN(2) == 0
+		s.addToTrace("%s is killed, power stays %v", p.name, powerStays)
+		p.kill(powerStays, s.lossSeed())
+	}
 	s.restartLater(ctx, p)
 }
 

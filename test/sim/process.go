@@ -33,6 +33,9 @@ type process struct {
 
 	faults *fault.Set  // of this life
 	leaves atomic.Bool // it is being drained, and may end
+
+	held         *heldMove // nil unless holdMove has been called in this life
+	earlierMoves int       // of the lives before this one
 }
 
 // run serves until ctx ends.
@@ -50,14 +53,16 @@ func (p *process) dirOnDisk() string {
 
 // replicaFiles returns the files of a chunkserver's replicas.
 func (c *cluster) replicaFiles(p *process) []string {
-	files, err := filepath.Glob(filepath.Join(p.dir(), "chunks", "*", "*"))
+	files, err := filepath.Glob(filepath.Join(p.dir(), "*", "chunks", "*", "*"))
 	must(c.T, err)
 	return files
 }
 
-// replicaPath is the file of a chunk's replica with this extension.
-func (p *process) replicaPath(id lcfs.ChunkID, ext string) string {
-	return filepath.Join(p.dir(), "chunks", fmt.Sprintf("%02x", uint8(id)), id.String()+ext)
+// findFiles returns the files of a chunk on a disk, with an extension. Both may be patterns.
+func (p *process) findFiles(disk string, id lcfs.ChunkID, ext string) []string {
+	files, err := filepath.Glob(filepath.Join(p.dir(), disk, "chunks", fmt.Sprintf("%02x", uint8(id)), id.String()+ext))
+	must(p.c.T, err)
+	return files
 }
 
 // start runs the process on what its directory holds.
@@ -65,7 +70,7 @@ func (p *process) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan struct{})
 	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.NewHost(p.ip), cancel, ready, ended, false
-	p.faults = new(fault.Set)
+	p.earlierMoves, p.faults = p.countMoves(), new(fault.Set)
 	run, host, lied := p.life(p), p.host, p.lied // p may have the next life before this one has begun
 	p.c.zombies.Go(func() {
 		defer close(ended)
@@ -102,6 +107,7 @@ func (p *process) killAndRevertTo(from string, powerStays bool, seed uint64) {
 	p.lives++
 	p.c.disk.Clone(from, p.dirOnDisk(), powerStays, seed)
 	p.cancel()
+	p.releaseMove()
 	p.dead = true
 }
 
@@ -124,7 +130,13 @@ func runMaster(p *process) run {
 
 func (c *cluster) serverConfig(p *process) chunkserver.Config {
 	s := chunkserver.Default()
-	s.ID, s.Disks, s.Listen, s.Gossip, s.HTTP = lcfs.ServerID(p.name), []string{p.dir()}, p.addr(), "", ""
+	s.ID, s.Listen, s.Gossip, s.HTTP = lcfs.ServerID(p.name), p.addr(), "", ""
+	for _, name := range c.disks {
+		dir := filepath.Join(p.dir(), name)
+		if s.Disks = append(s.Disks, dir); name == fastDisk {
+			s.FastDisks = []string{dir}
+		}
+	}
 	s.Log, s.Network = c.log.With("at", p.name), p.host.Network()
 	s.Zone, s.Fault = p.zone, p.faults
 	return s

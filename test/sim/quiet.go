@@ -79,6 +79,7 @@ func (s *simulation) awaitVerifiedReplicas() {
 			})
 		}
 	}
+	s.eventually("moved off the fast disks", s.checkFastDisks)
 	s.eventually("healthy", func() error {
 		r, err := s.status()
 		if err == nil && (r.Health != "HEALTHY" || r.Chunks.UnderReplicated+r.Chunks.Damaged > 0) {

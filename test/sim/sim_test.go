@@ -50,7 +50,7 @@ func simulateSeed(t *testing.T, seed uint64) {
 	harness.RunInVirtualTime(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		replicas := 2 + rnd.IntN(2)
-		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), replicas+1+rnd.IntN(2), replicas)
+		c := newClusterWith(t, disk, chooseDisks(disk, seed), seed, 1+2*rnd.IntN(2), replicas+1+rnd.IntN(2), replicas)
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 		c.useCaches(seed)
@@ -71,6 +71,7 @@ func simulateSeed(t *testing.T, seed uint64) {
 			s.runRound(50)
 		}
 		s.removeAllAndStop()
+		s.reportMoves()
 		t.Logf("%d masters, %d chunkservers, %d replicas: trace %s, %v of virtual time",
 			len(c.masters), len(c.servers), replicas, s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
@@ -99,7 +100,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 		if servers > 4 && rnd.IntN(3) == 0 {
 			zones = []string{"a", "b", "c", "d"}
 		}
-		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), servers, replicas, zones...)
+		c := newClusterWith(t, disk, chooseDisks(disk, seed), seed, 1+2*rnd.IntN(2), servers, replicas, zones...)
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(2*longest, func() { panic("it does not come to an end") }).Stop()
 		c.useCaches(seed)
@@ -116,6 +117,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 			s.rollBackMaster()
 		}
 		s.simulation.removeAllAndStop()
+		s.reportMoves()
 		t.Logf("trace %s, %v of virtual time", s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
 }

@@ -23,6 +23,7 @@ type simulation struct {
 	moments    *moments
 	neighbours *neighbours // nil if only the main volume is used
 	coding     *coding     // nil if all replicas stay whole
+	cutMoves   int         // moves in which their server was killed
 
 	mu     sync.Mutex
 	trace  []string           // guarded by mu

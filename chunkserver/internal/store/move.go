@@ -28,7 +28,7 @@ func (r *Replica) moveTo(to *disk) error {
 	if err := r.stageMove(twin, staged); err != nil {
 		return err
 	}
-	if err := to.checkIdentity(); err != nil {
+	if err := errors.Join(r.store.cfg.Fault.At("store.move"), to.checkIdentity()); err != nil {
 		return twin.noteWriteError(op, err)
 	}
 	r.mu.Lock() // keeps other goroutines from changing, replacing or erasing the files

@@ -32,8 +32,8 @@ type Config struct {
 	Disks     []string // directories that Format has prepared
 	FastDisks []string // those of Disks that take the new chunks
 	Log       *slog.Logger
-	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .version, .place,
-	// .replace and .erase.
+	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .move, .version,
+	// .place, .replace and .erase.
 	Fault *fault.Set
 	// TrashLife is how long an erased replica is kept, unless the disk is nearly full. 0 = one
 	// minute.

@@ -27,6 +27,20 @@ func (n *node) placeOf(name string) place {
 	return place{n.j.openDirOnce(n.StableAttr().Ino, n.path()), name}
 }
 
+// Statfs answers for the backing directory, or as Disk.Fill has said.
+func (n *node) Statfs(ctx context.Context, out *fuse.StatfsOut) syscall.Errno {
+	n.j.mu.Lock()
+	percent, ok := n.j.filled[filepath.Base(n.path())]
+	n.j.mu.Unlock()
+	if !ok {
+		return n.LoopbackNode.Statfs(ctx, out)
+	}
+	const size, gib = 4096, 1 << 30 / 4096
+	free := (100 - percent) * gib
+	*out = fuse.StatfsOut{Bsize: size, Frsize: size, Blocks: 100 * gib, Bfree: free, Bavail: free, NameLen: 255}
+	return 0
+}
+
 // createChild lets do make name in this directory.
 func (n *node) createChild(name string, do func() (*fs.Inode, syscall.Errno)) (child *fs.Inode, errno syscall.Errno) {
 	errno = n.j.applyChange(func() (errno syscall.Errno) {

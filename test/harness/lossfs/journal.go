@@ -31,6 +31,8 @@ type journal struct {
 	trashed  int                 // how many names it has had
 	// files whose path begins so are not synced when that is asked for; "": there are none
 	lying string
+	// the percentage in use that directories report, by their names
+	filled map[string]uint64
 }
 
 // content is what happened to a file since it was synced.
@@ -66,7 +68,7 @@ func newJournal(trash string) (*journal, error) {
 	}
 	fd, err := unix.Open(trash, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	return &journal{failed: make(chan struct{}), released: make(chan struct{}), files: map[uint64]*content{},
-		dirs: map[uint64]int{}, trash: fd}, err
+		dirs: map[uint64]int{}, trash: fd, filled: map[string]uint64{}}, err
 }
 
 // applyChange does something to the disk, unless the power has failed. Then it returns when those

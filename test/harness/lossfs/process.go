@@ -35,8 +35,9 @@ func Main() {
 }
 
 // serveCommands mounts, and then does what the lines on stdin say: "fail N", "lose SEED", "clone
-// POWER SEED FROM TO", "lie PATH". Without more of them it waits until nobody uses the mount any
-// more, so that programs that outlive the test can be ended in peace, and removes everything.
+// POWER SEED FROM TO", "lie PATH", "fill NAME PERCENT". Without more of them it waits until nobody
+// uses the mount any more, so that programs that outlive the test can be ended in peace, and
+// removes everything.
 func serveCommands(dir string) error {
 	signal.Ignore(os.Interrupt) // of a terminal: meant for the test
 	j, err := newJournal(filepath.Join(dir, "trash"))
@@ -80,6 +81,11 @@ func serveCommands(dir string) error {
 		} else if _, err := fmt.Sscanf(lines.Text(), "lie %s", &from); err == nil {
 			j.mu.Lock()
 			j.lying = filepath.Join(dir, "data", from)
+			j.mu.Unlock()
+			fmt.Println("done")
+		} else if _, err := fmt.Sscanf(lines.Text(), "fill %s %d", &from, &n); err == nil {
+			j.mu.Lock()
+			j.filled[from] = uint64(n)
 			j.mu.Unlock()
 			fmt.Println("done")
 		}
@@ -220,6 +226,13 @@ func (d *Disk) Clone(from, to string, power bool, seed uint64) {
 func (d *Disk) Lie(path string) {
 	d.t.Helper()
 	d.sendAndWait("lie %s\n", path)
+}
+
+// Fill makes each directory with this name seem to be a disk of 100 GiB with so many percent in
+// use, whatever it holds, until Lose.
+func (d *Disk) Fill(name string, percent int) {
+	d.t.Helper()
+	d.sendAndWait("fill %s %d\n", name, percent)
 }
 
 // sendAndWait tells the process something and waits until it is so.
