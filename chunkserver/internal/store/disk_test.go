@@ -98,3 +98,17 @@ func TestNewDisk(t *testing.T) {
 	check(t, err)
 	s.Close()
 }
+
+// TestStartBesideFailedDisk starts a store whose fast disk cannot even be locked.
+func TestStartBesideFailedDisk(t *testing.T) {
+	t.Parallel()
+	h := newStore(t, t.TempDir(), t.TempDir())
+	h.Close()
+	h.Store, h.cfg.FastDisks = nil, h.cfg.Disks[1:]
+	makeReadOnly(t, h.cfg.Disks[1])
+	h.start()
+	if sick := h.Usage().Sick; len(sick) != 1 || sick[0] != (Sick{h.cfg.Disks[1], true, unix.EROFS.Error()}) {
+		t.Errorf("the sick disks are %+v", sick)
+	}
+	h.writeChunks(1, 1)[0].checkStored(t, h.Store, 1<<20)
+}

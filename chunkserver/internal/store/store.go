@@ -94,7 +94,7 @@ func Open(cfg Config) (*Store, error) {
 		if v := classifyDiskError(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
 			// ENOTDIR is excluded above, as it may only mean that the operator gave a wrong path
 			cfg.Log.Error("disk cannot be used: the server runs on its other disks", "disk", dir, "err", err)
-			d, err = &disk{dir: dir}, nil
+			d = &disk{dir: dir}
 			d.setFailed(describeCause(err))
 			s.disks = append(s.disks, d)
 			continue

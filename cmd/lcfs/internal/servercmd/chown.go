@@ -79,7 +79,12 @@ func (h *ownerChange) chownDirs(cmd *cobra.Command, begun bool, dirs ...string) 
 		if !h.used(dir) && !isEmptyDisk(dir) {
 			continue // the server will report the problem with this directory
 		}
-		if err := chownTree(dir, uid, gid, known); err != nil {
+		err := chownTree(dir, uid, gid, known)
+		if err != nil && dir != dirs[0] && !begun && !errors.Is(err, fs.ErrPermission) {
+			// the disk may have failed, and the server then runs on the others
+			cmd.PrintErrf("%s was not given to %s: %v\n", dir, h.to, err)
+			continue
+		} else if err != nil {
 			return cli.Fail("give the data to "+h.to, err, "run this as root")
 		}
 		given = true

@@ -95,6 +95,28 @@ func TestHandOver(t *testing.T) {
 	}
 }
 
+// TestHandOverBesideFailedDisk: the unit runs --hand-to before each start, and a chunkserver can
+// start without any disk but its first.
+func TestHandOverBesideFailedDisk(t *testing.T) {
+	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("only root can give files away")
+	}
+	first, failed := t.TempDir(), t.TempDir()
+	if err := syscall.Mount("tmpfs", failed, "tmpfs", syscall.MS_RDONLY, "size=1m"); err != nil {
+		t.Skip("cannot mount a disk: ", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(failed, syscall.MNT_DETACH) })
+	h := ownerChange{to: "nobody", used: func(string) bool { return true }}
+	cmd, said := &cobra.Command{Use: "chunkserver"}, &strings.Builder{}
+	cmd.SetErr(said)
+	if err := h.chownDirs(cmd, false, first, failed); err != nil || !strings.Contains(said.String(), failed) {
+		t.Errorf("%v, and it says %q", err, said)
+	}
+	if h.chownDirs(cmd, false, failed, first) == nil || h.chownDirs(cmd, true, first, failed) == nil {
+		t.Error("a failed disk is accepted as the first one, or for a new server")
+	}
+}
+
 // TestServiceSettings has options that the service would not know put into words for lcfs.toml.
 func TestServiceSettings(t *testing.T) {
 	t.Setenv("LCFS_CONFIG", filepath.Join(t.TempDir(), "lcfs.toml"))

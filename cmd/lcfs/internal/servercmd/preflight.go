@@ -60,13 +60,14 @@ func (b *preflight) explainFailure(err error) error {
 		return cli.Fail(what, err, "")
 	}
 	what = "start " + b.role.String()
+	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // the missing disk is not the first one
+		return cli.Fail(what, err, "mount the disk, or an empty disk in its place; "+
+			"to start without it, take it out of the setting 'disk' or 'fast-disk'")
+	}
 	for _, dir := range b.dirs {
 		if err := settings.RefuseUnmountedDisk(dir); err != nil {
 			return cli.Fail(what, err, "")
 		}
-	}
-	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // the missing disk is not the first one
-		return cli.Fail(what, err, "mount the disk, or an empty disk in its place")
 	}
 	option := map[lcfs.Role]string{lcfs.RoleMaster: "--data-dir", lcfs.RoleChunkserver: "--disk"}[b.role]
 	return cli.Fail(what, fmt.Errorf("%s has no %s's data", b.dirs[0], b.role), "if the data exists, mount its disk or give the right "+
