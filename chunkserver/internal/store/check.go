@@ -62,9 +62,10 @@ func (r *Replica) CheckSoon() {
 	}
 }
 
-// Checked returns when Check last found the replica intact, or the zero time.
+// Checked returns when Check last found the replica intact, or the zero time. A check in the
+// future does not count: the clock was wrong, and the scrub would skip the replica until then.
 func (r *Replica) Checked() time.Time {
-	if at := r.checked.Load(); at != 0 {
+	if at := r.checked.Load(); at != 0 && at <= time.Now().Unix() {
 		return time.Unix(at, 0)
 	}
 	return time.Time{}

@@ -219,3 +219,17 @@ func TestReadBackGivesWay(t *testing.T) {
 		}
 	})
 }
+
+// TestCheckInTheFuture: the machine's clock was a year ahead when the replica was checked.
+func TestCheckInTheFuture(t *testing.T) {
+	t.Parallel()
+	h := newStore(t)
+	h.writeChunks(1, 1)
+	check(t, os.Chtimes(h.disks[0].leavesFile(1), time.Time{}, time.Now().AddDate(1, 0, 0)))
+	h.restart()
+	r, err := h.Get(1)
+	check(t, err)
+	if !r.Checked().IsZero() || r.Proven(time.Hour) {
+		t.Errorf("the replica counts as checked at %v", r.Checked())
+	}
+}
