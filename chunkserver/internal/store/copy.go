@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -187,7 +188,8 @@ func (c *Copy) Missing(i, limit int) (first, n int) {
 
 // Finish syncs the copy and makes it replace an earlier replica of the chunk. The earlier replica
 // stays until then, because it may hold the only intact copy of some leaf. Kinds: RangeInvalid if
-// leaves are missing; Corrupt if parity does not have its root; IO, NoSpace; those of Admits.
+// leaves are missing; Corrupt if parity does not have its root; IO, NoSpace; Unavailable beside a
+// move; those of Admits.
 func (c *Copy) Finish() (err error) {
 	const op = "copy"
 	r := c.replica
@@ -215,7 +217,7 @@ func (c *Copy) Finish() (err error) {
 			old = nil
 		}
 	}
-	if err := r.store.Admits(r.ID, &c.Target); err != nil {
+	if err := cmp.Or(r.store.Admits(r.ID, &c.Target), r.refuseBesideMove(op)); err != nil {
 		return err
 	}
 	if err := r.quarantineIfLonger(old, c.Length); err != nil {

@@ -138,6 +138,8 @@ type disk struct {
 	fast   bool
 	credit float64      // see takeTurn; guarded by Store.turns
 	since  atomic.Int64 // of a fast disk: when the replica that leaves it next was written; 0: none
+	// moving is the chunk whose files a move makes or removes here, or 0: see refuseBesideMove.
+	moving atomic.Uint64
 
 	folders [256]folder  // by the last byte of their chunks' ids
 	read    atomic.Int64 // .leaves files that loading had to read because the index lacked them

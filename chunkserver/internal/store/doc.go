@@ -32,7 +32,8 @@
 //
 //   - A crash may leave two equal replicas. The start keeps one that is intact.
 //   - A damaged replica does not move, and is checked.
-//   - An erasure or a replacement meanwhile wins, and the move gives up.
+//   - An erasure or a replacement meanwhile wins, and the move gives up. Neither waits. While
+//     both disks have files, an erasure is refused and repeated, unless the other disk hangs.
 //   - A read that has begun on the old disk may fail, and then begins again (followMoves).
 //
 // Open returns before the disks are loaded. They load in parallel, folder by folder. A call that
@@ -59,7 +60,8 @@
 // Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu, and before the mu of
 // the replica that replaces it. Replica.mu is held during writes to the page cache, which keeps
 // appends in order. It is held during a sync only by Finalize, by a copy that replaces the replica,
-// by a move, and by Erase; no writer waits for those.
+// and by Erase; no writer waits for those. A move holds it for no work on a disk: disk.moving keeps
+// other replicas of the chunk away from the move's files.
 //
 // Goroutines: one empties the trash, one moves replicas, and one writes the masters' position. Each
 // disk has one that watches it, and one that loads it, with a few helpers, and then maintains its

@@ -33,8 +33,8 @@ type eraseRecord struct {
 var errErased = errors.New("the replica has been erased")
 
 // Erase moves the replica of this epoch, or of an earlier one, to the trash. A missing replica is
-// no error, and a later replica of the chunk stays. Kinds: Unavailable while the disk hangs, IO and
-// those of the operating system.
+// no error, and a later replica of the chunk stays. Kinds: Unavailable while the disk hangs, or
+// during the last steps of a move; IO and those of the operating system.
 func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	s.mu.Lock()
 	s.erased[id] = eraseRecord{max(epoch, s.erased[id].epoch), time.Now()}
@@ -103,6 +103,9 @@ func (s *Store) discardReplica(r *Replica) error {
 	defer r.mu.Unlock()
 	if !r.inUse() { // a copy has replaced the replica, and now owns the file names
 		return nil
+	}
+	if r.isInLastStepsOfMove() { // after a crash, the other disk's files would go into quarantine
+		return r.wrapError("erase", lcfs.Unavailable, errMoving)
 	}
 	r.freeze()
 	if err := s.moveToTrash(r); err != nil && !r.disk().failed.Load() {

@@ -221,8 +221,8 @@ func (l folderLoader) scan() error {
 	return nil
 }
 
-// clearOrphanedLeaves clears away leaves whose data file is missing: a creation, a replacement or
-// an erasure was interrupted.
+// clearOrphanedLeaves clears away leaves whose data file is missing: a creation, a replacement, a
+// move or an erasure was interrupted.
 func (l folderLoader) clearOrphanedLeaves(id lcfs.ChunkID, name string) {
 	ext := extensionsOf(name == shardLeavesExt)
 	if _, err := os.Stat(l.d.filePath(id, ext.data)); err == nil {
@@ -231,12 +231,14 @@ func (l folderLoader) clearOrphanedLeaves(id lcfs.ChunkID, name string) {
 	l.s.mu.RLock()
 	r := l.s.replicas[id]
 	l.s.mu.RUnlock()
-	if r != nil {
-		if _, _, err := r.readLeaves(); err == nil && os.Remove(l.d.filePath(id, ext.leaves)) == nil {
-			return
-		}
+	isGarbage := l.s.hasTwinOfLeaves(l.d, id, ext)
+	if r != nil && !isGarbage {
+		_, _, err := r.readLeaves()
+		isGarbage = err == nil
 	}
-	l.s.quarantine(l.d, id, ext, errors.New("leaves without a chunk"))
+	if !isGarbage || os.Remove(l.d.filePath(id, ext.leaves)) != nil {
+		l.s.quarantine(l.d, id, ext, errors.New("leaves without a chunk"))
+	}
 }
 
 // parseName splits the name of a chunk's file into id and extension. ext is "" for any other name.

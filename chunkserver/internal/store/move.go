@@ -1,9 +1,11 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"hash/crc32"
 	"os"
+	"slices"
 	"time"
 
 	osdisk "lcfs/pkg/disk"
@@ -11,7 +13,10 @@ import (
 	"lcfs/pkg/merkle"
 )
 
-var errStopped = errors.New("the store is closing")
+var (
+	errStopped = errors.New("the store is closing")
+	errMoving  = errors.New("a replica of the chunk is moving between disks")
+)
 
 // moveTo moves a finalized replica to another disk of the store. The old files go only when the new
 // ones are durable and have been read back. Only one move may run at a time.
@@ -31,29 +36,75 @@ func (r *Replica) moveTo(to *disk) error {
 	if err := errors.Join(r.store.cfg.Fault.At("store.move"), to.checkIdentity()); err != nil {
 		return twin.noteWriteError(op, err)
 	}
-	r.mu.Lock() // keeps other goroutines from changing, replacing or erasing the files
-	defer r.mu.Unlock()
-	if !r.inUse() {
+	// No lock is held while either disk works: a disk that hangs must not hold up an erasure.
+	old := r.twinOn(r.disk())
+	defer old.disk().moving.Store(0)
+	defer to.moving.Store(0)
+	if !r.runIfInUse(func() { old.disk().moving.Store(uint64(r.ID)); to.moving.Store(uint64(r.ID)) }) {
 		return r.wrapError(op, lcfs.NotFound, errErased)
 	}
 	if err := twin.installMoved(staged, leaves); err != nil {
-		os.Remove(twin.dataFile())
-		os.Remove(twin.leavesFile())
+		twin.removeFiles()
 		return twin.noteWriteError(op, err)
 	}
-	old := r.twinOn(r.disk())
-	r.home.Store(to)
-	r.moves.Add(1)
-	if f := r.file.Swap(nil); f != nil {
-		f.Close()
+	twin.stampChecked()
+	if !r.runIfInUse(func() { r.switchTo(twin) }) {
+		twin.removeFiles()
+		return r.wrapError(op, lcfs.NotFound, errErased)
 	}
 	if to.failed.Load() { // failDisk has missed the replica
 		r.store.markDamaged(r, errDiskFailed.Error())
 		return r.wrapError(op, lcfs.IO, errDiskFailed)
 	}
 	to.writing.reset()
-	r.stampChecked()
 	r.retireFiles(old)
+	return nil
+}
+
+// runIfInUse runs do with mu held, unless the replica has been erased or replaced, and reports
+// whether do has run.
+func (r *Replica) runIfInUse(do func()) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	inUse := r.inUse()
+	if inUse {
+		do()
+	}
+	return inUse
+}
+
+// switchTo makes the replica use the files of its twin. mu is held.
+func (r *Replica) switchTo(twin *Replica) {
+	r.home.Store(twin.disk())
+	r.moves.Add(1)
+	r.checked.Store(twin.checked.Load())
+	if f := r.file.Swap(nil); f != nil {
+		f.Close()
+	}
+}
+
+// removeFiles removes the files of a twin. If that fails, the next start finds them as after a
+// crash.
+func (r *Replica) removeFiles() {
+	os.Remove(r.dataFile())
+	os.Remove(r.leavesFile())
+	_ = osdisk.SyncDir(r.disk().chunkDir(r.ID))
+}
+
+// isInLastStepsOfMove reports whether a move has files of the chunk on another disk, and that disk
+// answers. mu is held.
+func (r *Replica) isInLastStepsOfMove() bool {
+	return slices.ContainsFunc(r.store.disks, func(d *disk) bool {
+		return d != r.disk() && d.moving.Load() == uint64(r.ID) && !d.isHanging()
+	})
+}
+
+// refuseBesideMove keeps a new replica from taking the file names that a move of an earlier replica
+// still uses. The caller holds the mu of that replica, or has seen that it is out of use.
+func (r *Replica) refuseBesideMove(op string) error {
+	if r.disk().moving.Load() == uint64(r.ID) {
+		return r.wrapError(op, lcfs.Unavailable, errMoving)
+	}
 	return nil
 }
 
@@ -156,4 +207,15 @@ func (r *Replica) isIntactAndDurable() bool {
 	_, length, root := r.Status()
 	leaves, err := r.chunkLeaves(length, nil)
 	return err == nil && merkle.RootOf(r.tree, leaves) == root && osdisk.SyncDir(r.disk().chunkDir(r.ID)) == nil
+}
+
+// hasTwinOfLeaves reports whether another disk has a data file with the same leaves as d has. That
+// disk need not be loaded yet.
+func (s *Store) hasTwinOfLeaves(d *disk, id lcfs.ChunkID, ext extensions) bool {
+	own, err := os.ReadFile(d.filePath(id, ext.leaves))
+	return err == nil && slices.ContainsFunc(s.disks, func(other *disk) bool {
+		_, missing := os.Stat(other.filePath(id, ext.data))
+		leaves, err := os.ReadFile(other.filePath(id, ext.leaves))
+		return missing == nil && err == nil && bytes.Equal(leaves, own)
+	})
 }

@@ -249,7 +249,9 @@ func TestPowerCutInMove(t *testing.T) {
 				name := fmt.Sprint(base, "-", step, "-", seed)
 				power.Clone(base, name, false, seed)
 				t.Run(name, func(t *testing.T) {
-					sample.checkSurvival(open(t, name), shard, sample.target(shard, 5), true)
+					h := open(t, name)
+					sample.checkSurvival(h, shard, sample.target(shard, 5), true)
+					h.checkFileEndings("quarantine")
 				})
 			}
 		}
@@ -271,5 +273,60 @@ func TestPowerCutInMove(t *testing.T) {
 		resume()
 		check(t, <-done)
 		cut("done")
+	}
+}
+
+// TestNothingWaitsForMove stops a move at each step, as a hanging disk does, and erases the
+// replica. The chunk cannot come back to a disk on which the move still has files.
+func TestNothingWaitsForMove(t *testing.T) {
+	t.Parallel()
+	for _, point := range []string{"store.leaves", "store.place", "store.replace"} {
+		h := newStore(t, t.TempDir(), t.TempDir())
+		r, done := sample.putReplica(h, erasure.Whole, 5), make(chan error)
+		from, to := r.disk(), h.otherDisk(r)
+		reached, release := h.faults.Block(point, h.faults.Hits(point)+1)
+		go func() { done <- r.moveTo(to) }()
+		<-reached
+		if !r.mu.TryLock() {
+			release()
+			t.Fatalf("at %s, the move holds the replica's lock; it ends with %v", point, <-done)
+		}
+		r.mu.Unlock()
+		if point == "store.replace" {
+			from, to = to, from
+		}
+		wantKind(t, "erasure at "+point, h.Erase(r.ID, r.Salt(), r.Epoch), lcfs.Unavailable)
+		to.late.Add(1)
+		if err := h.Erase(r.ID, r.Salt(), r.Epoch); err != nil {
+			t.Errorf("at %s, beside a hanging disk: %v", point, err)
+		}
+		to.late.Add(-1)
+		from.late.Add(1) // so new replicas go to the disk of the move's step
+		wantKind(t, "copy at "+point, sample.beginCopy(h, sample.target(erasure.Whole, 6)).Finish(), lcfs.Unavailable)
+		_, err := h.Create(r.Header, 6, r.tree)
+		wantKind(t, "creation at "+point, err, lcfs.Unavailable)
+		release()
+		<-done
+		h.checkFileEndings("chunks/01")
+		if sample.putReplica(h, erasure.Whole, 6).disk() != to {
+			t.Errorf("after %s, the copy lies on the other disk", point)
+		}
+	}
+}
+
+// TestLeavesOfMoveAreGarbage: a crash has left only the leaves on one disk of a move. That disk may
+// be loaded first.
+func TestLeavesOfMoveAreGarbage(t *testing.T) {
+	t.Parallel()
+	for _, shard := range []erasure.Shard{erasure.Whole, 2} {
+		h := newStore(t, t.TempDir(), t.TempDir())
+		r := sample.putReplica(h, shard, 5)
+		twin := r.twinOn(h.otherDisk(r))
+		check(t, errors.Join(twin.disk().makeChunkDir(r.ID), os.Link(r.leavesFile(), twin.leavesFile())))
+		h.unregisterReplica(r)
+		check(t, errors.Join(scanFolder(h.Store, twin.disk(), 1), scanFolder(h.Store, r.disk(), 1)))
+		sample.checkReplica(h, shard, 5)
+		h.checkFileEndings("chunks/01", r.fileExtensions().data, r.fileExtensions().leaves)
+		h.checkFileEndings("quarantine")
 	}
 }

@@ -95,7 +95,8 @@ func (r *Replica) noteWriteError(op string, why error) error {
 
 // Create creates an empty, writable replica: it syncs header, file and directory, and reserves
 // space. If an identical replica exists and is still empty, Create returns that one. Kinds: Exist;
-// NotFound if the replica has already been erased; NoSpace; IO; Unavailable if no disk answers.
+// NotFound if the replica has already been erased; NoSpace; IO; Unavailable if no disk answers,
+// or beside a move.
 func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree merkle.Algo) (*Replica, error) {
 	const op = "create"
 	h, err := seal.ParseHeader(header[:])
@@ -115,7 +116,8 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 	s.mu.Lock()
 	old := s.replicas[h.Chunk]
 	late := epoch <= s.erased[h.Chunk].epoch
-	if old == nil && !late {
+	moving := r.refuseBesideMove(op)
+	if old == nil && !late && moving == nil {
 		s.replicas[h.Chunk] = r
 	}
 	s.mu.Unlock()
@@ -130,6 +132,9 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 			return old, nil
 		}
 		return nil, r.wrapError(op, lcfs.Exist, nil)
+	}
+	if moving != nil {
+		return nil, moving
 	}
 	if err := r.create(); err != nil {
 		r.setState(Frozen, lcfs.Hash{})
