@@ -123,17 +123,19 @@ func (r *Replica) twinOn(d *disk) *Replica {
 func (r *Replica) stageMove(twin *Replica, path string) error {
 	const op = "move"
 	to, size := twin.disk(), twin.Size()
+	end := r.store.beginDiskWait(to) // for each step by itself, or a slow source would count, too
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err == nil {
 		defer f.Close()
 		err = twin.reserveSpace(f, int64(size))
 	}
-	if err != nil {
+	if end(); err != nil {
 		return twin.noteWriteError(op, err)
 	}
 	written, readBack := crc32.NewIEEE(), crc32.NewIEEE()
 	var stopped error
 	leaves, err := r.chunkLeaves(twin.Length(), func(p []byte) error {
+		defer r.store.beginDiskWait(to)()
 		written.Write(p)
 		if isClosed(r.store.stop) {
 			stopped = errStopped
@@ -148,6 +150,7 @@ func (r *Replica) stageMove(twin *Replica, path string) error {
 		r.CheckSoon()
 		return errors.Join(err, r.wrapError(op, lcfs.Corrupt, errRoot))
 	}
+	defer r.store.beginDiskWait(to)()
 	at := time.Unix(r.written.Load(), 0)
 	_ = os.Chtimes(path, at, at) // otherwise the replica seems younger after a restart
 	if err := twin.syncFile(op, f); err != nil {

@@ -330,3 +330,25 @@ func TestLeavesOfMoveAreGarbage(t *testing.T) {
 		h.checkFileEndings("quarantine")
 	}
 }
+
+// TestMoveFindsHangingDisk: a move may be the only writer of a disk. watchDisk writes nothing, so a
+// frozen filesystem answers it.
+func TestMoveFindsHangingDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newStore(t, t.TempDir(), t.TempDir())
+		r, done := sample.putReplica(h, erasure.Whole, 5), make(chan error)
+		to := h.otherDisk(r)
+		reached, release := h.faults.Block("store.sync", h.faults.Hits("store.sync")+1)
+		go func() { done <- r.moveTo(to) }()
+		<-reached
+		time.Sleep(2 * h.Store.cfg.Patience)
+		if sick := h.Usage().Sick; len(sick) != 1 || sick[0].Dir != to.dir {
+			t.Errorf("the sick disks are %+v", sick)
+		}
+		release()
+		if check(t, <-done); to.isHanging() {
+			t.Error("the disk still counts as hanging")
+		}
+	})
+}
