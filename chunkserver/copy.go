@@ -62,7 +62,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	}
 	var bad []client.Replica
 	if o.Code == nil {
-		bad, err = s.fetchMissingLeaves(ctx, c, sources, int(o.Length))
+		bad, err = s.fetchMissingLeaves(ctx, c, sources, o)
 	} else {
 		bad, err = s.fetchCoded(ctx, c, o, old)
 		s.counts.bad.Add(int64(len(bad))) // at least one leaf each
@@ -213,10 +213,14 @@ func combineLeafLists(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []l
 // fetchMissingLeaves reads the missing leaves. It asks each source only for the leaves that earlier
 // sources did not supply intact. bad lists the sources that sent wrong leaves. Kinds as for
 // copyChunk.
-func (s *Server) fetchMissingLeaves(ctx context.Context, c *store.Copy, sources []client.Replica, length int) (
+func (s *Server) fetchMissingLeaves(ctx context.Context, c *store.Copy, sources []client.Replica, o *wire.Copy) (
 	bad []client.Replica, err error) {
 	if _, n := c.Missing(0, 1); n == 0 {
 		return nil, nil
+	}
+	length, read := int(o.Length), s.peers.ReadReplica
+	if o.CheckSource {
+		read = s.peers.ReadAndCheckReplica
 	}
 	b := s.buffers.Get(copyLeaves * lcfs.LeafSize)
 	defer s.buffers.Put(b)
@@ -226,7 +230,7 @@ func (s *Server) fetchMissingLeaves(ctx context.Context, c *store.Copy, sources 
 			wrong := false
 			for i, n := c.Missing(0, limit); n > 0; i, n = c.Missing(i+n, limit) {
 				part := b[:min(n*lcfs.LeafSize, length-i*lcfs.LeafSize)]
-				err := s.peers.ReadReplica(ctx, from, uint32(i)*lcfs.LeafSize, part)
+				err := read(ctx, from, uint32(i)*lcfs.LeafSize, part)
 				if err != nil {
 					failures = append(failures, err)
 					switch lcfs.KindOf(err) {

@@ -59,10 +59,16 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 // serveBytes sends f.Count bytes from f.Offset of the replica's file.
 func (s *Server) serveBytes(c *wire.DataConn, f wire.Frame, r *store.Replica) error {
 	s.counts.read.Add(int64(f.Count))
+	if f.Flags&wire.FlagCheck != 0 && c.Ticket.Role == lcfs.RoleChunkserver {
+		if b := r.ReadAndCheck(f.Offset, f.Count, proofLife); b != nil {
+			f.Op = wire.OpData
+			return c.WriteFrame(f, b)
+		}
+	}
 	defer s.latency.observeSince(time.Now(), "read", r)
 	defer store.Reading(r)()
 	if f.Count >= sendFileFrom {
-		file, err := r.File(f.Offset, f.Count)
+		file, err := r.File(f.Offset, f.Count, f.Before)
 		if err != nil {
 			return s.reply(c, f, err, nil)
 		}

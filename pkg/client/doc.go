@@ -16,6 +16,10 @@
 // the page cache (files_stream.go). A read of Stream that waits for the disk has a goroutine. If
 // that goroutine is late, it keeps its buffer, and Stream starts no further read until it ends.
 //
+// The reads of a sweep (sweep.go) use one replica, and each says how many bytes of the sweep lie
+// before it. The read that comes first has the disk fetch those bytes before its own. No read waits
+// for another one's answer, and each is hedged by itself.
+//
 // A chain whose first server is in this process passes its bytes in memory (handoff.go).
 //
 // Appends are not acknowledged one by one. Bytes are durable through the receipts of a sync, or
@@ -66,5 +70,5 @@
 // the timeout. Search gives up quickly only on a machine that accepts no connection.
 //
 // Two locks are held over network I/O: that of DataConn keeps frames whole, and pipeline.sending
-// keeps requests in order.
+// keeps requests in order. sweep.mu is held while a local disk is asked to prefetch.
 package client

@@ -68,17 +68,17 @@ type file struct {
 // ReadNear fills dst with a chunk's bytes from offset off on, and reports whether a replica on this
 // machine delivered them at once. The caller must verify the bytes.
 func (d *Data) ReadNear(row *wire.ChunkRow, off uint32, dst []byte) bool {
-	return d.readFile(row, off, dst, moment)
+	return d.readFile(row, off, dst, moment, nil)
 }
 
 // readFile is ReadNear with a given timeout. It reads only bytes that all replicas have synced:
-// later bytes in a file may be left over from a failure.
-func (d *Data) readFile(row *wire.ChunkRow, off uint32, dst []byte, patience time.Duration) bool {
+// later bytes in a file may be left over from a failure. w may be nil.
+func (d *Data) readFile(row *wire.ChunkRow, off uint32, dst []byte, patience time.Duration, w *sweep) bool {
 	if uint64(off)+uint64(len(dst)) > uint64(row.Synced) {
 		return false
 	}
 	r := d.requestFile(row)
-	return r != nil && r.file.Load() != nil && d.files.read(r.file.Load(), int64(off), dst, patience)
+	return r != nil && r.file.Load() != nil && d.files.read(r.file.Load(), int64(off), dst, patience, w)
 }
 
 // requestFile returns the request for a chunk's descriptor, and starts it if necessary. It returns
@@ -130,7 +130,7 @@ func (d *Data) openFile(request *fileRequest, row *wire.ChunkRow) {
 	if err != nil {
 		return
 	}
-	for _, r := range d.rankReplicas(h, row) {
+	for _, r := range d.rankReplicas(h, row, nil) {
 		f := d.shareFile(r)
 		if f == nil {
 			continue
@@ -190,13 +190,19 @@ func (d *Data) shareFile(r Replica) *os.File {
 }
 
 // read takes bytes from the page cache, prefetches the missing ones, and polls for them.
-func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (ok bool) {
+func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration, w *sweep) (ok bool) {
 	var asked time.Time
+	if w != nil {
+		if fs.isLate() {
+			return false // a miss in readCached would start a read of the disk, out of order
+		}
+		w.prefetchUpTo(f, uint32(off)+uint32(len(dst)))
+	}
 	for got, pause := 0, firstPause; ; {
 		n, err := f.readCached(dst[got:], off+int64(got))
 		switch got += n; {
 		case err != unix.EAGAIN:
-			if !asked.IsZero() && got >= region { // as in evictBehind
+			if (!asked.IsZero() || w != nil && f.cold.Load()) && got >= region { // as in evictBehind
 				f.advise(off, int64(got), unix.FADV_DONTNEED)
 			}
 			return err == nil
@@ -206,8 +212,8 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 			}
 			return false
 		case asked.IsZero():
-			if late := fs.late.Load(); late != nil && time.Since(*late) < suspectFor {
-				return false // even a prefetch may block if the disk hangs
+			if fs.isLate() {
+				return false
 			}
 			asked = time.Now()
 			f.prefetch(off+int64(got), int64(len(dst)-got))
@@ -217,6 +223,12 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 			pause = min(2*pause, lastPause)
 		}
 	}
+}
+
+// isLate reports whether a disk has just been late. Even a prefetch may block if that disk hangs.
+func (fs *files) isLate() bool {
+	late := fs.late.Load()
+	return late != nil && time.Since(*late) < suspectFor
 }
 
 // readCached fills dst from the page cache, and returns EAGAIN at the first missing page. After

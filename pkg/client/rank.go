@@ -68,8 +68,9 @@ func (s *server) isClearlyNearer(than *server) bool {
 	return s.roundTrip > 0 && (than.roundTrip == 0 || s.roundTrip*3/2+farFrom/2 < than.roundTrip)
 }
 
-// rankReplicas returns the whole replicas that can be read, the most promising first.
-func (d *Data) rankReplicas(h seal.Header, row *wire.ChunkRow) []Replica {
+// rankReplicas returns the whole replicas that can be read, the most promising first. The reads of
+// a sweep, which may be nil, stay with one server however busy they make it.
+func (d *Data) rankReplicas(h seal.Header, row *wire.ChunkRow, w *sweep) []Replica {
 	type choice struct {
 		Replica
 		cost int
@@ -86,6 +87,14 @@ func (d *Data) rankReplicas(h seal.Header, row *wire.ChunkRow) []Replica {
 	}
 	d.mu.Unlock()
 	slices.SortStableFunc(choices, func(a, b choice) int { return cmp.Compare(a.cost, b.cost) })
+	if w != nil && len(choices) > 0 {
+		kept := w.keepServer(choices[0].Server)
+		for i, c := range choices {
+			if c.Server == kept && c.cost/costFarther == choices[0].cost/costFarther {
+				choices[0], choices[i] = c, choices[0]
+			}
+		}
+	}
 	out := make([]Replica, len(choices))
 	for i := range choices {
 		out[i] = choices[i].Replica

@@ -59,13 +59,13 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 	if len(row.Replicas) == 0 {
 		return &lcfs.Error{Op: op, Kind: lcfs.IO, Chunk: h.Chunk, Err: errNoReplica}
 	}
-	if d.readFile(row, off, dst, hedgeAfter) && accept(dst) == nil {
+	if d.readFile(row, off, dst, hedgeAfter, sweepOf(ctx)) && accept(dst) == nil {
 		return nil
 	}
 	if row.Code.Erasure(row.Length).Valid() {
 		return d.readCoded(ctx, h, row, off, dst, accept)
 	}
-	replicas := d.rankReplicas(h, row)
+	replicas := d.rankReplicas(h, row, sweepOf(ctx))
 	several, garbled := len(replicas) > 1, false
 	var failures []error
 	for len(replicas) > 0 {
@@ -152,9 +152,14 @@ func (d *Data) ReadReplica(ctx context.Context, r Replica, off uint32, dst []byt
 	return d.readBytes(ctx, r, wire.Frame{Op: wire.OpRead, Offset: off}, dst, nil)
 }
 
+// ReadAndCheckReplica is ReadReplica with wire.FlagCheck.
+func (d *Data) ReadAndCheckReplica(ctx context.Context, r Replica, off uint32, dst []byte) error {
+	return d.readBytes(ctx, r, wire.Frame{Op: wire.OpRead, Offset: off, Flags: wire.FlagCheck}, dst, nil)
+}
+
 // readBytes sends a request for len(dst) bytes. w may be nil.
 func (d *Data) readBytes(ctx context.Context, r Replica, f wire.Frame, dst []byte, w *watch) error {
-	f.Count = uint32(len(dst))
+	f.Count, f.Before = uint32(len(dst)), sweepOf(ctx).countBefore(r.Server, f.Offset)
 	return d.runRequest(ctx, &request{Replica: r, frame: f, dst: dst, quiet: readSilence, watch: w})
 }
 

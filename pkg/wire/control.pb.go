@@ -9238,7 +9238,8 @@ type Copy struct {
 	Sources       []*Replica             `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
 	Code          *Code                  `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`    // of the shards among the sources, and of the new replica
 	Shard         uint32                 `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"` // erasure.Shard of the new replica
-	Grow          bool                   `protobuf:"varint,9,opt,name=grow,proto3" json:"grow,omitempty"`
+	Grow          bool                   `protobuf:"varint,9,opt,name=grow,proto3" json:"grow,omitempty"`   // the shard with this epoch becomes a whole replica with the same epoch
+	CheckSource   bool                   `protobuf:"varint,10,opt,name=check_source,json=checkSource,proto3" json:"check_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9332,6 +9333,13 @@ func (x *Copy) GetShard() uint32 {
 func (x *Copy) GetGrow() bool {
 	if x != nil {
 		return x.Grow
+	}
+	return false
+}
+
+func (x *Copy) GetCheckSource() bool {
+	if x != nil {
+		return x.CheckSource
 	}
 	return false
 }
@@ -15171,7 +15179,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\n" +
 	"\n" +
-	"\bDistrust\"\xef\x01\n" +
+	"\bDistrust\"\x92\x02\n" +
 	"\x04Copy\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x14\n" +
@@ -15181,7 +15189,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\asources\x18\x06 \x03(\v2\x10.lcfs.v1.ReplicaR\asources\x12!\n" +
 	"\x04code\x18\a \x01(\v2\r.lcfs.v1.CodeR\x04code\x12\x14\n" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
-	"\x04grow\x18\t \x01(\bR\x04grow\"w\n" +
+	"\x04grow\x18\t \x01(\bR\x04grow\x12!\n" +
+	"\fcheck_source\x18\n" +
+	" \x01(\bR\vcheckSource\"w\n" +
 	"\x10ShareNoteRequest\x12!\n" +
 	"\x04note\x18\x01 \x01(\v2\r.lcfs.v1.NoteR\x04note\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\bR\afailing\x12\x1b\n" +

@@ -45,6 +45,11 @@ const (
 	LeavesProven uint32 = 2 // as LeavesAnew, unless a recent check found them right
 )
 
+// FlagCheck in the Flags of an OpRead says that a chunkserver reads the whole replica in order. The
+// source should take the bytes from its disk and check them, which spares a later LeavesProven its
+// read.
+const FlagCheck uint32 = 1
+
 func (o DataOp) valid() bool {
 	return o >= OpOpen && o <= OpAppendHanded || o >= OpReply && o <= OpAlive
 }
@@ -63,7 +68,10 @@ type Frame struct {
 	Salt   uint32 // the first four bytes of the chunk's salt
 	Offset uint32 // in the chunk's file
 	Count  uint32 // bytes wanted
-	OpID   uint64 // of the operation that this belongs to, for logs; 0 = none
+	OpID   uint64 // of the operation that this belongs to, for logs; 0 = none; not in OpRead
+	// Before and Flags are hints in OpRead, which servers up to 0.4 ignore. Before counts the bytes
+	// before Offset that the reader asks for in other requests: the disk should read those first.
+	Before, Flags uint32
 	// Form is set in OpReadParity and OpParityRoots. In the answer to OpLeaves it describes the
 	// replica, but only to servers: a mount without shards refuses a frame with a Form.
 	Form erasure.Form
@@ -81,6 +89,9 @@ func (f *Frame) Append(b []byte) []byte {
 	b = be.AppendUint32(b, f.Offset)
 	b = be.AppendUint32(b, f.Count)
 	b = append(b, f.Form.Code.Data, f.Form.Code.Parity, byte(f.Form.Shard), 0)
+	if f.Op == OpRead {
+		return be.AppendUint32(be.AppendUint32(b, f.Flags), f.Before)
+	}
 	return be.AppendUint64(b, f.OpID)
 }
 
@@ -97,6 +108,9 @@ func ParseFrame(b []byte) (Frame, error) {
 		Chunk: lcfs.ChunkID(be.Uint64(b[16:])), Salt: be.Uint32(b[24:]), Offset: be.Uint32(b[28:]),
 		Count: be.Uint32(b[32:]), OpID: be.Uint64(b[40:]),
 		Form: erasure.Form{Code: erasure.Code{Data: b[36], Parity: b[37]}, Shard: erasure.Shard(b[38])},
+	}
+	if f.Op == OpRead {
+		f.Flags, f.Before, f.OpID = be.Uint32(b[40:]), be.Uint32(b[44:]), 0
 	}
 	formed := f.Form == erasure.Form{} || f.Form.Code.Valid() && f.Form.Shard <= f.Form.Code.Shards()
 	if !f.Op.valid() || b[1] != 0 || b[39] != 0 || !formed {

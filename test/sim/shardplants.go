@@ -6,7 +6,7 @@ const replicas, chunkservers = "master/internal/replicas/", "master/internal/chu
 var shardPlants = []plant{
 	{"whole replicas give way to shards that are not proven", replicas + "trim.go",
 		"if err := m.servers.Prove(",
-		"if PLANTED && c.Coded() { proven = append(proven, p); continue }\nif err := m.servers.Prove("},
+		"if PLANTED && c.Coded() { return true }\nif err := m.servers.Prove("},
 	{"the state replaces a good replica without proofs", state + "chunk_shards.go",
 		"(r.State != ReplicaGood || !t.isSurplus(", "(r.State != ReplicaGood || !PLANTED && !t.isSurplus("},
 	{"the margin counts a shard twice that lies on two servers", "pkg/erasure/code.go",

@@ -146,6 +146,8 @@ type disk struct {
 
 	readers     atomic.Int32 // programs that wait for bytes: see yieldToReaders
 	readingBack wait.Mutex   // held while a replica is read back on request
+	sweeps      [maxSweeps]sweep
+	copyChecks  copyChecks
 
 	emptying        sync.Mutex  // held while the trash is emptied
 	making          sync.Mutex  // held until a new directory below chunks is durable

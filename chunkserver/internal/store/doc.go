@@ -48,9 +48,11 @@
 //
 // The scrubber calls Check to find damage. The store remembers the damage until the replica is
 // erased or repaired. A replica on a failed disk counts as damaged, too. ToCheck delivers the
-// replicas on which a read has failed.
+// replicas on which a read has failed. The reads of another server's copy may count as a Check
+// (check_copy.go).
 //
-// Synced bytes are evicted from the page cache after further writes: see pageCacheWindow.
+// Synced bytes are evicted from the page cache after further writes: see pageCacheWindow. Reads of
+// neighbouring ranges reach the disk in ascending order (sweep.go).
 //
 // diskfailure.go classifies the errors of a disk. A disk hangs while a writer has waited for it
 // longer than Config.Patience. A disk rests for a while after several failures in a row. A hanging

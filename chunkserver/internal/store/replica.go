@@ -429,13 +429,15 @@ func (r *Replica) readFile(p []byte, off uint32) error {
 }
 
 // File checks that the replica's file has n bytes from off, starts prefetching them, and returns
-// the file. The store may close it at any time, to limit its open files. Kinds as for ReadFile.
-func (r *Replica) File(off, n uint32) (f *os.File, err error) {
-	err = r.followMoves(func() error { f, err = r.prefetchFile(off, n); return err })
+// the file. The store may close it at any time, to limit its open files. The caller expects
+// requests for the last before bytes in front of off, so the disk reads those first. Kinds as for
+// ReadFile.
+func (r *Replica) File(off, n, before uint32) (f *os.File, err error) {
+	err = r.followMoves(func() error { f, err = r.prefetchFile(off, n, before); return err })
 	return f, err
 }
 
-func (r *Replica) prefetchFile(off, n uint32) (*os.File, error) {
+func (r *Replica) prefetchFile(off, n, before uint32) (*os.File, error) {
 	if uint64(off)+uint64(n) > uint64(r.Size()) {
 		return nil, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
@@ -447,7 +449,8 @@ func (r *Replica) prefetchFile(off, n uint32) (*os.File, error) {
 		r.CheckSoon()
 		return nil, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
-	prefetchRange(f, int64(off), int64(n))
+	r.disk().sweeps[r.ID%maxSweeps].prefetch(r.ID, int64(off-min(before, off)), int64(off), int64(off+n),
+		func(off, n int64) { prefetchRange(f, off, n) })
 	return f, nil
 }
 

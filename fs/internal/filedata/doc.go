@@ -47,6 +47,10 @@
 //   - A span gets one try. If that fails, each read fetches its own segments, and gets only their
 //     errors.
 //
+// A near mount sends its requests at once, so they arrive in any order. To keep a rotating disk's
+// head in place, neighbouring spans form a sweep (client.WithSweep), and a sequential prefetch
+// stops at the end of a full chunk.
+//
 // # Memory
 //
 // Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while its party

@@ -80,10 +80,30 @@ func (d *Data) readCommitted(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, re
 		n, steady := d.streamExtents(ctx, fid, extents, r.Off, dst[r.Off-off:r.End()-off])
 		if rest[0] = (lcfs.Range{Off: r.Off + int64(n), Len: r.Len - int64(n)}); steady {
 			look = nil
-			d.ahead.undoPrefetch(ino, r)
+			d.ahead.undoPrefetch(ino, r, 0)
+		}
+	}
+	if len(look) == 1 && !d.line().isFar() {
+		// a later read starts the next chunk: both at once would make a disk's head go to and fro
+		r := lcfs.Range{Off: off, Len: int64(len(dst))}
+		if at := findEndOfChunk(extents, look[0]); at > 0 && d.ahead.undoPrefetch(ino, r, at) {
+			look[0].Len = at - look[0].Off
 		}
 	}
 	return size, d.readExtents(ctx, ino, fid, extents, rest, look, off, dst)
+}
+
+// findEndOfChunk returns the offset inside r at which a large extent ends in a nearly full chunk
+// and another chunk follows, or 0.
+func findEndOfChunk(extents []meta.Extent, r lcfs.Range) int64 {
+	for i := 1; i < len(extents); i++ {
+		e, at := &extents[i-1], extents[i].Off
+		if r.Off < at && at < r.End() && e.Chunk != extents[i].Chunk && e.Len >= unit &&
+			e.Block+e.Skip+e.Len >= lcfs.MaxChunkSize-8*unit {
+			return at
+		}
+	}
+	return 0
 }
 
 // readExtents is like readCommitted, but the caller supplies the extents.

@@ -77,14 +77,16 @@ func (a *readAhead) isSequential(ino lcfs.Ino, r lcfs.Range) bool {
 	return a.sequentialReaderOf(ino, r) != nil
 }
 
-// undoPrefetch records that nothing was prefetched for a sequential read. The next read then gets
-// the whole range again.
-func (a *readAhead) undoPrefetch(ino lcfs.Ino, r lcfs.Range) {
+// undoPrefetch records that nothing was prefetched for the read r from offset from on. A later read
+// then gets that range again. undoPrefetch returns false if r is no sequential read.
+func (a *readAhead) undoPrefetch(ino lcfs.Ino, r lcfs.Range, from int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s := a.sequentialReaderOf(ino, r); s != nil {
-		s.asked = 0
+	s := a.sequentialReaderOf(ino, r)
+	if s != nil {
+		s.asked = min(s.asked, max(from-s.last.End(), 0))
 	}
+	return s != nil
 }
 
 // sequentialReaderOf returns the sequential reader that has just read r, or nil. mu is held.

@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/internal/wait"
+	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 )
 
@@ -29,11 +30,12 @@ func (p span) size() int64 { return int64(p[len(p)-1].end - p[0].Off) }
 
 // mayAppend reports whether s can join the span, with at most gap bytes in between.
 func (p span) mayAppend(s *segment, gap uint32) bool {
-	if len(p) == 0 {
-		return true
-	}
-	last := p[len(p)-1]
-	return s.chunk == last.chunk && s.Off >= last.end && s.Off-last.end <= gap && s.end-p[0].Off <= maxSpan
+	return len(p) == 0 || s.follows(p[len(p)-1], gap) && s.end-p[0].Off <= maxSpan
+}
+
+// follows reports whether s lies at most gap bytes behind last, in the same chunk.
+func (s *segment) follows(last *segment, gap uint32) bool {
+	return s.chunk == last.chunk && s.Off >= last.end && s.Off-last.end <= gap
 }
 
 func sortByPlace(list []*segment) {
@@ -60,6 +62,22 @@ func (d *Data) startLoads(ctx context.Context, list []*segment, in slots) {
 		gap = d.line().spanGap()
 	}
 	sortFragments(list, int(d.block))
+	for len(list) > 0 {
+		n := 1
+		for n < len(list) && list[n].follows(list[n-1], gap) {
+			n++
+		}
+		sweep := ctx
+		if n > 1 && span(list[:n]).size() > maxSpan { // several requests, which arrive in any order
+			sweep = client.WithSweep(ctx, list[0].Off, list[n-1].end)
+		}
+		d.startSpans(sweep, list[:n], gap, in)
+		list = list[n:]
+	}
+}
+
+// startSpans starts a goroutine for each span of neighbouring segments.
+func (d *Data) startSpans(ctx context.Context, list []*segment, gap uint32, in slots) {
 	for len(list) > 0 {
 		n := 1
 		for n < len(list) && span(list[:n]).mayAppend(list[n], gap) {

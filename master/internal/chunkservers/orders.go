@@ -154,14 +154,28 @@ func (c *Stream) Erase(e *state.EraseOrder) bool {
 }
 
 // Copy orders the server to fill its COPYING replica from the replicas on live servers. A
-// shard waits while it would replace a stray (strays.go).
-func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) bool {
+// shard waits while it would replace a stray (strays.go). If the chunk moves, from is the server
+// that is to lose its replica; otherwise it is "".
+func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool, from lcfs.ServerID) bool {
 	if to.Shard != erasure.Whole && c.HasStray(k.ID) {
 		return true
 	}
 	return c.sendOrder(k.ID, order{epoch: to.Epoch, copies: true, size: uint32(k.Size(to.Shard))}, func() *wire.Order {
-		return &wire.Order{Body: &wire.Order_Copy{Copy: c.all.buildCopyOrder(k, to, alive)}}
+		o := c.all.buildCopyOrder(k, to, alive)
+		preferStayingSource(o, from)
+		return &wire.Order{Body: &wire.Order_Copy{Copy: o}}
 	})
+}
+
+// preferStayingSource makes a move of a whole replica read one that stays. That replica needs a
+// proof before the one on from may go, and one read of its disk serves both.
+func preferStayingSource(o *wire.Copy, from lcfs.ServerID) {
+	i := slices.IndexFunc(o.Sources, func(p *wire.Replica) bool {
+		return p.Server != string(from) && p.State == uint32(state.ReplicaGood)
+	})
+	if from != "" && o.Code == nil && i >= 0 {
+		o.Sources[0], o.Sources[i], o.CheckSource = o.Sources[i], o.Sources[0], true
+	}
 }
 
 // Grow orders the server to turn its GOOD shard into a whole replica with the same epoch. The shard

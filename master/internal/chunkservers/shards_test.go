@@ -41,7 +41,7 @@ func newStream(t *testing.T) *Stream {
 func TestSourcesOfShards(t *testing.T) {
 	c, k := newStream(t), codedChunk()
 	alive := map[lcfs.ServerID]bool{me: true, "copying": true, "erasing": true, "stale": true, "good": true}
-	c.Copy(k, k.Replicas[0], alive)
+	c.Copy(k, k.Replicas[0], alive, "")
 	o := (<-c.toSend).GetCopy()
 	var names []string
 	for _, r := range o.Sources {
@@ -54,6 +54,27 @@ func TestSourcesOfShards(t *testing.T) {
 	k.Code = state.Code{}
 	if o := c.all.buildCopyOrder(k, state.Replica{Server: me}, alive); len(o.Sources) != 2 || o.Code != nil {
 		t.Errorf("without a code, the order is %v", o)
+	}
+}
+
+// TestSourceOfMove: a move reads a replica that stays, and has it checked. The one that goes is
+// still a source.
+func TestSourceOfMove(t *testing.T) {
+	k, alive := codedChunk(), map[lcfs.ServerID]bool{"goes": true, "stays": true, "stale": true}
+	k.Code, k.Replicas = state.Code{}, []state.Replica{{Server: "goes", State: state.ReplicaGood},
+		{Server: "stale", State: state.ReplicaStale}, {Server: "stays", State: state.ReplicaGood}}
+	order := func(from lcfs.ServerID) *wire.Copy {
+		c := newStream(t)
+		c.Copy(k, state.Replica{Server: me}, alive, from)
+		return (<-c.toSend).GetCopy()
+	}
+	for range 20 { // the sources are shuffled
+		if o := order("goes"); !o.CheckSource || o.Sources[0].Server != "stays" || o.Sources[1].Server != "goes" {
+			t.Fatalf("the order of a move is %v", o)
+		}
+	}
+	if order("").CheckSource {
+		t.Error("a repair has its source checked")
 	}
 }
 
@@ -90,7 +111,7 @@ func TestFailedGrowth(t *testing.T) {
 			t.Fatalf("%s: the order goes on", name)
 		}
 		for epoch := lcfs.Epoch(8); epoch <= 9; epoch++ { // the second waits: the first is under way
-			c.Copy(k, state.Replica{Server: me, Epoch: epoch}, nil)
+			c.Copy(k, state.Replica{Server: me, Epoch: epoch}, nil, "")
 		}
 		if len(c.toSend) != 1 || (<-c.toSend).GetCopy().Epoch != 8 {
 			t.Fatalf("%s: the orders for newer replicas are wrong", name)
@@ -140,8 +161,8 @@ func TestStraysStay(t *testing.T) {
 	if w.Root = nil; !parseHeldReplica(w, 2).isStray(k, "unknown") {
 		t.Error("a damaged shard is no stray")
 	}
-	c.Copy(k, state.Replica{Server: me, Epoch: 8, Shard: 1}, nil)
-	c.Copy(k, state.Replica{Server: me, Epoch: 9}, nil)
+	c.Copy(k, state.Replica{Server: me, Epoch: 8, Shard: 1}, nil, "")
+	c.Copy(k, state.Replica{Server: me, Epoch: 9}, nil, "")
 	if len(c.toSend) != 1 || (<-c.toSend).GetCopy().Epoch != 9 {
 		t.Error("only a whole replica may replace a stray")
 	}

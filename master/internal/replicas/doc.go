@@ -41,6 +41,15 @@
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do
 //     not count.
 //
+// # The reads of a move
+//
+// With three replicas, a move reads three bytes for each byte that it moves, and safety allows no
+// fewer. Three replicas stay. If one of them were not read from its disk, it might be damaged while
+// the erased one was intact, and the move would have lowered the margin. That includes the new
+// replica: a sync does not show that a disk returns the bytes. The copy costs no fourth read,
+// because its source is a replica that stays, and checks the bytes as it sends them. A replica that
+// was checked within a day needs no read for its proof.
+//
 // # Shares
 //
 // A volume holds its files, its bytes in snapshots, and the garbage that snapshots pin. Shares
@@ -61,9 +70,10 @@
 // # Goroutines and locks
 //
 // Start launches the goroutines that trim, compact, rebalance, count, convert, end holds and search
-// snapshots until the term ends; each conversion under way has one more. The leader calls Reconcile
-// in a loop, from one goroutine. DrainServer, Scrub and Refill run in their callers' goroutines,
-// and end the goroutines that they start.
+// snapshots until the term ends; each conversion under way has one more. Several goroutines trim,
+// each another chunk. Each proof for an erasure has a goroutine; at most maxProofs are under way on
+// one server. The leader calls Reconcile in a loop, from one goroutine. DrainServer, Scrub and
+// Refill run in their callers' goroutines, and end the goroutines that they start.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

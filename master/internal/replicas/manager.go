@@ -85,6 +85,8 @@ type Manager struct {
 	origins  sync.Map               // for each chunk that balance moves: the server that is to lose its replica
 	surveyed atomic.Pointer[survey] // see recentSurvey
 	rate     copyRate
+	trimming sync.Map // the chunks that a trimmer works on
+	proving  sync.Map // for each server: a channel with a token for each proof under way
 
 	// Only Reconcile uses these.
 	repair         *repairer
@@ -113,7 +115,9 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 // Start trims, compacts, rebalances, converts and ends holds until the term ends.
 func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.mounts, m.snapshots = mounts, snapshots
-	m.term.Go(m.runTrimmer)
+	for range trimmers {
+		m.term.Go(m.runTrimmer)
+	}
 	m.term.Go(m.compactor.run)
 	m.term.Go(m.runBalancer)
 	m.term.Go(m.converter.runCensus)

@@ -264,7 +264,7 @@ func (r *repairer) repeatCopyOrders(c *state.Chunk) (copying bool) {
 			copying = true
 			r.copying++
 			if s := r.streams[p.Server]; s != nil {
-				s.Copy(c, p, r.alive)
+				s.Copy(c, p, r.alive, r.m.moveSource(c.ID))
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func (m *Manager) startCopy(c *state.Chunk, step placement.Step, code state.Code
 		if p == nil || p.State != state.ReplicaCopying {
 			return lcfs.Errorf(op, lcfs.NotFound, "the chunk or its new replica is gone")
 		}
-		s.Copy(c, *p, now.alive)
+		s.Copy(c, *p, now.alive, m.moveSource(c.ID))
 	}
 	for i := range now.Servers {
 		if to := &now.Servers[i]; to.ID == step.Server {

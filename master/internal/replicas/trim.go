@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"slices"
+	"sync"
 
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
@@ -10,7 +11,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const maxTrims = 256 // most chunks that wait for the trimmer
+const (
+	maxTrims  = 256 // most chunks that wait for a trimmer
+	trimmers  = 8   // chunks that are trimmed at once
+	maxProofs = 4   // under way on one server; each of its disks reads one at a time
+)
 
 // trimQueue queues the chunks that have a surplus replica. If the queue is full, the next scan of
 // repair offers the chunk again.
@@ -39,6 +44,10 @@ func (m *Manager) runTrimmer() {
 
 // trimChunk erases one replica of a chunk, if the chunk has a surplus.
 func (m *Manager) trimChunk(id lcfs.ChunkID) error {
+	if _, busy := m.trimming.LoadOrStore(id, true); busy {
+		return nil // a further surplus is offered again
+	}
+	defer m.trimming.Delete(id)
 	if _, busy := m.converter.chunks.Load(id); busy || m.converter.faults.has(id) {
 		return nil // the conversion trims the chunk, now or later
 	}
@@ -85,23 +94,23 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 // last whole replica is to go, the leader also decodes leaves from the shards.
 func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *survey) ([]state.Replica, error) {
 	const op = "prove replicas"
-	var proven []state.Replica
-	enough := func() bool {
+	enough := func(list []state.Replica) bool {
 		leaving := m.Draining() // the drain may have begun meanwhile
-		return c.Margin(func(p *state.Replica) bool { return p.Server != leaving && slices.Contains(proven, *p) }) >=
+		return c.Margin(func(p *state.Replica) bool { return p.Server != leaving && slices.Contains(list, *p) }) >=
 			now.Asks(c.Rule())-1
 	}
-	for _, p := range c.Replicas {
-		if p.Server == id || p.State != state.ReplicaGood || !now.Counts(&p) || enough() {
-			continue
+	var proven []state.Replica
+	others := slices.DeleteFunc(slices.Clone(c.Replicas), func(p state.Replica) bool {
+		return p.Server == id || p.State != state.ReplicaGood || !now.Counts(&p)
+	})
+	for len(others) > 0 && !enough(proven) {
+		n := 1 // as many as suffice if none fails
+		for n < len(others) && !enough(slices.Concat(proven, others[:n])) {
+			n++
 		}
-		if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
-			m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
-		} else {
-			proven = append(proven, p)
-		}
+		proven, others = append(proven, m.proveAtOnce(c, others[:n])...), others[n:]
 	}
-	if !enough() {
+	if !enough(proven) {
 		return nil, lcfs.Errorf(op, lcfs.Unavailable, "too few other servers have shown that they hold the chunk")
 	}
 	isWhole := func(p state.Replica) bool { return p.Shard == erasure.Whole }
@@ -114,6 +123,35 @@ func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *surv
 		}
 	}
 	return proven, nil
+}
+
+// proveAtOnce asks for the proofs of several replicas in parallel, and returns the proven ones.
+func (m *Manager) proveAtOnce(c *state.Chunk, list []state.Replica) (proven []state.Replica) {
+	ok := make([]bool, len(list))
+	var wg sync.WaitGroup
+	for i, p := range list {
+		wg.Go(func() { ok[i] = m.proveReplica(c, p) })
+	}
+	wg.Wait()
+	for i, p := range list {
+		if ok[i] {
+			proven = append(proven, p)
+		}
+	}
+	return proven
+}
+
+// proveReplica waits until the server has fewer than maxProofs under way, and asks for one more.
+func (m *Manager) proveReplica(c *state.Chunk, p state.Replica) bool {
+	entry, _ := m.proving.LoadOrStore(p.Server, make(chan struct{}, maxProofs))
+	slots := entry.(chan struct{})
+	slots <- struct{}{} // the proofs that hold the slots end with the term
+	defer func() { <-slots }()
+	if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+		m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
+		return false
+	}
+	return true
 }
 
 func proofsOf(proven []state.Replica) (list []state.Proof) {

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -73,6 +76,7 @@ func TestProveOthers(t *testing.T) {
 		{"a third replica", chunkOf(0, 0, 0), witnesses{}, "", "bc"},
 		{"no more proofs than needed", chunkOf(0, 0, 0, 0), witnesses{}, "", "bc"},
 		{"another is rotten", chunkOf(0, 0, 0), witnesses{rotten: "b"}, "", ""},
+		{"a further one stands in", chunkOf(0, 0, 0, 0), witnesses{rotten: "b"}, "", "cd"},
 		{"a drain has just begun", chunkOf(0, 0, 0), witnesses{}, "c", ""},
 		{"a whole replica and two shards", chunkOf(0, 0, 1, 2), witnesses{undecodable: true}, "", "bcd"},
 		{"all shards", chunkOf(0, 1, 2, 3), witnesses{}, "", "bcd"},
@@ -91,6 +95,46 @@ func TestProveOthers(t *testing.T) {
 			t.Errorf("%s: proven on %q, want %q: %v", c.what, got, c.proven, err)
 		}
 	}
+}
+
+// slowWitnesses count the proofs that were asked for, and give none until done is closed.
+type slowWitnesses struct {
+	Servers
+	done  chan struct{}
+	mu    sync.Mutex
+	asked map[lcfs.ServerID]int
+}
+
+func (w *slowWitnesses) Prove(_ *state.Chunk, p state.Replica, _ uint32) error {
+	w.mu.Lock()
+	w.asked[p.Server]++
+	w.mu.Unlock()
+	<-w.done
+	return nil
+}
+
+// TestProofsInParallel: all needed servers work at once, and none on more than maxProofs.
+func TestProofsInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &slowWitnesses{done: make(chan struct{}), asked: map[lcfs.ServerID]int{}}
+		m, now := &Manager{servers: w}, surveyOf(2, "abcd")
+		for range trimmers {
+			go func() {
+				if _, err := m.proveOtherReplicas(chunkOf(0, 0, 0, 0), "a", &now); err != nil {
+					t.Error(err)
+				}
+			}()
+		}
+		want := func(n int) {
+			synctest.Wait()
+			if !maps.Equal(w.asked, map[lcfs.ServerID]int{"b": n, "c": n}) {
+				t.Errorf("asked for %v, want %d of b and c", w.asked, n)
+			}
+		}
+		want(maxProofs)
+		close(w.done)
+		want(trimmers)
+	})
 }
 
 // TestParityFaultNeedsInventories: the row may be wrong until all servers have told their replicas.
