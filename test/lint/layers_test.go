@@ -58,7 +58,7 @@ func commandFolders(names ...string) (folders []string) {
 // know them.
 var soleImporters = map[string][]string{
 	"github.com/hanwen/go-fuse": {"fs/internal/fusefs", "test/bench/nullfs", "test/harness/lossfs",
-		"test/conformance"},
+		"test/conformance", "test/bench/disks"},
 	"github.com/hashicorp/raft": {"master/internal/consensus"},
 	"go.etcd.io/bbolt":          {"master/internal/state/boltstore"},
 	"github.com/hashicorp/serf": {"pkg/member"},
