@@ -17,6 +17,9 @@ const (
 	indexedName  = 120 // in a dirIndex
 	cachedExtent = 80
 	cachedWindow = 160
+	// A file with extents also counts for its node and its map of windows. They outweigh the rows of
+	// a small file, and maxNodes leaves room only for nodes without rows.
+	cachedFile = 640
 )
 
 // weighedAtOnce is the number of nodes that trim visits without releasing the lock.
@@ -51,6 +54,9 @@ func (n *Node) rowBytes() int {
 	if n.known != nil {
 		of = n.known.windows.of
 	}
+	if len(of) > 0 {
+		sum += cachedFile
+	}
 	for _, w := range of {
 		sum += cachedWindow + w.rows.count*cachedExtent
 	}
@@ -61,7 +67,7 @@ func (n *Node) rowBytes() int {
 // not exist counts, too.
 func answerBytes(g *wire.Get, rows *wire.Rows) int {
 	sum := max(len(g.Names), len(rows.GetDentries()))*cachedName + len(rows.GetExtents())*cachedExtent +
-		(len(g.Windows)+len(rows.GetWindows()))*cachedWindow
+		(len(g.Windows)+len(rows.GetWindows()))*cachedWindow + (len(g.Windows)+len(g.WindowLists))*cachedFile
 	for _, l := range rows.GetTree() {
 		sum += len(l.Rows.GetDentries()) * cachedName
 	}

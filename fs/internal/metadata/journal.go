@@ -63,7 +63,8 @@ func (j *journal) trackInFlight(b *batch) {
 	b.sent = j.cache.advanceClock()
 	j.inFlight[b] = struct{}{}
 	j.sent += len(b.touched)
-	j.cache.newBytes.Add(int64(len(b.names)*cachedName + len(b.extents)*cachedExtent + b.size))
+	j.cache.newBytes.Add(int64(len(b.names)*cachedName + len(b.extents)*cachedExtent + b.size +
+		min(len(b.touched), len(b.extents))*cachedFile))
 }
 
 // handleAnswer handles the masters' answer to a batch.
