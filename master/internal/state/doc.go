@@ -15,7 +15,7 @@
 // changes the overlay in memory. Every second or 20,000 rows, a goroutine moves the overlay into
 // the store (package boltstore) in one synced transaction, together with the index of the last
 // command. A restart replays the log from that index, so only bbolt's transactions have to survive
-// a crash.
+// a crash. Rows that are scattered over the store wait for more, up to 20 seconds (scatter.go).
 //
 // The overlay is a list of generations. The newest generation grows; the older ones are frozen
 // while the store or a raft snapshot receives them. A read searches all generations before the

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,11 +37,11 @@ const (
 	damagedSuffix = ".damaged"
 
 	flushEvery = time.Second
-	// A generation is frozen at this many rows or bytes. It becomes one transaction of the store,
-	// which holds all changed pages in memory.
+	// A generation is frozen at this many rows or bytes; scattered rows may be more (scatter.go).
+	// It becomes one transaction of the store, which holds all changed pages in memory.
 	flushRows = 20_000
 	flushSize = 32 << 20
-	maxAge    = 30 * time.Second // of the overlay's oldest row; then Apply waits
+	maxAge    = 30 * time.Second // of a frozen generation; then Apply waits
 )
 
 // totals holds the state's totals and positions. Each frozen generation stores them as the row
@@ -177,6 +178,7 @@ type Machine struct {
 
 	disk       disk.Room
 	noHeadroom atomic.Bool // see mostHeadroom; set under mu
+	mostLeaves int         // the constant; tests lower it under mu
 
 	writing sync.Mutex // held while store is written or replaced; lock it before mu
 
@@ -221,7 +223,7 @@ func Open(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, lcfs.E("open state "+path, lcfs.Other, err)
 	}
-	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1)}
+	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1), mostLeaves: mostLeaves}
 	m.flushed = sync.NewCond(&m.mu)
 	m.tx = &tx{history: newHistory(m), margin: metadataMargin, step: freeStep, page: sweepStep}
 	if err := m.useStore(s); err != nil {
@@ -346,7 +348,8 @@ func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 
 // flushSoon freezes the newest generation if it is full, and wakes runFlusher.
 func (m *Machine) flushSoon() {
-	if g := m.gens[len(m.gens)-1]; len(g.nodes) >= flushRows || g.size >= flushSize {
+	g := m.gens[len(m.gens)-1]
+	if g.size >= flushSize || len(g.nodes) >= max(flushRows, g.leaves.rows+weighEvery) && !m.isScattered() {
 		m.freezeGeneration()
 		wait.Wake(m.wake)
 	}
@@ -419,7 +422,7 @@ func (m *Machine) runFlusher() {
 		case <-tick.C:
 		case <-m.wake:
 		}
-		err := m.flush()
+		err := m.flushUnless(m.isScattered)
 		if err != nil && !boltstore.IsFull(err) {
 			m.fatal(err)
 		}
@@ -438,16 +441,18 @@ func (m *Machine) freezeGeneration() []*generation {
 		m.kept, g.applied = m.totals.Applied, m.totals.Applied
 		g.findOrAddNode(tableKey(tTotals)).val = m.totals.encode()
 		m.gens = append(m.gens[:len(m.gens):len(m.gens)], newGeneration())
-	} else { // the generation is empty
-		g.since = time.Now()
 	}
+	g.since = time.Now()
 	return m.gens[:len(m.gens)-1]
 }
 
-// flush writes the current overlay to the store. It writes the frozen generations before it freezes
-// another one: reads search all generations, so a store that refuses writes must not cause a new
-// generation every second.
-func (m *Machine) flush() error {
+// flush writes the whole overlay to the store.
+func (m *Machine) flush() error { return m.flushUnless(func() bool { return false }) }
+
+// flushUnless writes the overlay to the store, but leaves the newest generation if mayGrow, which
+// runs under mu. It writes the frozen generations before it freezes another one: reads search all
+// generations, so a store that refuses writes must not cause a new generation every second.
+func (m *Machine) flushUnless(mayGrow func() bool) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	if err := m.writeFrozen(); boltstore.IsFull(err) && m.mergeDeletions() {
@@ -456,7 +461,9 @@ func (m *Machine) flush() error {
 		return err
 	}
 	m.mu.Lock()
-	m.freezeGeneration()
+	if !mayGrow() {
+		m.freezeGeneration()
+	}
 	m.mu.Unlock()
 	return m.writeFrozen()
 }
@@ -500,7 +507,11 @@ func (m *Machine) writeFrozen() error {
 		m.gens, m.saved, m.stored = m.gens[1:], g.applied, s.Used()
 		m.flushes++
 		m.flushed.Broadcast()
+		large := len(g.leaves.ids) >= mostLeaves/2
 		m.mu.Unlock()
+		if large { // or the heap would grow to twice the size that it had in the transaction
+			runtime.GC()
+		}
 	}
 	return nil
 }

@@ -13,8 +13,12 @@ type generation struct {
 	height  int
 	seed    uint32
 	size    int       // bytes of all values that were ever put
-	since   time.Time // no row is older; guarded by Machine.mu
+	since   time.Time // when it began, or was frozen; guarded by Machine.mu
 	applied uint64    // the last entry of a frozen generation
+
+	// See scatter.go; guarded by Machine.mu.
+	added  []*node // all, oldest first
+	leaves leafSet
 }
 
 const maxHeight = 16
@@ -57,7 +61,7 @@ func (g *generation) findOrAddNode(key []byte) *node {
 	for i := range n.next {
 		n.next[i], path[i].next[i] = path[i].next[i], n
 	}
-	g.nodes[n.key] = n
+	g.nodes[n.key], g.added = n, append(g.added, n)
 	return n
 }
 

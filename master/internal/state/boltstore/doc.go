@@ -10,6 +10,7 @@
 //     lets Open skip the rows verifies them later with Store.Verify (verify.go).
 //   - Builder writes a new file from sorted rows (build.go).
 //   - Store.PrefetchPages finds the leaves of many keys and reads them in parallel (prefetch.go).
+//     Store.FindLeaves only finds them.
 //
 // The page format is internal to bbolt. docs/internals/adr/0010 gives the reasons, and lists the
 // points to check before a change to another release of bbolt; TestBboltVersion fails until then.

@@ -31,7 +31,7 @@ func (s *Store) countFreePages() (int, error) {
 // of the new rows. If it fails with ENOSPC, bbolt has written nothing and keeps its free list.
 func (s *Store) reserveSpace(tx *bbolt.Tx, free, added int) error {
 	stats := tx.Stats()
-	pages := int(stats.GetNodeCount()) + int(float64(added)/fill)/s.page + 2
+	pages := int(stats.GetNodeCount()) + int(float64(added)/s.chooseFill(tx, added))/s.page + 2
 	s.needs = max(int64(pages)*int64(s.page), 2*s.missed)
 	if disk.Copies(s.file, 0, tx.Size()) {
 		var st unix.Statfs_t

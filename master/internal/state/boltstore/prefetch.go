@@ -54,6 +54,15 @@ func (l *recentPages) has(id uint64) bool {
 
 const leavesInRow = 8 // leaves that a goroutine reads in one go
 
+// FindLeaves returns the ids of the pages that a transaction would rewrite for these keys, without
+// the branches. It reads only branches, and sorts keys. The ids are valid until the next Write.
+func (s *Store) FindLeaves(keys [][]byte) (ids []uint64) {
+	slices.SortFunc(keys, bytes.Compare)
+	// the reader of the rows will notice a closed store or a damaged page
+	_ = s.db.View(func(tx *bbolt.Tx) error { return catchPanic(func() { ids = s.leavesForKeys(tx, keys) }) })
+	return ids
+}
+
 // leavesForKeys returns the leaves that would hold the sorted keys.
 func (s *Store) leavesForKeys(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
 	top := uint64(tx.Bucket(bucketName).Root())

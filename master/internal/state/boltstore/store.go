@@ -47,7 +47,14 @@ var (
 	be         = binary.BigEndian
 )
 
-const fill = 0.9 // of a page, because most keys come in order
+// bbolt splits a full page at this share. Most keys come in order. Keys in random order would then
+// leave pages less than half full, and a transaction would rewrite that many more.
+const (
+	fill          = 0.9
+	scatteredFill = 0.7
+	// A transaction is scattered if it adds less than a page to each of at least so many.
+	scatteredPages = 256
+)
 
 // Store is an open file of rows.
 type Store struct {
@@ -169,11 +176,11 @@ func (s *Store) Write(f func(b Batch) error) error {
 	err = s.db.Update(func(tx *bbolt.Tx) error {
 		sum := tx.Bucket(sumName)
 		b.b, b.sum = tx.Bucket(bucketName), be.Uint64(sum.Get(sumName))
-		b.b.FillPercent = fill
 		b.gets = b.b.Cursor()
 		if err := f(b); err != nil {
 			return err
 		}
+		b.b.FillPercent = s.chooseFill(tx, b.added)
 		s.size.Store(tx.Size())
 		if err := sum.Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
 			return err
@@ -188,6 +195,15 @@ func (s *Store) Write(f func(b Batch) error) error {
 		s.missed = s.needs
 	}
 	return err
+}
+
+// chooseFill returns the fill for a transaction that has all its changes.
+func (s *Store) chooseFill(tx *bbolt.Tx, added int) float64 {
+	stats := tx.Stats()
+	if pages := int(stats.GetNodeCount()); pages >= scatteredPages && added < pages*s.page {
+		return scatteredFill
+	}
+	return fill
 }
 
 type boltView struct {
