@@ -19,28 +19,26 @@ import (
 	"lcfs/pkg/pki"
 )
 
-const (
-	each    = 1000 // files in a directory
-	writers = 4
-)
+const writers = 4
 
 func main() {
 	state := flag.String("state", "", "directory with the identity and keys of a client")
 	files := flag.Int64("files", 1_000_000, "how many")
+	each := flag.Int64("each", 1000, "files in a directory")
 	flag.Parse()
-	if flag.NArg() != 1 || *state == "" {
-		fmt.Fprintln(os.Stderr, "usage: manyfiles -state DIR -files N HOST:PORT")
+	if flag.NArg() != 1 || *state == "" || *each < 1 {
+		fmt.Fprintln(os.Stderr, "usage: manyfiles -state DIR -files N [-each N] HOST:PORT")
 		os.Exit(2)
 	}
 	began := time.Now()
-	if err := createFiles(*state, flag.Arg(0), *files); err != nil {
+	if err := createFiles(*state, flag.Arg(0), *files, *each); err != nil {
 		fmt.Fprintln(os.Stderr, "manyfiles:", err)
 		os.Exit(1)
 	}
 	fmt.Printf("%d files in %.0f s\n", *files, time.Since(began).Seconds())
 }
 
-func createFiles(state, master string, files int64) error {
+func createFiles(state, master string, files, each int64) error {
 	identity, err := pki.Load(state)
 	if err != nil {
 		return err
@@ -65,7 +63,7 @@ func createFiles(state, master string, files int64) error {
 				if first >= files {
 					return
 				}
-				if err := createDirWithFiles(ctx, v.Files(), first, min(each, files-first)); err != nil {
+				if err := createDirWithFiles(ctx, v.Files(), first/each, first, min(each, files-first)); err != nil {
 					errs <- err
 					return
 				}
@@ -78,8 +76,8 @@ func createFiles(state, master string, files int64) error {
 }
 
 // createDirWithFiles makes one and files in it.
-func createDirWithFiles(ctx context.Context, files *fs.Files, first, count int64) error {
-	dir, err := files.Create(ctx, lcfs.RootIno, fmt.Sprint("dir", first/each), meta.TypeDir|0o755, 0, fs.Caller{})
+func createDirWithFiles(ctx context.Context, files *fs.Files, number, first, count int64) error {
+	dir, err := files.Create(ctx, lcfs.RootIno, fmt.Sprint("dir", number), meta.TypeDir|0o755, 0, fs.Caller{})
 	for i := first; err == nil && i < first+count; i++ {
 		_, err = files.Create(ctx, dir.Ino, fmt.Sprint("file", i), meta.TypeFile|0o644, 0, fs.Caller{})
 	}
