@@ -17,8 +17,8 @@ const (
 	indexedName  = 120 // in a dirIndex
 	cachedExtent = 80
 	cachedWindow = 160
-	// A file with extents also counts for its node and its map of windows. They outweigh the rows of
-	// a small file, and maxNodes leaves room only for nodes without rows.
+	// A file with extents also counts for its node and its map of windows. They outweigh the rows
+	// of a small file, and maxNodes leaves room only for nodes without rows.
 	cachedFile = 640
 )
 

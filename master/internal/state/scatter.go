@@ -15,8 +15,8 @@ const (
 	// A scattered generation is frozen at this age: the log is kept, and a restart replays it, from
 	// the oldest unsaved command on.
 	scatteredAge = 20 * time.Second
-	// A disk with less free space gets no larger transactions: they need more new pages, and unsaved
-	// rows count against its room.
+	// A disk with less free space gets no larger transactions: they need more new pages, and
+	// unsaved rows count against its room.
 	scatteredRoom = 1 << 30
 	weighEvery    = 2000 // rows
 )
