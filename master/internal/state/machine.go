@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -495,7 +494,7 @@ func (m *Machine) writeFrozen() error {
 		m.prefetchRows(g.keys)
 		err := m.cfg.Fault.At("state.checkpoint")
 		if err == nil {
-			err = s.Write(g.writeTo)
+			err = m.writeGeneration(s, g)
 		}
 		if err == nil {
 			err = m.cfg.Fault.At("state.checkpointed")
@@ -507,11 +506,7 @@ func (m *Machine) writeFrozen() error {
 		m.gens, m.saved, m.stored = m.gens[1:], g.applied, s.Used()
 		m.flushes++
 		m.flushed.Broadcast()
-		large := len(g.leaves.ids) >= mostLeaves/2
 		m.mu.Unlock()
-		if large { // or the heap would grow to twice the size that it had in the transaction
-			runtime.GC()
-		}
 	}
 	return nil
 }

@@ -1,6 +1,11 @@
 package state
 
-import "time"
+import (
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"time"
+)
 
 // Sealed names sort at random, so the changes in a large directory are scattered over the store. A
 // transaction rewrites each leaf that gets a row: with a fixed number of rows, its cost per row
@@ -11,7 +16,7 @@ const (
 	rowsPerLeaf = 8    // a generation with fewer is scattered
 	leastLeaves = 1000 // a transaction with fewer is cheap in any case
 	// A transaction holds about 8 KiB of memory for each leaf.
-	mostLeaves = 22_000
+	mostLeaves = 18_000
 	// A scattered generation is frozen at this age: the log is kept, and a restart replays it, from
 	// the oldest unsaved command on.
 	scatteredAge = 20 * time.Second
@@ -20,6 +25,27 @@ const (
 	scatteredRoom = 1 << 30
 	weighEvery    = 2000 // rows
 )
+
+// largeGCPercent replaces a higher GOGC during a large transaction, whose pages are most of the
+// heap. By default, Go would let as much garbage gather beside them.
+const largeGCPercent = 40
+
+// largeWrite is held while GOGC is changed: one process may have several states.
+var largeWrite sync.Mutex
+
+// writeGeneration writes a frozen generation in one transaction.
+func (m *Machine) writeGeneration(s store, g *generation) error {
+	if len(g.leaves.ids) >= m.mostLeaves/2 && largeWrite.TryLock() {
+		defer largeWrite.Unlock()
+		usual := debug.SetGCPercent(largeGCPercent)
+		if usual < largeGCPercent {
+			debug.SetGCPercent(usual)
+		}
+		defer debug.SetGCPercent(usual)
+		defer runtime.GC() // the next goal for the heap must not count the transaction
+	}
+	return s.Write(g.writeTo)
+}
 
 // leafSet holds the leaves of the store that a growing generation changes.
 type leafSet struct {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"math/rand/v2"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,4 +119,20 @@ func TestScatteredRowsHaveLimits(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLargeTransactionCollectsSooner(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	runWithLargeDir(t, func(t *testing.T, d *largeDir) {
+		during := 0
+		d.m.setStore(&busyStore{d, func() {
+			during = debug.SetGCPercent(100)
+			debug.SetGCPercent(during)
+		}})
+		d.m.Load(0, func(*Loader) { d.m.mostLeaves = 1000 })
+		d.addNames(2, anywhere, flushEvery/2)
+		if after := debug.SetGCPercent(100); during != largeGCPercent || after != 100 {
+			t.Errorf("GOGC was %d in the transaction, and is %d after it", during, after)
+		}
+	})
 }
