@@ -26,8 +26,9 @@ import (
 
 const (
 	profileTime = 10 * time.Second
-	joining     = 64      // players that are made at once
-	maxHeap     = 9 << 30 // of those that this process plays; masters need room for their state
+	mostRests   = 6        // before a kill: all mounts connect to the restarted master first
+	joining     = 64       // players that are made at once
+	maxHeap     = 12 << 30 // of those that this process plays; masters need room for their state
 )
 
 // world is a cluster of real masters, and all others played.
@@ -86,8 +87,10 @@ func measureRecovery(dir, profiles string, servers, mounts, chunks, kills int, r
 	fmt.Printf("%d chunkservers and %d mounts work after %.1f s\n", servers, mounts, time.Since(began).Seconds())
 	for range kills {
 		runtime.GC()
-		if err := w.printIdleCost(rest); err != nil {
-			return err
+		for calm, rests := false, 0; !calm && rests < mostRests; rests++ {
+			if calm, err = w.printIdleCost(rest); err != nil {
+				return err
+			}
 		}
 		if w.startProfiles("idle", nil); profiles != "" {
 			time.Sleep(profileTime + time.Second)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"runtime/pprof"
 	"strconv"
 	"strings"
@@ -98,26 +99,27 @@ func (w *world) killLeader(ctx context.Context) (*outage, error) {
 	return o, old.start()
 }
 
-// printIdleCost prints what the leader needs while nobody does anything. It fails if the mounts
-// probe so often that a large run would not end.
-func (w *world) printIdleCost(rest time.Duration) error {
+// printIdleCost prints what the leader needs while nobody does anything, and reports whether the
+// machine had time to spare. It fails if the mounts probe so often that a large run would not end.
+func (w *world) printIdleCost(rest time.Duration) (calm bool, err error) {
 	const mostPerSecond, heartbeats = 400, 3 // a heartbeat starts the probes of up to 3 s
 	m := w.leader()
 	if m == nil {
-		return errors.New("nobody leads")
+		return false, errors.New("nobody leads")
 	}
-	before, all, began := cpuTimeOf(m.cmd), machineCPUTime(), time.Now()
+	before, own, all, began := cpuTimeOf(m.cmd), ownCPUTime(), machineCPUTime(), time.Now()
 	w.probes.Store(0)
 	time.Sleep(rest)
 	probes, seconds := float64(w.probes.Load()), time.Since(began).Seconds()
 	share := func(d time.Duration) float64 { return 100 * float64(d) / float64(time.Since(began)) }
-	fmt.Printf("idle: the leader takes %.1f %% of a core and %d MiB, all that runs here %.1f %%; "+
+	busy := share(machineCPUTime() - all)
+	fmt.Printf("idle: the leader takes %.1f %% of a core and %d MiB, the mounts %.1f %%, all that runs here %.1f %%; "+
 		"%.0f probes a second\n",
-		share(cpuTimeOf(m.cmd)-before), m.privateMemory()>>20, share(machineCPUTime()-all), probes/seconds)
+		share(cpuTimeOf(m.cmd)-before), m.privateMemory()>>20, share(ownCPUTime()-own), busy, probes/seconds)
 	if probes > mostPerSecond*(seconds+heartbeats)+float64(len(w.mounts)) {
-		return errors.New("the idle mounts probe too often")
+		return false, errors.New("the idle mounts probe too often")
 	}
-	return nil
+	return busy < 85*float64(runtime.NumCPU()), nil
 }
 
 // cpuTimeOf returns the time that the process has used of it.
