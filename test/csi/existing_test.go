@@ -60,29 +60,6 @@ func TestLockedMount(t *testing.T) {
 	d.unpublish(q.VolumeId, q.TargetPath)
 }
 
-// TestLockedLater has a pod that names its claim twice, once with readOnly. The kubelet keeps one
-// target for both, and gives the containers the readOnly of its latest request.
-func TestLockedLater(t *testing.T) {
-	r := newRig(t)
-	r.must(unix.Mount("", r.local, "", unix.MS_SHARED, ""))
-	r.shell(shared.Mounts[0], "mkdir -p "+r.name+"/ro/x")
-	d := r.startDriverIn(r.path(1, "k8s"), "--allow-read", r.name+"/ro")
-	q := r.forPath(r.name+"/ro", true)
-	q.TargetPath = r.local + "/pod/volumes/kubernetes.io~csi/a/mount"
-	r.must(errors.Join(os.MkdirAll(filepath.Dir(q.TargetPath), 0o755), d.send(q)))
-	subPath := r.bindAs(q.TargetPath+"/x", r.local+"/pod/volume-subpaths/a/app/0")
-	for _, q.Readonly = range []bool{false, true, false} {
-		r.must(d.send(q))
-		for _, path := range []string{q.TargetPath, subPath} {
-			r.wantLocked(path)
-			r.wantMounts(path, 2)
-		}
-	}
-	for unix.Unmount(subPath, 0) == nil {
-	}
-	d.unpublish(q.VolumeId, q.TargetPath)
-}
-
 // TestWarningsInARow has the replicas of a pod that lacks readOnly. With each refusal in a row, the
 // kubelet doubles the delay of all pods with that volume.
 func TestWarningsInARow(t *testing.T) {
@@ -112,6 +89,10 @@ func TestNodeWithoutUserNamespaces(t *testing.T) {
 	}
 	q.Readonly = true
 	r.must(d.send(q))
+	q.Readonly = false
+	r.wantCode("a late lock", d.send(q), codes.Unavailable)
+	_, err := d.usage(q.VolumeId, q.TargetPath) // the pod keeps its mount
+	r.must(err)
 	d.unpublish(q.VolumeId, q.TargetPath)
 }
 

@@ -2,6 +2,7 @@ package csi
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,6 +97,12 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 		return !inside || m.FSType != fsType
 	})
 	for _, m := range subPaths {
+		if t.needsLock(p.attributes) && deviceOf(m) == deviceOf(t.mount) && !isLocked(m) {
+			if err := n.lockSubPath(m.Mountpoint, t.mount, data); err != nil {
+				return fmt.Errorf("%s. The driver cannot lock a subPath: %w", onlyReading, err)
+			}
+			continue
+		}
 		if isCurrent(m, t.mount) {
 			continue
 		}
@@ -112,11 +119,31 @@ func (n *node) healSubPaths(p publication, data *treecopy.Dir) error {
 	return nil
 }
 
+// lockSubPath replaces a subPath that is older than the lock of its volume, as addLock does. It
+// fails only if the old mount stays. The kubelet makes a missing one from the locked target.
+func (n *node) lockSubPath(path string, volume *mountinfo.Info, data *treecopy.Dir) error {
+	t, err := findTarget(path) // the change of another subPath may have reached this one
+	if err != nil || t.mount == nil || isLocked(t.mount) {
+		return err
+	}
+	if err := t.unmount(unix.MNT_DETACH); err != nil {
+		return err
+	}
+	fd, err := openSubPath(t.mount, volume, data)
+	if err == nil {
+		defer unix.Close(fd)
+		err = t.bind(fd, attributesOf(t.mount)|attributesOf(volume))
+	}
+	if err != nil {
+		n.log.Warn("a subPath without a lock is unmounted, and has no successor", "target", t.path, "err", err)
+	}
+	return nil
+}
+
 // isCurrent reports whether a container can start with a subPath. Another machine may have replaced
-// its file, as editors do, and the volume may have got a lock.
+// its file, as editors do.
 func isCurrent(subPath, volume *mountinfo.Info) bool {
-	return deviceOf(subPath) == deviceOf(volume) && (!showsDeleted(subPath) || showsDeleted(volume)) &&
-		(!isLocked(volume) || isLocked(subPath))
+	return deviceOf(subPath) == deviceOf(volume) && (!showsDeleted(subPath) || showsDeleted(volume))
 }
 
 // healSubPath heals the mount at path, unless it is healed. volume is the mount of data.
@@ -125,16 +152,22 @@ func (n *node) healSubPath(path string, volume *mountinfo.Info, data *treecopy.D
 	if err != nil || t.mount == nil || isCurrent(t.mount, volume) {
 		return err
 	}
-	name, inside := daemon.Below(volume.Root, strings.TrimSuffix(t.mount.Root, "//deleted"))
-	if !inside {
-		return errors.New(path + " shows no part of the volume")
-	}
-	// the pod may have put a symbolic link in the place of its subPath
-	fd, err := unix.Openat2(data.Fd(), "./"+name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV})
+	fd, err := openSubPath(t.mount, volume, data)
 	if err != nil {
-		return pathError("open", filepath.Join(data.Path, name), err)
+		return err
 	}
 	defer unix.Close(fd)
 	return n.heal(t, fd, attributesOf(t.mount)|attributesOf(volume), mayCover)
+}
+
+// openSubPath opens the file that now has the name of the subPath m. volume is the mount of data.
+func openSubPath(m, volume *mountinfo.Info, data *treecopy.Dir) (fd int, err error) {
+	name, inside := daemon.Below(volume.Root, strings.TrimSuffix(m.Root, "//deleted"))
+	if !inside {
+		return 0, errors.New(m.Mountpoint + " shows no part of the volume")
+	}
+	// the pod may have put a symbolic link in the place of its subPath
+	fd, err = unix.Openat2(data.Fd(), "./"+name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV})
+	return fd, pathError("open", filepath.Join(data.Path, name), err)
 }

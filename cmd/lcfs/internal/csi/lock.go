@@ -8,8 +8,6 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // lockedReadOnly is an attribute of a bind mount, beside the kernel's. The mount is read-only, and
@@ -31,17 +29,34 @@ func isLocked(m *mountinfo.Info) bool {
 	return err == unix.EPERM
 }
 
-// addLock covers a read-only mount with a locked one, if a repeated request needs that. A pod may
+// hasLock reports whether an earlier request has left a locked mount at a target.
+func hasLock(path string) bool {
+	t, err := findTarget(path)
+	return err == nil && t.mount != nil && isLocked(t.mount)
+}
+
+// needsLock reports whether a request with these attributes wants the target's mount locked. A pod
+// keeps a directory that was writable at its start.
+func (t target) needsLock(attributes uint64) bool {
+	return attributes&lockedReadOnly != 0 && attributesOf(t.mount)&unix.MOUNT_ATTR_RDONLY != 0
+}
+
+// addLock replaces a read-only mount with a locked one, if a repeated request needs that. A pod may
 // name its claim twice, once with readOnly. The kubelet then sends either request for the same
-// target, and starts all containers as the latest one says.
+// target, and starts all containers as the latest successful one says.
+//
+// The old mount must not stay below the new one: the kernel removes the mounts on a directory when
+// another machine has renamed it, or a directory above it. Running containers keep their copies.
 func (t target) addLock(fd int, attributes uint64) error {
-	if attributes&lockedReadOnly == 0 || attributesOf(t.mount)&unix.MOUNT_ATTR_RDONLY == 0 || isLocked(t.mount) {
+	if !t.needsLock(attributes) || isLocked(t.mount) {
 		return nil
 	}
-	if wouldHarmContainer(t.mount, attributes|unix.MOUNT_ATTR_RDONLY) {
-		return status.Error(codes.PermissionDenied, onlyReading)
-	}
-	return t.bind(fd, attributes)
+	return t.prepareMount(fd, attributes, func(tree int) error {
+		if err := t.unmount(unix.MNT_DETACH); err != nil {
+			return err
+		}
+		return t.attach(tree)
+	})
 }
 
 // lockAttributes returns a detached copy of a detached mount. Nobody can take attributes from the

@@ -85,8 +85,10 @@ func (n *node) parsePublication(r *spec.NodePublishVolumeRequest) (p publication
 	}
 	if p.path, p.exists = takeValue(r.VolumeContext, pathKey); p.exists {
 		p.policy = cmp.Or(p.policy, Never) // the files have other users
-		// unless the pod says that it only reads, its runtime may make a read-only mount writable
-		if _, onlyReads, _ := n.allowed.checkPath(p.path); onlyReads && !r.Readonly {
+		// Unless the pod says that it only reads, its runtime may make a read-only mount writable.
+		// A new mount keeps the lock of the old one, because the kubelet may miss this answer.
+		_, onlyReads, refusal := n.allowed.checkPath(p.path)
+		if (onlyReads || refusal != nil) && (!r.Readonly || hasLock(p.target)) {
 			p.attributes |= lockedReadOnly
 		}
 	}

@@ -104,6 +104,11 @@ func enclosingMountAttributes(d *treecopy.Dir) (uint64, error) {
 // bind mounts an open file at the target. The mount has its attributes before it appears: a later
 // remount would not reach the copies in other mount namespaces, and the driver may die in between.
 func (t target) bind(fd int, attributes uint64) error {
+	return t.prepareMount(fd, attributes, t.attach)
+}
+
+// prepareMount makes a detached mount of an open file, and lends it to use.
+func (t target) prepareMount(fd int, attributes uint64, use func(tree int) error) error {
 	lock := attributes&lockedReadOnly != 0
 	if lock {
 		attributes = attributes&^lockedReadOnly | unix.MOUNT_ATTR_RDONLY
@@ -131,6 +136,10 @@ func (t target) bind(fd int, attributes uint64) error {
 		}
 		defer unix.Close(tree)
 	}
+	return use(tree)
+}
+
+func (t target) attach(tree int) error {
 	return pathError("mount at", t.path, unix.MoveMount(tree, "", unix.AT_FDCWD, t.path, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
