@@ -115,9 +115,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 // Start trims, compacts, rebalances, converts and ends holds until the term ends.
 func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.mounts, m.snapshots = mounts, snapshots
-	for range trimmers {
-		m.term.Go(m.runTrimmer)
-	}
+	m.startTrimmers()
 	m.term.Go(m.compactor.run)
 	m.term.Go(m.runBalancer)
 	m.term.Go(m.converter.runCensus)

@@ -28,6 +28,12 @@ func (t trimQueue) offer(id lcfs.ChunkID) {
 	}
 }
 
+func (m *Manager) startTrimmers() {
+	for range trimmers {
+		m.term.Go(m.runTrimmer)
+	}
+}
+
 // runTrimmer erases surplus replicas until the term ends.
 func (m *Manager) runTrimmer() {
 	for {
