@@ -172,10 +172,8 @@ func (s *Store) ListIntact(dir string) []*Replica {
 }
 
 func (s *Store) listIntact(d *disk) []*Replica {
-	return slices.DeleteFunc(s.All(), func(r *Replica) bool {
-		if r.disk() != d {
-			return true
-		}
+	s.awaitLoaded()
+	return slices.DeleteFunc(s.loadedReplicas(d), func(r *Replica) bool {
 		state, _, _ := r.Status()
 		return state != Good || r.isDamaged()
 	})

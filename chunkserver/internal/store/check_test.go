@@ -233,3 +233,21 @@ func TestCheckInTheFuture(t *testing.T) {
 		t.Errorf("the replica counts as checked at %v", r.Checked())
 	}
 }
+
+// TestListOfDiskIsSmall: the scrubs of all disks list their replicas at the same moment, so a list
+// with room for the whole store would take memory in the square of the number of disks.
+func TestListOfDiskIsSmall(t *testing.T) {
+	const disks, each = 20, 100
+	s := &Store{replicas: map[lcfs.ChunkID]*Replica{}, loaded: make(chan struct{})}
+	close(s.loaded)
+	for range disks {
+		s.disks = append(s.disks, &disk{})
+	}
+	for id := range lcfs.ChunkID(disks * each) {
+		s.replicas[id] = &Replica{ID: id, store: s, state: Good}
+		s.replicas[id].placeOn(s.disks[id%disks], 0)
+	}
+	if list := s.listIntact(s.disks[0]); len(list) != each || cap(list) > 2*each {
+		t.Errorf("the list has %d replicas and room for %d; the disk has %d", len(list), cap(list), each)
+	}
+}

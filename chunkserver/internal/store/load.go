@@ -118,25 +118,42 @@ func (s *Store) awaitFolderOf(id lcfs.ChunkID) {
 // All waits until all disks are loaded, and returns every replica, in no order. If the store stops
 // first, the list is incomplete.
 func (s *Store) All() []*Replica {
+	s.awaitLoaded()
+	return s.loadedReplicas(nil)
+}
+
+func (s *Store) awaitLoaded() {
 	select {
 	case <-s.loaded:
 	case <-s.stop:
 	}
-	return s.loadedReplicas()
 }
 
-// loadedReplicas returns the replicas that are loaded so far. It may miss replicas that are added
-// or removed meanwhile.
-func (s *Store) loadedReplicas() []*Replica {
+// loadedReplicas returns the replicas that are loaded so far: those on one disk, or all if d is
+// nil. It may miss replicas that are added or removed meanwhile.
+func (s *Store) loadedReplicas(d *disk) (out []*Replica) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := make([]*Replica, 0, len(s.replicas))
+	if d == nil {
+		out = make([]*Replica, 0, len(s.replicas))
+	}
+	batch := make([]*Replica, 0, lockedFor)
+	sift := func() { // in a loop of its own, the processor fetches many replicas at once
+		for _, r := range batch {
+			if d == nil || r.disk() == d {
+				out = append(out, r)
+			}
+		}
+		batch = batch[:0]
+	}
 	for _, r := range s.replicas {
-		if out = append(out, r); len(out)%lockedFor == 0 { // let writers in: there may be a million replicas
+		if batch = append(batch, r); len(batch) == lockedFor { // let writers in: there may be a million replicas
 			s.mu.RUnlock()
+			sift()
 			s.mu.RLock()
 		}
 	}
+	sift()
 	return out
 }
 

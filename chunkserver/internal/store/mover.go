@@ -22,7 +22,7 @@ const (
 
 // runMover moves replicas between the disks, one at a time, until Close.
 func (s *Store) runMover() {
-	s.All() // waits until the disks are loaded
+	s.awaitLoaded()
 	for {
 		for s.runMoverRound() {
 		}

@@ -286,10 +286,7 @@ func (s *Store) failDisk(d *disk, why error) {
 	}
 	s.writeFailedMarker(d, why)
 	s.done.Go(func() { // the caller may hold a replica's mu
-		for _, r := range s.loadedReplicas() { // loading marks the replicas that it finds later
-			if r.disk() != d {
-				continue
-			}
+		for _, r := range s.loadedReplicas(d) { // loading marks the replicas that it finds later
 			r.mu.Lock() // so that a replica being finalized is not missed
 			if r.state == Good && r.disk() == d {
 				s.markDamaged(r, errDiskFailed.Error())
