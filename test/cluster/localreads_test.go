@@ -39,7 +39,8 @@ func TestLocalReads(t *testing.T) {
 	restartWorker := func(t *testing.T) {
 		worker := c.Worker(t, "mount-1")
 		_ = syscall.Kill(worker, syscall.SIGKILL)
-		Wait(t, "the worker to end", func() error { return checkThreadsEnded(worker) })
+		start := startOf(worker)
+		Wait(t, "the worker to end", func() error { return checkThreadsEnded(worker, start) })
 		readCold(t)
 	}
 
@@ -65,7 +66,8 @@ func TestLocalReads(t *testing.T) {
 		}()
 		time.Sleep(500 * time.Millisecond) // the worker waits for the disk by then, unless it is starved
 		_ = syscall.Kill(worker, syscall.SIGKILL)
-		Wait(t, "the worker to end", func() error { return checkThreadsEnded(worker) })
+		start := startOf(worker)
+		Wait(t, "the worker to end", func() error { return checkThreadsEnded(worker, start) })
 		if err := os.Mkdir(path+".dir", 0o755); err != nil {
 			t.Error(err)
 		}

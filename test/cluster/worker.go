@@ -36,19 +36,33 @@ func (c *Cluster) Worker(t testing.TB, name string) int {
 // the signal too, as when their machine dies. wait returns when both have closed their files.
 func KillProcess(pid int) (wait func(testing.TB)) {
 	both := []int{pid, workerPID(pid)}
+	starts := []string{startOf(both[0]), startOf(both[1])}
 	for _, pid := range both {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
 	return func(t testing.TB) {
 		t.Helper()
 		Wait(t, fmt.Sprint("processes ", both, " to end"), func() error {
-			return errors.Join(checkThreadsEnded(both[0]), checkThreadsEnded(both[1]))
+			return errors.Join(checkThreadsEnded(both[0], starts[0]), checkThreadsEnded(both[1], starts[1]))
 		})
 	}
 }
 
-// checkThreadsEnded fails until all threads of a process have ended.
-func checkThreadsEnded(pid int) error {
+// startOf returns when a process began, in the kernel's ticks, or "" if there is none.
+func startOf(pid int) string {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:])); len(fields) > 19 {
+		return fields[19]
+	}
+	return ""
+}
+
+// checkThreadsEnded fails until all threads of the process with that start have ended. A later
+// process, even the next worker, may get the same id.
+func checkThreadsEnded(pid int, start string) error {
+	if now := startOf(pid); now != "" && now != start {
+		return nil
+	}
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, thread := range threads {
 		if stat, err := os.ReadFile(thread); err == nil && !strings.Contains(string(stat), ") Z ") {
