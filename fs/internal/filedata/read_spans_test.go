@@ -53,8 +53,6 @@ func TestPrefetchStopsAtEndOfChunk(t *testing.T) {
 func testPrefetchStopsAtEndOfChunk(t *testing.T) {
 	d, c := startData(t, 0)
 	m := newModel(t, d, c, 2, 1)
-	m.write(0, 70*unit)
-	m.flush()
 	var mu sync.Mutex
 	asked := map[lcfs.ChunkID]bool{}
 	c.Fail = func(op chunktest.Op, id lcfs.ChunkID) error {
@@ -65,6 +63,8 @@ func testPrefetchStopsAtEndOfChunk(t *testing.T) {
 		}
 		return nil
 	}
+	m.write(0, 70*unit) // after Fail is set: the first chunk closes in the background
+	m.flush()
 	for off := 40 * unit; off < 60*unit; off += unit {
 		m.read(off, unit)
 		if synctest.Wait(); len(asked) > 1 {
