@@ -4,6 +4,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -123,7 +124,8 @@ func (f *fileLocks) prepareRequest(r *request, l locks.Lock) (conflict bool) {
 	}
 }
 
-// checkLostLocks calls ops.CheckLostLock for each owner that has asked for locks through a handle.
+// checkLostLocks calls ops.CheckLostLock for each owner that has asked for locks through a handle,
+// and ops.CheckLostDatabases if the handle is open for reading and writing, like all of SQLite's.
 func (f *fileLocks) checkLostLocks(r *request, fh, off, length uint64, waits bool) error {
 	for _, o := range f.owners.listOwners(fh) {
 		l := locks.Lock{Ino: o.ino, Owner: locks.Owner{ID: o.id},
@@ -132,5 +134,12 @@ func (f *fileLocks) checkLostLocks(r *request, fh, off, length uint64, waits boo
 			return err
 		}
 	}
-	return nil
+	h := f.handles.get(fh)
+	if !h.maps {
+		return nil
+	}
+	return ops.CheckLostDatabases(r.call, f.vol, h.party, func(pid uint32) bool {
+		// Programs outside this process's pid namespace have no number, and count as one.
+		return pid == r.thread || pid != 0 && r.thread != 0 && caller.IsThreadOf(r.thread, pid)
+	})
 }

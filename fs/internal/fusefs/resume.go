@@ -83,7 +83,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	}
 	cfg.Shared.EndNotes(isOpen)
 	handles.inherit(vol, isOpen)
-	s.fs.owners.inherit()
+	ops.KeepLostLocks(vol, s.fs.owners.inherit())
 	s.fs.latest.inherit()
 	return s, nil
 }

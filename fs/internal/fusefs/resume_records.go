@@ -12,7 +12,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The words of a handover.Handle. The body of a file's handle is the FID.
+// The words of a handover.Handle. The body of a file's handle is the FID, and since 0.5 its
+// ops.OpenTime.
 const (
 	handleNumber = iota
 	handleIno
@@ -37,7 +38,9 @@ const (
 func flagIf(flag uint64, set bool) uint64 { return flag * handover.Flag(set) }
 
 func (h *handles) recordFile(fh, request uint64, f *openFile) handover.Record {
-	return h.shared.Put(handover.Handle, f.FID[:], fh, uint64(f.Ino), request,
+	var body [len(f.FID) + 8]byte
+	binary.BigEndian.PutUint64(body[copy(body[:], f.FID[:]):], uint64(ops.OpenTime(f.File)))
+	return h.shared.Put(handover.Handle, body[:], fh, uint64(f.Ino), request,
 		flagIf(isAppend, f.Append)|flagIf(isAlone, f.Alone)|flagIf(isReads, f.reads)|flagIf(isSilent, f.silent)|
 			flagIf(isMaps, f.maps)|flagIf(isSyncs, f.syncs), uint64(f.party.Project), uint64(f.party.User))
 }
@@ -65,7 +68,9 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			f := openFile{File: ops.File{Ino: ino, Append: flags&isAppend != 0, Alone: flags&isAlone != 0,
 				Quiet: flags&isSilent != 0}, reads: flags&isReads != 0, silent: flags&isSilent != 0,
 				maps: flags&isMaps != 0, syncs: flags&isSyncs != 0, party: party, record: r}
-			copy(f.FID[:], r.Body())
+			if rest := r.Body()[copy(f.FID[:], r.Body()):]; len(rest) >= 8 {
+				ops.SetOpenTime(&f.File, int64(binary.BigEndian.Uint64(rest)))
+			}
 			if ops.Reopen(vol, &f.File); f.reads {
 				f.Heard.Reads()
 			} else {
@@ -118,9 +123,10 @@ func (h *handles) recordOwner(o *lockOwner, flock bool) handover.Record {
 	return h.shared.Put(handover.LockOwner, body, o.fh, o.id, o.seen.Load(), uint64(o.files.PID), handover.Flag(flock))
 }
 
-// inherit adds the owners of the previous process. Call it after handles.inherit.
-func (t *lockOwners) inherit() {
-	h := t.handles
+// inherit adds the owners of the previous process. Call it after handles.inherit. It returns their
+// ids, by file.
+func (t *lockOwners) inherit() map[lcfs.Ino]map[uint64]bool {
+	h, ids := t.handles, map[lcfs.Ino]map[uint64]bool{}
 	for _, r := range h.shared.Inherited(handover.LockOwner) {
 		fh := r.Word(ownerHandle)
 		f, _, ok := h.noteLock(fh, r.Word(ownerFlock) != 0)
@@ -142,7 +148,12 @@ func (t *lockOwners) inherit() {
 		if h.last = max(h.last, o.seen.Load()); isNew {
 			o.releaseTurn()
 		}
+		if ids[f.Ino] == nil {
+			ids[f.Ino] = map[uint64]bool{}
+		}
+		ids[f.Ino][o.id] = true
 	}
+	return ids
 }
 
 // recordPins records the pins of a program. The body of a handover.Pins is Program.Start.

@@ -37,7 +37,7 @@ type File struct {
 
 	project lcfs.ProjectID
 	late    *lateProject // not nil: takes the place of project
-	opened  int64        // nanoseconds since 1970; 0 if the previous process has opened the file
+	opened  int64        // see OpenTime
 }
 
 // openFiles serves the open files and directories: it reads and writes their content, and commits

@@ -11,7 +11,10 @@ import (
 
 // ShareLocks makes v record its locks in shared, and takes over the locks of the previous process,
 // if there was one. Call it before any other use of v.
-func ShareLocks(v *Volume, shared *handover.Memory) { v.heldLocks.table.inherit(shared) }
+func ShareLocks(v *Volume, shared *handover.Memory) {
+	v.heldLocks.table.inherit(shared, handover.Lock)
+	v.lost.inherit(shared)
+}
 
 // KeepPromises begins to keep the promises of the previous process.
 func KeepPromises(v *Volume, promises []*metadata.Promise) {
@@ -46,6 +49,12 @@ func Reopen(v *Volume, f *File) {
 	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
 	v.truncated.add(f.Ino) // no record says whether it was
 }
+
+// OpenTime returns when a file was opened, in nanoseconds since 1970, or 0 if that is unknown.
+func OpenTime(f File) int64 { return f.opened }
+
+// SetOpenTime gives a reopened file its OpenTime back.
+func SetOpenTime(f *File, at int64) { f.opened = at }
 
 // AssumeWritten makes a reopened file count as written, because no record says whether it was.
 func AssumeWritten(v *Volume, f File) {

@@ -233,3 +233,27 @@ func TestInheritLocks(t *testing.T) {
 	}
 	p.stop()
 }
+
+// TestInheritLostLocks wants a lost lock to last as long as its owner, and to leave no record.
+func TestInheritLostLocks(t *testing.T) { harness.RunInVirtualTime(t, testInheritLostLocks) }
+
+func testInheritLostLocks(t *testing.T) {
+	w := newWorld(t).withData(t)
+	conn := w.Connect(false)
+	defer conn.Close()
+	w.locker = &granting{Conn: conn}
+	p := w.startProcess(t, conn, handovertest.New(t))
+	must(t, p.vol.Lock(bg, locks.Lock{Ino: root, Owner: locks.Owner{ID: 1}, Range: lcfs.Range{Len: 1}}, false))
+	p.vol.LoseLocks()
+	for _, isOpen := range []bool{true, true, false} {
+		p = p.dieAndRestart(t, w, false)
+		ops.KeepLostLocks(p.vol, map[lcfs.Ino]map[uint64]bool{root: {1: isOpen, 2: true}})
+		if ops.HasLostLocks(p.vol) != isOpen {
+			t.Errorf("the owner has the file open: %v; it has a lost lock: %v", isOpen, !isOpen)
+		}
+	}
+	p.stop()
+	if n := len(p.memory.Heir(t).Inherited(handover.Unlocked)); n > 0 {
+		t.Errorf("%d records are left", n)
+	}
+}

@@ -57,7 +57,7 @@ type lockRequest struct {
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*lockRequest{},
-		lost:  lostLocks{table: locks.New(), files: map[lcfs.Ino]*unlockedFile{}},
+		lost:  lostLocks{table: newLockTable(), files: map[lcfs.Ino]*unlockedFile{}, databases: map[holding]bool{}},
 		waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
 		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }

@@ -7,26 +7,29 @@ import (
 	"sync/atomic"
 
 	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/shares"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
 
 // The locks of a session end with it, but no call tells their programs. So the mount remembers
 // them until the programs release them. If another mount changes such a file, they get errors, and
-// do not overwrite that change. The mount's own changes never count, and neither do writes outside
-// the locked bytes: SQLite loses commits if its last checkpoint fails.
+// do not overwrite that change. The mount's own changes never count. A lock covers only its own
+// bytes, unless it is one of SQLite (lock_lost_sqlite.go).
 
 var errLockLost = lcfs.WithRemedy(
-	errors.New("the program's lock ended with the mount's session, and the file has changed since"),
+	errors.New("the program's lock ended with the mount's session, and another program has used the file"),
 	"unlock or reopen the file, and read it again")
 
 // lostLocks has the locks that programs only believe to hold.
 type lostLocks struct {
 	count atomic.Int64 // of files
 
-	mu    sync.Mutex // guards the fields below; taken under heldLocks.mu and the DB's lock
-	table *locks.Table
-	files map[lcfs.Ino]*unlockedFile
+	mu        sync.Mutex // guards the fields below; taken under heldLocks.mu and the DB's lock
+	table     lockTable
+	files     map[lcfs.Ino]*unlockedFile
+	databases map[holding]bool // the holdings with a lock of SQLite
 }
 
 // unlockedFile is a file with lost locks.
@@ -34,6 +37,16 @@ type unlockedFile struct {
 	since   map[uint64]int64 // by owner: no other mount had its locks before this time
 	latest  filedata.Version
 	changed int64 // ctime of the last version in which another mount may have changed the content
+	record  handover.Record
+}
+
+// findOrAddFile returns the entry of a file. mu is held.
+func (lost *lostLocks) findOrAddFile(ino lcfs.Ino) *unlockedFile {
+	if lost.files[ino] == nil {
+		lost.files[ino] = &unlockedFile{since: map[uint64]int64{}}
+		lost.count.Add(1)
+	}
+	return lost.files[ino]
 }
 
 // LoseLocks gives all locks up, as the masters have done at the end of the session. Call it while
@@ -42,8 +55,9 @@ func (h *heldLocks) LoseLocks() {
 	h.mu.Lock()
 	held := h.table.Held()
 	for _, l := range held {
-		h.lost.add(l, h.files.db.Now()+min(0, h.master.Trust()).Nanoseconds())
+		h.lost.add(l, h.table.findPayer(&l, shares.Party{}), h.files.db.Now()+min(0, h.master.Trust()).Nanoseconds())
 	}
+	h.lost.recordFiles()
 	h.table.clear()
 	for _, use := range h.uses {
 		use.leased = false
@@ -54,17 +68,15 @@ func (h *heldLocks) LoseLocks() {
 	}
 }
 
-func (lost *lostLocks) add(l locks.Lock, since int64) {
+func (lost *lostLocks) add(l locks.Lock, who shares.Party, since int64) {
 	lost.mu.Lock()
 	defer lost.mu.Unlock()
-	if lost.files[l.Ino] == nil {
-		lost.files[l.Ino] = &unlockedFile{since: map[uint64]int64{}}
-		lost.count.Add(1)
-	}
+	f := lost.findOrAddFile(l.Ino)
 	if !lost.hasLockIn(l, lcfs.Range{Len: locks.End}) {
-		lost.files[l.Ino].since[l.ID] = since
+		f.since[l.ID] = since
 	}
-	lost.table.Put(l)
+	lost.table.Put(l, who)
+	lost.updateDatabases(l)
 }
 
 // hasLockIn reports whether the owner of l has a lost lock of any kind in r. mu is held.
@@ -94,7 +106,9 @@ func (lost *lostLocks) release(l locks.Lock) {
 		if lost.table.Unlock(l); !lost.hasLockIn(l, lcfs.Range{Len: locks.End}) {
 			delete(f.since, l.ID)
 		}
+		lost.updateDatabases(l)
 		if len(f.since) == 0 {
+			f.record.Drop()
 			delete(lost.files, l.Ino)
 			lost.count.Add(-1)
 		}
@@ -111,6 +125,7 @@ func (lost *lostLocks) noteVersion(ino lcfs.Ino, v filedata.Version, own bool) {
 			f.changed = max(f.changed, v.Ctime)
 		}
 		f.latest = v
+		lost.recordFile(ino, f)
 	})
 }
 
@@ -118,11 +133,12 @@ func (lost *lostLocks) noteVersion(ino lcfs.Ino, v filedata.Version, own bool) {
 func (lost *lostLocks) noteRollback() {
 	lost.mu.Lock()
 	defer lost.mu.Unlock()
-	for _, f := range lost.files {
+	for ino, f := range lost.files {
 		f.latest.V = min(f.latest.V, 1)
 		for owner := range f.since {
 			f.since[owner] = 0
 		}
+		lost.recordFile(ino, f)
 	}
 }
 
@@ -143,7 +159,10 @@ func HasLostLocks(v *Volume) bool { return v.lost.count.Load() > 0 }
 // it has lost a lock on them, and another mount has changed the file since. If waits is true,
 // a mount that is offline first learns whether its session has ended.
 func CheckLostLock(ctx context.Context, v *Volume, l locks.Lock, waits bool) error {
-	return v.checkLostLock(ctx, l, waits)
+	if err := v.checkLostLock(ctx, l, waits); err != nil {
+		return err
+	}
+	return v.regainDatabase(ctx, fileAndOwnerOf(&l))
 }
 
 func (h *heldLocks) checkLostLock(ctx context.Context, l locks.Lock, waits bool) error {

@@ -36,10 +36,11 @@ const spareLocks = 64
 
 // lockTable is the table of this mount's locks, with a record for each change. A lock is recorded
 // after it was granted, and its release before the masters hear of it. So the next process never
-// claims a lock that another mount may have. Guarded by heldLocks.mu.
+// claims a lock that another mount may have. Guarded by its owner's mu.
 type lockTable struct {
 	*locks.Table
 	shared  *handover.Memory
+	kind    handover.Kind     // of the records
 	records []handover.Record // oldest first
 	held    int               // number of locks at the last compact
 	pool    *shares.Pool      // has the locks, and mostGrowth for each request without an answer
@@ -89,8 +90,8 @@ func (t *lockTable) MayUnlock(l locks.Lock) bool {
 	return !t.Splits(l) || t.pool.Fits(t.findPayer(&l, shares.Party{}), 1)
 }
 
-func (t *lockTable) inherit(shared *handover.Memory) {
-	t.shared, t.records = shared, shared.Inherited(handover.Lock)
+func (t *lockTable) inherit(shared *handover.Memory, kind handover.Kind) {
+	t.shared, t.kind, t.records = shared, kind, shared.Inherited(kind)
 	for _, r := range t.records {
 		flags := r.Word(lockFlags)
 		l := locks.Lock{Ino: lcfs.Ino(r.Word(lockIno)), Owner: locks.Owner{ID: r.Word(lockOwner)},
@@ -160,7 +161,7 @@ func (t *lockTable) appendRecord(l locks.Lock, flags uint64, who shares.Party) {
 	var body [partySize]byte
 	binary.BigEndian.PutUint64(body[:], uint64(who.Project))
 	binary.BigEndian.PutUint32(body[8:], uint32(who.User))
-	t.records = append(t.records, t.shared.Put(handover.Lock, body[:], uint64(l.Ino), l.ID, uint64(l.Off),
+	t.records = append(t.records, t.shared.Put(t.kind, body[:], uint64(l.Ino), l.ID, uint64(l.Off),
 		uint64(l.Len), uint64(l.PID), flags))
 }
 
