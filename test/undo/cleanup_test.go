@@ -416,4 +416,6 @@ func (m *team) tryCorruptSnapshot() {
 	for range 2 { // the second run copies nothing
 		refuse(m.Command("restore-files", "--yes", "--from", since, m.path("alice", dir)))
 	}
+	m.runScript("alice", dir, "mkdir -p moved/d; mv d/a moved/d") // only its mtime shows that it is a copy
+	refuse(m.undoCommand("alice", dir+"/moved", since, "--yes"))
 }

@@ -210,10 +210,20 @@ func (p *planner) keepEntry(at place, v verdict, route []string) {
 		p.enterDir(p.loadFolder(now.ino, at), route)
 	case !now.isDir && changed:
 		p.repairFile(at, v.occupants)
+		if !p.restored[now.ino] && p.mayBeCopy(now.ino) {
+			p.copied = append(p.copied, at.path())
+		}
 	}
 	if changed {
 		p.compareInode(at, now)
 	}
+}
+
+// mayBeCopy reports whether a file is new, and has an mtime that no write to it can have left. A
+// copy keeps the mtime of its source, and may have no other trace: a private inode gets no edits.
+func (p *planner) mayBeCopy(ino lcfs.Ino) bool {
+	is := p.readAttr(p.present, ino)
+	return is != nil && (is.Mtime < is.Btime || is.Mtime > is.Ctime) && p.isNew(ino)
 }
 
 // settleName records that a name has its final file.
