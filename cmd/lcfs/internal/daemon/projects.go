@@ -42,7 +42,7 @@ type ProjectList struct {
 	// removed.
 	Paths        map[lcfs.Ino][]byte `json:"paths,omitempty"`
 	Chunkservers int                 `json:"chunkservers"`
-	// LostRule says that the volume compresses, and that a removed project had the rule "off".
+	// LostRule says that a removed project had the rule "off".
 	LostRule bool `json:"lost_rule,omitempty"`
 	Compress bool `json:"compress,omitempty"` // the rule outside all projects
 }
@@ -78,14 +78,11 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 }
 
 func hasLostRule(k *keys.Keyring, all []fs.Project) bool {
-	tops, on, lost := map[lcfs.Ino]bool{}, false, false
+	tops := map[lcfs.Ino]bool{}
 	for _, p := range all {
 		tops[p.Inode] = true
 	}
-	for _, r := range k.CompressionRules() {
-		on, lost = on || r.On, lost || !r.On && !tops[r.Dir]
-	}
-	return on && lost
+	return slices.ContainsFunc(k.CompressionRules(), func(r keys.CompressionRule) bool { return !r.On && !tops[r.Dir] })
 }
 
 // createProject answers with the number of the new project.

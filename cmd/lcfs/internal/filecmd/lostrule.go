@@ -13,19 +13,18 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
+	"lcfs/pkg/lcfs"
 )
 
-// warnOfLostRule warns that a directory which has come back may now be compressed, although its
-// project forbade that.
-func warnOfLostRule(ctx context.Context, w io.Writer, mount string) {
-	p, q, err := daemon.ServingDir(ctx, mount)
-	if err != nil {
-		return
-	}
-	if list, err := p.ListProjects(ctx, q, false); err == nil && list.LostRule {
-		fmt.Fprintln(w, "lcfs: warning: a removed project had '--compress off', which its directory lacks if it has "+
-			"come back; before programs write there, run 'lcfs project create DIR --compress off'")
-	}
+// The reasons for warnOfRule.
+const (
+	ruleIsLost    = "new bytes in the copy get compressed, although all or part of its source has compression off"
+	ruleIsRemoved = "a removed project had '--compress off', which its directory lacks if it comes back"
+)
+
+func warnOfRule(out io.Writer, reason string) {
+	fmt.Fprintln(out, "lcfs: warning: "+reason+"; before programs write there, run "+
+		"'lcfs project create DIR --compress off' on the machine that made the volume")
 }
 
 // ruleWatch finds the copies in one mount that compress, although their sources do not. It knows
@@ -35,6 +34,7 @@ type ruleWatch struct {
 	rules      map[uint64]bool // by the inode of a project's directory
 	atTop      bool            // the rule at the mount point
 	hasRemoved bool            // a removed project had the rule "off"
+	hasCopy    atomic.Bool     // some files come into another directory than their own
 	isLost     atomic.Bool
 }
 
@@ -46,15 +46,22 @@ func watchRules(ctx context.Context, mount string) *ruleWatch {
 		return w
 	}
 	list, err := p.ListProjects(ctx, q, false)
+	w.hasRemoved = list.LostRule
 	isOn := func(p fs.Project) bool { return p.Compress }
 	if err != nil || !list.Compress && !slices.ContainsFunc(list.Projects, isOn) {
 		return w
 	}
 	list, _ = p.ListProjects(ctx, q, true)
-	w.atTop, w.hasRemoved = list.Compress, list.LostRule
+	w.atTop = list.Compress
+	if q.Project.Dir != lcfs.RootIno { // a bind mount may show any directory
+		list.Top = q.Project.Dir
+	}
 	innermost := 0
 	for _, p := range list.Projects {
 		w.rules[uint64(p.Inode)] = p.Compress
+		if _, hasName := list.Paths[p.Inode]; !hasName && p.Inode != 0 && !p.Compress {
+			w.hasRemoved = true // a project lasts until its last file is closed and freed
+		}
 		dir := string(list.Paths[p.Inode])
 		if _, isAbove := daemon.Below("/"+dir, "/"+string(list.Paths[list.Top])); isAbove && len(dir) > innermost {
 			w.atTop, innermost = p.Compress, len(dir)
@@ -86,16 +93,21 @@ func (w *ruleWatch) checkTop(from, into string) {
 
 // checkDir implements treecopy.Copier.Entered, for the projects inside a source.
 func (w *ruleWatch) checkDir(source uint64, into string) {
-	_, isInMount := daemon.Below(w.mount, into)
-	if on, hasRule := w.rules[source]; hasRule && !on && isInMount && w.compresses(into) {
+	if _, isInMount := daemon.Below(w.mount, into); !isInMount {
+		return
+	}
+	w.hasCopy.Store(true)
+	if on, hasRule := w.rules[source]; hasRule && !on && w.compresses(into) {
 		w.isLost.Store(true)
 	}
 }
 
 func (w *ruleWatch) warnIfLost(out io.Writer) {
-	if w.isLost.Load() {
-		fmt.Fprintln(out, "lcfs: warning: new bytes in the copy get compressed, although all or part of its source "+
-			"has compression off; before programs write there, run 'lcfs project create DIR --compress off'")
+	switch {
+	case w.isLost.Load():
+		warnOfRule(out, ruleIsLost)
+	case w.hasCopy.Load() && w.hasRemoved:
+		warnOfRule(out, ruleIsRemoved)
 	}
 }
 
@@ -104,7 +116,8 @@ func watchClone(ctx context.Context, from, into string) *ruleWatch {
 	mount, _, _ := daemon.MountOf(from)
 	w := watchRules(ctx, mount)
 	var st unix.Stat_t
-	w.isLost.Store(w.hasRemoved && unix.Stat(from, &st) == nil && !treecopy.IsPresent(&st) && w.compresses(into))
+	w.hasRemoved = w.hasRemoved && unix.Stat(from, &st) == nil && !treecopy.IsPresent(&st)
+	w.hasCopy.Store(true)
 	w.checkTop(from, into)
 	return w
 }

@@ -44,6 +44,7 @@ type restoreFiles struct {
 	lacking                 map[string]bool // errors for the projects that the snapshot lacks
 	told                    map[string]bool // the other errors that were printed
 	report                  restoreReport
+	watches                 map[string]*ruleWatch // by mount point
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -123,6 +124,14 @@ func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
 	if r.restorer.Fault, err = process.ReadFaults(); err != nil {
 		return err
 	}
+	r.watches = map[string]*ruleWatch{}
+	for mount := range r.chosen {
+		r.watches[mount] = watchRules(ctx, mount)
+		defer r.watches[mount].warnIfLost(r.warn)
+	}
+	for _, p := range r.paths {
+		r.watches[p.mount].checkTop(filepath.Join(p.Now, p.Past, p.Below), p.path())
+	}
 	if err := r.confirmAndRestore(ctx, listTargets(r.paths)); err != nil || len(r.lacking) == 0 {
 		return err
 	}
@@ -162,21 +171,11 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	if ctx.Err() == nil { // also after a failure
 		err = cmp.Or(err, r.checkReadable(ctx, targets, plan))
 	}
-	for mount := range r.chosen {
-		if slices.ContainsFunc(plan.Changes, isOfDirectory) {
-			warnOfLostRule(ctx, r.warn, mount)
-		}
-	}
 	if len(cleanUps) > 0 && (err == nil || slices.ContainsFunc(plan.Changes, isSetAside)) {
 		fmt.Fprintln(r.out, "Check the result ('lcfs verify' reads it all), and that you need nothing of the newer "+
 			"versions. Then remove the files that were set aside:\n  "+strings.Join(cleanUps, "\n  "))
 	}
 	return err
-}
-
-func isOfDirectory(c *treecopy.Change) bool {
-	info, err := os.Lstat(describeChange(c).Path)
-	return err == nil && info.IsDir()
 }
 
 // isSetAside reports whether a change has set its file aside, even if it has failed after that.
@@ -226,20 +225,7 @@ func (r *restoreFiles) askToProceed(ctx context.Context) error {
 // runPlan makes the changes durable, and returns the failures.
 func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed []error) {
 	var counts restoreCounts
-	watches := map[string]*ruleWatch{}
-	for mount := range r.chosen {
-		watches[mount] = watchRules(ctx, mount)
-		defer watches[mount].warnIfLost(r.warn)
-	}
-	for _, p := range r.paths {
-		watches[p.mount].checkTop(filepath.Join(p.Now, p.Past, p.Below), p.path())
-	}
 	finish := r.beginPass(ctx)
-	r.restorer.Entered = func(source uint64, into string) {
-		for _, w := range watches {
-			w.checkDir(source, into)
-		}
-	}
 	r.restorer.Run(ctx, plan, func(c *treecopy.Change) {
 		if counts[c.Outcome]++; r.asJSON {
 			r.report.Changes = append(r.report.Changes, describeChange(c))
@@ -338,6 +324,11 @@ func (r *restoreFiles) beginPass(ctx context.Context) (finish func() []error) {
 	var failed []error
 	c, end := newCopier(ctx, r.warn)
 	c.Whole, r.restorer.Copier = true, c
+	c.Entered = func(source uint64, into string) {
+		for _, w := range r.watches {
+			w.checkDir(source, into)
+		}
+	}
 	c.Failed = func(err error) {
 		mu.Lock()
 		defer mu.Unlock()

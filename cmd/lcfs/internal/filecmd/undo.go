@@ -165,6 +165,9 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
 			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
 		}
+		if watchRules(ctx, u.mount).hasRemoved { // before the steps, which may never end
+			warnOfRule(u.cmd.ErrOrStderr(), ruleIsRemoved)
+		}
 		if err := u.runPlan(ctx); err != nil {
 			if u.hasSetAside.Load() { // the next run marks its files with another time
 				fmt.Fprintln(out, "Once a later run is done and checked, remove the files that this run has set aside:\n  "+
@@ -172,7 +175,6 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 			}
 			return err
 		}
-		warnOfLostRule(ctx, u.cmd.ErrOrStderr(), u.mount)
 		if err := u.checkResult(ctx, out); err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ type Copier struct {
 	// Exact makes it a failure if this user may not give a copy its owner, an attribute or a link.
 	Exact bool
 	// Entered, unless it is nil, gets the InodeNumber of each copied directory, and the path of its
-	// copy. Calls may run in parallel.
+	// copy. Restorer.Compare adds the copies that it finds or plans. Calls may run in parallel.
 	Entered func(source uint64, path string)
 
 	places chan struct{}
