@@ -23,13 +23,21 @@ type inodeCache struct {
 	readers   []*fileReader   // threads that have read the file
 	notifying sync.Mutex      // held while the kernel is notified that another mount has changed the file
 	refused   atomic.Int64    // refused writes whose pages dropRefusedPages has yet to drop
-	record    handover.Record // zero for a directory. Words: the inode, reported.size.
+	lacksMode atomic.Bool     // see takeModeTurn
+	record    handover.Record // zero for a directory
 }
+
+// The words of a handover.Pages.
+const (
+	pagesIno    = iota
+	pagesSize   // inodeCache.reported.size
+	pagesSetACL // see noteSetACL; 0.4 ignores it
+)
 
 // setReported is called with handles.mu held.
 func (c *inodeCache) setReported(now fileVersion) {
 	c.reported = now
-	c.record.Set(1, uint64(now.size))
+	c.record.Set(pagesSize, uint64(now.size))
 }
 
 // fileVersion is the version and size of a file as reported to the kernel.
@@ -111,6 +119,24 @@ func (h *handles) refreshPages(r *request, a *ops.Attr) {
 	if c.reported == before { // otherwise another request has told the kernel something else meanwhile
 		c.setReported(now)
 	}
+}
+
+// noteSetACL records that a program sets a file's access control list. The list changes the mode,
+// which the kernel learns only from a later answer.
+func (h *handles) noteSetACL(ino lcfs.Ino) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if c := h.caches[ino]; c != nil {
+		c.record.Set(pagesSetACL, 1)
+	}
+}
+
+// takeModeTurn reports whether an answer must go without refreshPages. That happens once after a
+// takeover, for the files of noteSetACL: the notification would make the kernel ignore the answer,
+// and check permissions against the earlier mode.
+func (h *handles) takeModeTurn(a *ops.Attr) bool {
+	c, before, _ := h.checkPages(a.Ino, fileVersion{})
+	return before == fileVersion{unknown, a.Size} && c.lacksMode.Swap(false)
 }
 
 // checkPages returns the record of the kernel's cache of a file (nil if there is none) and the

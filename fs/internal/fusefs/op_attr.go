@@ -39,7 +39,11 @@ func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
 	cuts := resizes.cuts.Load()
 	a, err := fs.cutOff.stat(r, fs.treeOf(r.ino()))
 	if err == nil {
-		fs.dropStaleCache(r, &a)
+		if shown && fs.files.handles.takeModeTurn(&a) {
+			a.Trust = 0 // the next read asks again, and drops the pages
+		} else {
+			fs.dropStaleCache(r, &a)
+		}
 		if shown {
 			resizes.raiseKernelSize(r, &a, cuts)
 		}
@@ -178,6 +182,9 @@ func (fs *filesystem) setxattr(r *request) error {
 	name, at := r.stringAt(behind)
 	if uint64(at)+uint64(in.Size) > uint64(r.length()) {
 		return unix.EINVAL
+	}
+	if name == "system.posix_acl_access" {
+		fs.files.handles.noteSetACL(r.ino())
 	}
 	// not nil: a nil value removes the attribute
 	value := r.conn.owners.StoredXattr(name, append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...))

@@ -97,8 +97,10 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 // closed file loses its pages at its next open.
 func (h *handles) inheritPages(opened map[lcfs.Ino]bool) {
 	for _, r := range h.shared.Inherited(handover.Pages) {
-		if ino := lcfs.Ino(r.Word(0)); opened[ino] {
-			h.caches[ino] = &inodeCache{state: unknown, reported: fileVersion{unknown, int64(r.Word(1))}, record: r}
+		if ino := lcfs.Ino(r.Word(pagesIno)); opened[ino] {
+			h.caches[ino] = &inodeCache{state: unknown, reported: fileVersion{unknown, int64(r.Word(pagesSize))},
+				record: r}
+			h.caches[ino].lacksMode.Store(r.Word(pagesSetACL) != 0)
 			h.noteCachedEnd(ino, lcfs.MaxFileSize)
 		} else {
 			r.Drop()
