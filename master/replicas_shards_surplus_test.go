@@ -1,6 +1,10 @@
 package master
 
-import "testing"
+import (
+	"errors"
+	"os"
+	"testing"
+)
 
 // TestRebuiltShardComesBack: a second copy of a shard leaves the margin as it is, so the state's
 // counters do not show it. The leader erases it all the same.
@@ -31,4 +35,24 @@ func testOffAfterFirstShard(t *testing.T) {
 	w.setCoding("off", "0s")
 	release()
 	w.awaitAndCheckForm(id, "0 0")
+}
+
+// TestShardRotsAfterItsProof damages a shard whose server has just found it intact. Only the
+// leader's decoding then shows the damage, and must lead to a repair.
+func TestShardRotsAfterItsProof(t *testing.T) { inVirtualTime(t, testShardRotsAfterItsProof) }
+
+func testShardRotsAfterItsProof(t *testing.T) {
+	w := newCodingCluster(t, 4)
+	id, release := w.convertHalf()
+	holder := w.server(string(w.holder(id, 2))) // the leader decodes the chunk's first leaf from its shard
+	f, err := os.OpenFile(w.glob(holder, "chunks/*/*.shard")[0], os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.WriteAt([]byte("rot in the first leaf"), 1000)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+	w.awaitAndCheckForm(id, "1 2 3")
 }

@@ -114,7 +114,7 @@ func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *surv
 		for n < len(others) && !enough(slices.Concat(proven, others[:n])) {
 			n++
 		}
-		proven, others = append(proven, m.proveAtOnce(c, others[:n])...), others[n:]
+		proven, others = append(proven, m.proveAtOnce(c, others[:n], wire.LeavesProven)...), others[n:]
 	}
 	if !enough(proven) {
 		return nil, lcfs.Errorf(op, lcfs.Unavailable, "too few other servers have shown that they hold the chunk")
@@ -125,6 +125,9 @@ func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *surv
 			if now.unsettled != "" {
 				return nil, err // c may be outdated: after a restore, a shard may be a whole replica
 			}
+			if lcfs.KindOf(err) == lcfs.Corrupt && len(m.proveAtOnce(c, proven, wire.LeavesAnew)) < len(proven) {
+				return nil, err // a shard may have rotted since its last check; its server now reports that
+			}
 			return nil, m.converter.noteParityFault(c.ID, err)
 		}
 	}
@@ -132,11 +135,11 @@ func (m *Manager) proveOtherReplicas(c *state.Chunk, id lcfs.ServerID, now *surv
 }
 
 // proveAtOnce asks for the proofs of several replicas in parallel, and returns the proven ones.
-func (m *Manager) proveAtOnce(c *state.Chunk, list []state.Replica) (proven []state.Replica) {
+func (m *Manager) proveAtOnce(c *state.Chunk, list []state.Replica, which uint32) (proven []state.Replica) {
 	ok := make([]bool, len(list))
 	var wg sync.WaitGroup
 	for i, p := range list {
-		wg.Go(func() { ok[i] = m.proveReplica(c, p) })
+		wg.Go(func() { ok[i] = m.proveReplica(c, p, which) })
 	}
 	wg.Wait()
 	for i, p := range list {
@@ -148,12 +151,12 @@ func (m *Manager) proveAtOnce(c *state.Chunk, list []state.Replica) (proven []st
 }
 
 // proveReplica waits until the server has fewer than maxProofs under way, and asks for one more.
-func (m *Manager) proveReplica(c *state.Chunk, p state.Replica) bool {
+func (m *Manager) proveReplica(c *state.Chunk, p state.Replica, which uint32) bool {
 	entry, _ := m.proving.LoadOrStore(p.Server, make(chan struct{}, maxProofs))
 	slots := entry.(chan struct{})
 	slots <- struct{}{} // the proofs that hold the slots end with the term
 	defer func() { <-slots }()
-	if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+	if err := m.servers.Prove(c, p, which); err != nil {
 		m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
 		return false
 	}
