@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"lcfs/pkg/disk"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 // point is a fault point.
@@ -228,22 +230,16 @@ func killLeader(r *rig, c *cluster.Cluster, _ func() error) {
 	}
 }
 
-// killChunkserver kills the one with most chunks: others may have nothing to read or to copy.
+// killChunkserver kills a server of a file that stays. Other chunks may hold only bytes that the
+// programs soon overwrite, and nobody would read or copy those.
 func killChunkserver(r *rig, c *cluster.Cluster, _ func() error) {
-	var name string
-	cluster.Wait(r, "a chunk", func() error {
-		s, err := c.Status()
-		var most int64
-		for _, server := range s.Chunkservers {
-			if server.Chunks > most {
-				name, most = server.ID, server.Chunks
-			}
-		}
-		if most == 0 {
-			return errors.Join(errors.New("there is none"), err)
-		}
-		return nil
-	})
+	path := filepath.Join(r.mount, "kept")
+	harness.Output(r, exec.Command("dd", "if=/dev/urandom", "of="+path, "bs=1M", "count=1", "conv=fsync", "status=none"))
+	info := c.MustRun(r, "info", "--json", path)
+	name := regexp.MustCompile(`chunkserver-\d`).FindString(info)
+	if name == "" {
+		r.Fatalf("the file has no server: %s", info)
+	}
 	cluster.KillProcess(c.Worker(r, name))(r) // it may have died at the armed point
 }
 
