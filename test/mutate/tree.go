@@ -120,7 +120,7 @@ func (t *tree) listChangedConditions(ctx context.Context, commit string, pattern
 // the paths of the files that it is for.
 var processTests = []struct{ folder, files string }{
 	{"test/undo", `undo|changelog|edits|^fs/internal/diff/`},
-	{"test/compression", `compress|slots|lostrule`},
+	{"test/compression", `compress|slots|lostrule|daemon/projects`},
 	{"test/nomount", `/(clientcmd|transfer|sftpfs)/`},
 	{"test/offsite", `offsite|/bucket/|/destination/`},
 	{"test/projects", `project|quota|allowance`},
@@ -129,6 +129,7 @@ var processTests = []struct{ folder, files string }{
 	{"test/handover", `handover|holder|inherit`},
 	{"test/coding", `shard|erasure`},
 	{"test/heal", `^master/internal/replicas/`},
+	{"test/cluster", `^fs/.*/lock`},
 	{"test/cli", `^cmd/|^fs/[^/]*$|^internal/(status|undoplan)/|/changelog/`},
 }
 
