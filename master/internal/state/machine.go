@@ -29,7 +29,7 @@ type Config struct {
 
 const (
 	fileName      = "state.db"
-	newSuffix     = ".new"
+	newSuffix     = boltstore.NewSuffix
 	damagedSuffix = ".damaged"
 
 	flushEvery = time.Second

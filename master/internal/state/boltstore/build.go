@@ -3,6 +3,9 @@ package boltstore
 import (
 	"errors"
 	"os"
+	"path/filepath"
+
+	"lcfs/pkg/disk"
 )
 
 // Builder creates a store from rows in key order. It writes each page once, sequentially, which
@@ -17,6 +20,7 @@ type Builder struct {
 	spare    []byte   // the pages before out, in use until their write reports on written
 	written  chan error
 	sum      uint64
+	ending   bool // the last page of each level is being written
 }
 
 // level holds the page that is being filled on one level of the tree.
@@ -55,9 +59,12 @@ func (b *Builder) Put(key, val []byte) error {
 }
 
 // ensureRoom starts a new page on level i if the current one has no room for more bytes.
+//
+// bbolt panics when it deletes rows below a branch with only one child. So each page gets two
+// elements, and the last child of a level joins the current page, even if the page overflows.
 func (b *Builder) ensureRoom(i, more int) error {
 	l := b.levels[i]
-	if l.len() < 2 || l.size()+pageElement+more <= int(fill*float64(b.pageSize)) {
+	if l.len() < 2 || b.ending || l.size()+pageElement+more <= int(fill*float64(b.pageSize)) {
 		return nil
 	}
 	return b.finishPage(i)
@@ -125,7 +132,8 @@ func (b *Builder) Finish() error {
 
 // writeTopPages writes the last page of each level, and the page that names the buckets.
 func (b *Builder) writeTopPages() (root uint64, err error) {
-	for i := 0; i+1 < len(b.levels) || b.levels[i].len() > 1 || i == 0; i++ { // turn adds levels
+	b.ending = true
+	for i := 0; i+1 < len(b.levels) || b.levels[i].len() > 1 || i == 0; i++ { // finishPage adds levels
 		if err := b.finishPage(i); err != nil {
 			return 0, err
 		}
@@ -153,4 +161,47 @@ func (b *Builder) writeHeaders(root uint64) error {
 func (b *Builder) Abandon() {
 	<-b.written
 	_ = b.f.Close()
+}
+
+// NewSuffix ends the name of a file that is to replace a store. A crash may leave that file behind.
+const NewSuffix = ".new"
+
+// rebuildFile replaces a verified store by a new file with the same rows. The old file stays
+// locked meanwhile.
+func rebuildFile(path string) error {
+	s, err := OpenUnchecked(path)
+	if err != nil {
+		return err
+	}
+	if err = s.copyRows(path + NewSuffix); err == nil {
+		err = os.Rename(path+NewSuffix, path)
+	}
+	if err != nil {
+		_ = os.Remove(path + NewSuffix) // there may be none
+		return errors.Join(err, s.Close())
+	}
+	return errors.Join(disk.SyncDir(filepath.Dir(path)), s.Close())
+}
+
+// copyRows builds a store with all current rows.
+func (s *Store) copyRows(path string) error {
+	v, err := s.Read()
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+	b, err := NewBuilder(path)
+	if err != nil {
+		return err
+	}
+	for c := v.Seek(nil); ; c.Next() {
+		key, val := c.Row()
+		if key == nil {
+			return b.Finish()
+		}
+		if err := b.Put(key, val); err != nil {
+			b.Abandon()
+			return err
+		}
+	}
 }

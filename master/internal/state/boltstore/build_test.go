@@ -2,9 +2,13 @@ package boltstore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
+
+	"lcfs/pkg/lcfs"
 )
 
 // TestBuilder makes stores of one to three levels, with rows of more than a page, and has bbolt and
@@ -67,5 +71,111 @@ func TestBuilder(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// longKey returns keys of which a page takes three, so that few rows make many levels.
+func longKey(i int) []byte { return fmt.Appendf(nil, "%04d%01100d", i, 0) }
+
+// buildLongKeys builds a store of n rows. It calls beforeEnd after the last row.
+func buildLongKeys(t *testing.T, n int, beforeEnd func(*Builder) error) (path string) {
+	path = filepath.Join(t.TempDir(), "db")
+	b, err := NewBuilder(path)
+	for i := 0; i < n && err == nil; i++ {
+		err = b.Put(longKey(i), []byte("value"))
+	}
+	if err == nil {
+		err = errors.Join(beforeEnd(b), b.Finish())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// deleteLastRows deletes the last six rows one by one, checks the others and closes the store.
+func deleteLastRows(t *testing.T, s *Store, n int) {
+	t.Helper()
+	defer s.Close()
+	left := max(0, n-6)
+	for i := n - 1; i >= left; i-- {
+		var err error
+		panicked := catchPanic(func() { err = s.Write(func(b Batch) error { return b.Delete(longKey(i)) }) })
+		if err = errors.Join(err, panicked); err != nil {
+			t.Fatalf("delete row %d of %d: %v", i, n, err)
+		}
+	}
+	v, err := s.Read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Release()
+	for i := range n {
+		if got := v.Get(longKey(i)); (string(got) == "value") != (i < left) {
+			t.Fatalf("row %d of %d has %q", i, n, got)
+		}
+	}
+}
+
+// TestBuilderEndsAnywhere ends the rows at each place of a tree with up to five levels. bbolt must
+// be able to shrink the last leaves.
+func TestBuilderEndsAnywhere(t *testing.T) {
+	for n := range 100 {
+		path := buildLongKeys(t, n, func(*Builder) error { return nil })
+		if hasLoneChild, err := checkFile(path, true); hasLoneChild || err != nil {
+			t.Errorf("%d rows: a branch has only one child: %v; %v", n, hasLoneChild, err)
+		}
+		s, err := OpenUnchecked(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		deleteLastRows(t, s, n)
+	}
+}
+
+// TestOldBranchWithOneChild opens stores as 0.4 has built them. The rebuilt file must not hide
+// damage, and a full disk must not stop the start.
+func TestOldBranchWithOneChild(t *testing.T) {
+	const n = 29
+	build := func(level int) string {
+		return buildLongKeys(t, n, func(b *Builder) error { return b.finishPage(level) })
+	}
+	for _, level := range []int{1, 2} {
+		for _, rows := range []bool{true, false} {
+			path := build(level)
+			s, err := Open(path, rows)
+			if err != nil {
+				t.Fatal(err)
+			}
+			deleteLastRows(t, s, n)
+			if hasLoneChild, err := checkFile(path, true); hasLoneChild || err != nil {
+				t.Errorf("level %d: a branch still has only one child: %v; %v", level, hasLoneChild, err)
+			}
+		}
+	}
+
+	path := build(1)
+	content, err := os.ReadFile(path)
+	if err == nil {
+		err = os.WriteFile(path, bytes.Replace(content, []byte("value"), []byte("wrong"), 1), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(path, false); lcfs.KindOf(err) != lcfs.Corrupt {
+		t.Errorf("a damaged row: %v", err)
+	}
+
+	path = build(1)
+	if err := os.Symlink("/dev/full", path+NewSuffix); err != nil {
+		t.Fatal(err)
+	}
+	s, err := Open(path, true)
+	if err != nil {
+		t.Fatal("without room for a copy:", err)
+	}
+	deleteLastRows(t, s, 0)
+	if _, err := os.Lstat(path + NewSuffix); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the unfinished copy stays: %v", err)
 	}
 }

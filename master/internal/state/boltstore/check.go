@@ -30,6 +30,7 @@ type tree struct {
 	leaves []atomic.Uint64 // a bit for the first page of each leaf
 	used   []atomic.Uint64 // a bit for every other page in use
 	reads  atomic.Int64    // pages that were read
+	lone   atomic.Bool     // a branch has only one child
 }
 
 const (
@@ -163,6 +164,9 @@ func (t *tree) readBranches(top uint64) {
 			for more := range 1 + p.more {
 				markPageOnce(t.used, level[i].id+more)
 			}
+			if p.count == 1 {
+				t.lone.Store(true)
+			}
 			keys := append(p.checkedKeys(level[i].least, level[i].end), level[i].end)
 			for j, key := range keys[:p.count] {
 				if height == 1 {
@@ -288,31 +292,45 @@ func (t *tree) writeFreeList() error {
 // Open checks a store and opens it, or creates an empty one. It checks the tree above the rows, and
 // all rows too if rows is true. Kind Corrupt: the file is damaged. Kind VersionMismatch: the file
 // has an unknown version of bbolt's format, and stays unchanged.
+//
+// The Builder of 0.4 and earlier could leave a branch with only one child, on which bbolt panics.
+// Open rebuilds such a file, if the disk has room for a copy.
 func Open(path string, rows bool) (*Store, error) {
-	if err := checkFile(path, rows); err != nil && !errors.Is(err, os.ErrNotExist) {
+	hasLoneChild, err := checkFile(path, rows)
+	if hasLoneChild && err == nil {
+		if err = rebuildFile(path); IsFull(err) {
+			err = nil // commands may free space, and most never meet that branch
+		}
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	return OpenUnchecked(path)
 }
 
-func checkFile(path string, rows bool) error {
+// checkFile also checks the rows if a branch has only one child: a copy of damaged rows would get
+// a valid sum.
+func checkFile(path string, rows bool) (hasLoneChild bool, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer disk.Unlock(f) // bbolt locks the file next
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return lcfs.E("check state", lcfs.Unavailable, err)
+		return false, lcfs.E("check state", lcfs.Unavailable, err)
 	}
 	if info, err := f.Stat(); err != nil || info.Size() == 0 {
-		return err
+		return false, err
 	}
 	t, err := readTree(f, rows)
+	if err == nil && t.lone.Load() && !rows {
+		t, err = readTree(f, true)
+	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	if err := t.writeFreeList(); !IsFull(err) {
-		return err
+	if err = t.writeFreeList(); IsFull(err) {
+		err = nil // on a full disk bbolt finds the free pages itself; commands may then free space
 	}
-	return nil // on a full disk bbolt finds the free pages itself; commands may then free space
+	return t.lone.Load(), err
 }

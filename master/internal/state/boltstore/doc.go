@@ -8,7 +8,8 @@
 //
 //   - Open checks a file before bbolt trusts it, and writes the free list (check.go). A caller that
 //     lets Open skip the rows verifies them later with Store.Verify (verify.go).
-//   - Builder writes a new file from sorted rows (build.go).
+//   - Builder writes a new file from sorted rows (build.go). It gives each branch two children or
+//     more, as bbolt demands.
 //   - Store.PrefetchPages finds the leaves of many keys and reads them in parallel (prefetch.go).
 //     Store.FindLeaves only finds them.
 //
