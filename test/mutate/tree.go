@@ -129,7 +129,7 @@ var processTests = []struct{ folder, files string }{
 	{"test/handover", `handover|holder|inherit`},
 	{"test/coding", `shard|erasure`},
 	{"test/heal", `^master/internal/replicas/`},
-	{"test/cluster", `^fs/.*/lock`},
+	{"test/cluster", `^fs/.*/lock|^fs/internal/fusefs/`},
 	{"test/cli", `^cmd/|^fs/[^/]*$|^internal/(status|undoplan)/|/changelog/`},
 }
 

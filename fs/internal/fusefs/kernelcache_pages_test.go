@@ -98,6 +98,30 @@ func TestInheritedSize(t *testing.T) {
 	}
 }
 
+// TestInheritedMode: only one answer leaves the inherited pages alone, and only if an access
+// control list has set the file's mode.
+func TestInheritedMode(t *testing.T) {
+	memory := handovertest.New(t)
+	h := newHandles("", memory.Memory)
+	const plain, withList = 7, 8
+	for _, ino := range []lcfs.Ino{plain, withList} {
+		h.addFile(new(call), ops.File{Ino: ino, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
+	}
+	h.noteSetACL(withList)
+	next := newHandles("", memory.Heir(t).Memory)
+	next.inheritPages(map[lcfs.Ino]bool{plain: true, withList: true})
+	for i, c := range []struct {
+		ino  lcfs.Ino
+		size int64
+		want bool
+	}{{plain, 100, false}, {withList, 150, false}, {withList, 100, true}, {withList, 100, false}} {
+		a := &ops.Attr{Inode: meta.Inode{Ino: c.ino, Mode: meta.TypeFile, Size: c.size}, Read: 1}
+		if got := next.takeModeTurn(a); got != c.want {
+			t.Errorf("answer %d, of %+v, leaves the pages alone: %v", i, c, got)
+		}
+	}
+}
+
 type notifications struct {
 	handover.Holder
 	n int

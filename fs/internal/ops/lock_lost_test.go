@@ -51,6 +51,25 @@ func TestRegainedLocks(t *testing.T) {
 	}
 }
 
+// TestLostLockWithoutTrust wants a lost lock to stop only its own program in its own bytes, also
+// while the mount asks the masters before each write.
+func TestLostLockWithoutTrust(t *testing.T) { inVirtualTime(testLostLockWithoutTrust)(t) }
+
+func testLostLockWithoutTrust(t *testing.T) {
+	w := newWorld(t)
+	m, l := w.loseLock(t, lcfs.Range{Len: 10}, true)
+	m.conn.SetTrust(0)
+	_, err := w.mount(t, false).SetAttr(bg, l.Ino, ops.Change{Size: new(int64(4096))})
+	must(t, err)
+	otherBytes, otherOwner := l, l
+	otherBytes.Off, otherOwner.ID = 10, 2
+	for write, want := range map[locks.Lock]error{l: lcfs.IO, otherBytes: nil, otherOwner: nil} {
+		if err := ops.CheckLostLock(bg, m.Volume, write, true); !errors.Is(err, want) {
+			t.Errorf("a write of %+v: %v, want %v", write, err, want)
+		}
+	}
+}
+
 // TestLostDatabases wants a changed database to stop only its own program, until it is removed.
 func TestLostDatabases(t *testing.T) { inVirtualTime(testLostDatabases)(t) }
 

@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // witnesses are chunkservers that have what the log says, except for these faults.
@@ -93,6 +95,34 @@ func TestProveOthers(t *testing.T) {
 		}
 		if got != c.proven || (err == nil) != (got != "") {
 			t.Errorf("%s: proven on %q, want %q: %v", c.what, got, c.proven, err)
+		}
+	}
+}
+
+// failingDecoder is a set of sound servers whose shards fail to decode with err.
+type failingDecoder struct {
+	Servers
+	err      error
+	readBack atomic.Int32 // shards
+}
+
+func (w *failingDecoder) CheckDecoding(*state.Chunk, []state.Replica) error { return w.err }
+
+func (w *failingDecoder) Prove(_ *state.Chunk, _ state.Replica, which uint32) error {
+	if which == wire.LeavesAnew {
+		w.readBack.Add(1)
+	}
+	return nil
+}
+
+// TestOnlyWrongBytesReadShardsBack: a silent server is no reason to read whole shards.
+func TestOnlyWrongBytesReadShardsBack(t *testing.T) {
+	for failure, want := range map[error]int32{lcfs.Corrupt: 3, lcfs.Unavailable: 0} {
+		m, now, servers := managerOf(witnesses{}), surveyOf(2, "abcd"), &failingDecoder{err: failure}
+		m.servers = servers
+		_, err := m.proveOtherReplicas(chunkOf(0, 1, 2, 3), "a", &now)
+		if got := servers.readBack.Load(); got != want || !errors.Is(err, failure) {
+			t.Errorf("after %q, %d shards are read back, want %d: %v", failure, got, want, err)
 		}
 	}
 }
