@@ -101,6 +101,10 @@ func Open(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, lcfs.E("open state "+path, lcfs.Other, err)
 	}
+	if s.NeedsRebuild() {
+		cfg.Log.Warn("an earlier lcfs has left a fault in the state's file, which can crash this master; "+
+			"free as much disk space as the file has, and restart the master", "file", path, "bytes", s.Size())
+	}
 	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1), mostLeaves: mostLeaves}
 	m.flushed = sync.NewCond(&m.mu)
 	m.tx = &tx{history: newHistory(m), margin: metadataMargin, step: freeStep, page: sweepStep}

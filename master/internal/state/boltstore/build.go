@@ -4,8 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
 )
 
 // Builder creates a store from rows in key order. It writes each page once, sequentially, which
@@ -166,21 +168,42 @@ func (b *Builder) Abandon() {
 // NewSuffix ends the name of a file that is to replace a store. A crash may leave that file behind.
 const NewSuffix = ".new"
 
-// rebuildFile replaces a verified store by a new file with the same rows. The old file stays
-// locked meanwhile.
-func rebuildFile(path string) error {
-	s, err := OpenUnchecked(path)
+// openRebuilt replaces a verified store by a new file with the same rows, and opens that file. If
+// the disk has no room for it, openRebuilt opens the old one: commands may then free space.
+func openRebuilt(path string) (*Store, error) {
+	old, err := OpenUnchecked(path)
 	if err != nil {
+		return nil, err
+	}
+	if err = old.replaceFile(path); err != nil {
+		_ = os.Remove(path + NewSuffix) // there may be none
+		if lcfs.KindOf(err) != lcfs.NoSpace {
+			return nil, errors.Join(err, old.Close())
+		}
+		old.needsRebuild = true
+		return old, nil
+	}
+	if err := errors.Join(disk.SyncDir(filepath.Dir(path)), old.Close()); err != nil {
+		return nil, err
+	}
+	return OpenUnchecked(path)
+}
+
+// NeedsRebuild reports whether Open had no room to rebuild the file. A Write may then panic.
+func (s *Store) NeedsRebuild() bool { return s.needsRebuild }
+
+// replaceFile gives path to a copy of the store. After an error, path is unchanged.
+func (s *Store) replaceFile(path string) error {
+	var old syscall.Stat_t
+	if err := errors.Join(syscall.Stat(path, &old), s.copyRows(path+NewSuffix)); err != nil {
 		return err
 	}
-	if err = s.copyRows(path + NewSuffix); err == nil {
-		err = os.Rename(path+NewSuffix, path)
+	if int(old.Uid) != os.Geteuid() { // root has started the master of a service
+		if err := os.Chown(path+NewSuffix, int(old.Uid), int(old.Gid)); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		_ = os.Remove(path + NewSuffix) // there may be none
-		return errors.Join(err, s.Close())
-	}
-	return errors.Join(disk.SyncDir(filepath.Dir(path)), s.Close())
+	return os.Rename(path+NewSuffix, path)
 }
 
 // copyRows builds a store with all current rows.

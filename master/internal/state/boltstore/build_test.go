@@ -2,10 +2,12 @@ package boltstore
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"lcfs/pkg/lcfs"
@@ -142,10 +144,17 @@ func TestOldBranchWithOneChild(t *testing.T) {
 	}
 	for _, level := range []int{1, 2} {
 		for _, rows := range []bool{true, false} {
-			path := build(level)
+			path, owner := build(level), cmp.Or(os.Geteuid(), 1) // root opens another user's file
+			if err := os.Chown(path, owner, -1); err != nil {
+				t.Fatal(err)
+			}
 			s, err := Open(path, rows)
 			if err != nil {
 				t.Fatal(err)
+			}
+			var now syscall.Stat_t
+			if err := syscall.Stat(path, &now); err != nil || int(now.Uid) != owner || s.NeedsRebuild() {
+				t.Errorf("the owner is %d, want %d; a rebuild is missing: %v; %v", now.Uid, owner, s.NeedsRebuild(), err)
 			}
 			deleteLastRows(t, s, n)
 			if hasLoneChild, err := checkFile(path, true); hasLoneChild || err != nil {
@@ -171,7 +180,7 @@ func TestOldBranchWithOneChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := Open(path, true)
-	if err != nil {
+	if err != nil || !s.NeedsRebuild() {
 		t.Fatal("without room for a copy:", err)
 	}
 	deleteLastRows(t, s, 0)

@@ -294,16 +294,14 @@ func (t *tree) writeFreeList() error {
 // has an unknown version of bbolt's format, and stays unchanged.
 //
 // The Builder of 0.4 and earlier could leave a branch with only one child, on which bbolt panics.
-// Open rebuilds such a file, if the disk has room for a copy.
+// Open rebuilds such a file, if the disk has room for a copy: see Store.NeedsRebuild.
 func Open(path string, rows bool) (*Store, error) {
 	hasLoneChild, err := checkFile(path, rows)
-	if hasLoneChild && err == nil {
-		if err = rebuildFile(path); IsFull(err) {
-			err = nil // commands may free space, and most never meet that branch
-		}
-	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
+	}
+	if hasLoneChild {
+		return openRebuilt(path)
 	}
 	return OpenUnchecked(path)
 }

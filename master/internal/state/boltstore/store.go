@@ -71,7 +71,8 @@ type Store struct {
 	needs    int64 // guarded by writing: estimated bytes of the last transaction
 	missed   int64 // guarded by writing: needs, if the disk was full although reserve succeeded
 
-	recent recentPages
+	recent       recentPages
+	needsRebuild bool
 }
 
 // OpenUnchecked opens or creates a store without checking it. Use it only for a new file or for one
