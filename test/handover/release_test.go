@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 	"testing"
 	"time"
 
@@ -41,13 +40,20 @@ func TestOldRelease(t *testing.T) {
 
 	master, up := r.Worker(t, "master-1"), r.UpLater(t)
 	cluster.Stop(t, master)
-	// The calls need the master after all if a slow machine lets the lease end first.
-	rescue := time.AfterFunc(15*time.Second, func() { _ = syscall.Kill(master, syscall.SIGCONT) })
+	// The calls need the master after all if a slow machine lets the lease end first. SIGCONT would
+	// not do: after such a stop in a sync, a master of 0.4 blames its disk and exits.
+	rescued := make(chan error, 1)
+	rescue := time.AfterFunc(15*time.Second, func() {
+		cluster.KillProcess(master)(t)
+		rescued <- up()
+	})
 	defer rescue.Stop()
 	must(t, withFile(p+"new", unix.O_WRONLY|unix.O_CREAT, func(fd int) error {
 		must(t, errors.Join(writeNew(fd), os.Rename(p+"file", p+"other"), unix.Fsetxattr(fd, "user.old", nil, 0)))
 		m.replace()
-		rescue.Stop()
+		if !rescue.Stop() {
+			must(t, <-rescued)
+		}
 		r.Kill(t, "master-1") // the old worker's last messages are lost
 		return errors.Join(up(), writeNew(fd))
 	}))

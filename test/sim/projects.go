@@ -66,6 +66,10 @@ type document struct {
 	names   []name
 	content []byte   // 0 in holes, and nowhere else
 	open    *fs.File // nil: closed
+
+	// replaced is the time of a rename after which the mount holds the file for replacedDelay. The
+	// mount holds an open file only if the rename has crossed a border.
+	replaced time.Time
 }
 
 // doubt is use that the masters or a mount may count, although the model does not: the growth of a

@@ -207,21 +207,24 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 		d.names = d.names[1:]
 	}
 	if d.names = append(d.names, to); replaces {
-		other.names = other.names[1:]
-		if gone := t.forgetIfUnreferenced(other); gone != nil {
-			gone.lasts, gone.held = replacedDelay, true
+		if other.names = other.names[1:]; len(other.names) == 0 && (other.open == nil || !joined) {
+			other.replaced = time.Now()
 		}
+		t.forgetIfUnreferenced(other)
 	}
 	return nil
 }
 
 // forgetIfUnreferenced takes a file out of the model if it has neither a name nor a handle.
-func (t *tenant) forgetIfUnreferenced(d *document) *doubt {
+func (t *tenant) forgetIfUnreferenced(d *document) {
 	if len(d.names) > 0 || d.open != nil {
-		return nil
+		return
 	}
 	t.s.documents = slices.DeleteFunc(t.s.documents, func(e *document) bool { return e == d })
-	return t.noteShrink(d.in, lcfs.Amount{Bytes: countNonZero(d.content), Files: 1})
+	gone := t.noteShrink(d.in, lcfs.Amount{Bytes: countNonZero(d.content), Files: 1})
+	if rest := time.Until(d.replaced.Add(replacedDelay)); rest > 0 {
+		gone.lasts, gone.held = max(rest, journalDelay), true
+	}
 }
 
 func (t *tenant) unlink(d *document) error {

@@ -77,7 +77,7 @@ func TestBuilder(t *testing.T) {
 }
 
 // longKey returns keys of which a page takes three, so that few rows make many levels.
-func longKey(i int) []byte { return fmt.Appendf(nil, "%04d%01100d", i, 0) }
+func longKey(i int) []byte { return fmt.Appendf(nil, "%04d%0*d", i, os.Getpagesize()*27/100, 0) }
 
 // buildLongKeys builds a store of n rows. It calls beforeEnd after the last row.
 func buildLongKeys(t *testing.T, n int, beforeEnd func(*Builder) error) (path string) {
