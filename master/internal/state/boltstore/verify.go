@@ -82,14 +82,21 @@ func (a *readAhead) rangeToPrefetch(row uintptr) (at, size uintptr) {
 }
 
 // sumFrom adds up at most limit rows from a key on, and calls each before it reads a row. next is
-// the key of the following row, or nil at the end.
+// the key of the following row, or nil at the end. It panics if the keys do not ascend: a damaged
+// key would lead Verify back to earlier rows, and Verify would never reach the last one.
 func sumFrom(tx *bbolt.Tx, from []byte, limit int, each func(key []byte)) (sum uint64, next []byte) {
 	c := tx.Bucket(bucketName).Cursor()
 	key, val := c.Seek(from)
+	if key != nil && bytes.Compare(key, from) < 0 {
+		panic(otherRows)
+	}
 	for ; key != nil && limit > 0; limit-- {
 		each(key)
 		sum += RowSum(key, val)
-		key, val = c.Next()
+		previous := key
+		if key, val = c.Next(); key != nil && bytes.Compare(key, previous) <= 0 {
+			panic(otherRows)
+		}
 	}
 	return sum, bytes.Clone(key)
 }

@@ -1,10 +1,48 @@
 package boltstore
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"lcfs/pkg/lcfs"
 )
+
+// TestVerifyDamagedKey flips each low bit of each key in turn. Verify must report the damage, also
+// if one of its steps ends at that key.
+func TestVerifyDamagedKey(t *testing.T) {
+	const rows = 40 // three leaves
+	path := buildStoreFile(t, rows).Name()
+	s, err := Open(path, false)
+	must(t, err)
+	defer s.Close()
+	whole, err := os.ReadFile(path)
+	must(t, err)
+	for row := range uint64(rows) {
+		key := be.AppendUint64([]byte("inode"), row)
+		at := bytes.Index(whole, key) + len(key) - 1 // Builder writes the leaves before their branch
+		for bit := range 8 {
+			_, err := s.file.WriteAt([]byte{whole[at] ^ 1<<bit}, int64(at))
+			must(t, err)
+			for _, limit := range []int{1, 2, 7, rows} {
+				s.seen, s.seenSum, err = nil, 0, nil
+				for step, more := 0, true; more && step <= rows; step++ {
+					more, err = s.Verify(limit)
+				}
+				if lcfs.KindOf(err) != lcfs.Corrupt {
+					t.Fatalf("bit %d of key %d, in steps of %d rows: %v", bit, row, limit, err)
+				}
+			}
+		}
+		_, err := s.file.WriteAt(whole[at:at+1], int64(at))
+		must(t, err)
+	}
+	s.seen, s.seenSum = nil, 0
+	if more, err := s.Verify(rows); more || err != nil {
+		t.Errorf("without damage: %v, %v", more, err)
+	}
+}
 
 // TestAhead counts how often the kernel is asked for pages, and for how many.
 func TestAhead(t *testing.T) {
