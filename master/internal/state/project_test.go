@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"testing"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/test/harness"
 )
 
 // tenants drives a machine with the commands of several sessions in projects. It predicts each
@@ -490,14 +489,9 @@ func TestProjects(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	setting := func(name string, otherwise uint64) uint64 {
-		if n, err := strconv.ParseUint(os.Getenv(name), 10, 64); err == nil {
-			return n
-		}
-		return otherwise
-	}
-	seen, first := map[string]int{}, setting("LCFS_TEST_SEED", 1)
-	for seed := first; seed < first+setting("LCFS_TEST_SEEDS", 4); seed++ {
+	const enough = 4 // seeds for every verdict to come up
+	seen, first, count := map[string]int{}, harness.Seed(t), harness.EnvNumber(t, "LCFS_TEST_SEEDS", enough)
+	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestProjects ./master/internal/state", seed)
 			w := newTenants(t, seed, seen)
@@ -523,7 +517,7 @@ func TestProjects(t *testing.T) {
 	for _, verdict := range []string{"others", fmt.Sprint("write ", uint8(lcfs.Quota)), "claim 0", "batch 0",
 		fmt.Sprint("move ", uint8(lcfs.CrossDomain)), fmt.Sprint("create ", uint8(lcfs.Quota)), "cross 0",
 		fmt.Sprint("cross ", uint8(lcfs.Quota)), "cross with a directory 0", "exchange 0"} {
-		if seen[verdict] == 0 && !t.Failed() {
+		if seen[verdict] == 0 && count >= enough && !t.Failed() {
 			t.Errorf("no command had the verdict %q: %v", verdict, seen)
 		}
 	}
