@@ -15,12 +15,12 @@ import (
 	"lcfs/test/harness"
 )
 
-// TestFaults kills and stops chunkservers while a file is written, and while it is read: the
+// TestServerFaults kills and stops chunkservers while a file is written, and while it is read: the
 // programs see a pause at most, and every byte is right. The moments are counted in bytes, so they
 // do not depend on how fast the machine is.
-func TestFaults(t *testing.T) {
+func TestServerFaults(t *testing.T) {
 	seed := harness.Seed(t)
-	t.Logf("again with: scripts/test --seed %d -run=TestFaults ./test/cluster", seed)
+	t.Logf("again with: scripts/test --seed %d -run=TestServerFaults ./test/cluster", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	c := New(t, Config{Masters: 1, Chunkservers: 3, Replicas: 2, Mounts: 1})
 	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
