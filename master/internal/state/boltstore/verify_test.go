@@ -44,6 +44,36 @@ func TestVerifyDamagedKey(t *testing.T) {
 	}
 }
 
+// TestVerifyAfterDeletion deletes the row at which the next step of Verify begins. That is no
+// damage, even behind the last row. A smaller key in the row's place is damage.
+func TestVerifyAfterDeletion(t *testing.T) {
+	rows := os.Getpagesize() / 20 // so many that the deletion does not move the first leaves
+	path := buildStoreFile(t, rows).Name()
+	s, err := Open(path, false)
+	must(t, err)
+	defer s.Close()
+	_, err = s.Verify(rows - 1)
+	must(t, err)
+	must(t, s.Write(func(b Batch) error { return b.Delete(s.seen) }))
+	if more, err := s.Verify(1); more || err != nil {
+		t.Errorf("behind the last row: %v, %v", more, err)
+	}
+
+	whole, err := os.ReadFile(path)
+	must(t, err)
+	find := func(row uint64) int { return bytes.Index(whole, be.AppendUint64([]byte("inode"), row)) }
+	first := uint64(1) // of the second leaf
+	for find(first)/s.page == find(0)/s.page {
+		first++
+	}
+	_, err = s.file.WriteAt([]byte("a"), int64(find(first)))
+	must(t, err)
+	s.seen = append(be.AppendUint64([]byte("inode"), first-1), 0) // a deleted key between the leaves
+	if _, err := s.Verify(1); lcfs.KindOf(err) != lcfs.Corrupt {
+		t.Errorf("a smaller key begins the next leaf: %v", err)
+	}
+}
+
 // TestAhead counts how often the kernel is asked for pages, and for how many.
 func TestAhead(t *testing.T) {
 	const pages = 10_000
