@@ -44,12 +44,11 @@ func TestVerifyDamagedKey(t *testing.T) {
 	}
 }
 
-// TestVerifyAfterDeletion deletes the row at which the next step of Verify begins. That is no
-// damage, even behind the last row. A smaller key in the row's place is damage.
+// TestVerifyAfterDeletion deletes the last row, at which the next step of Verify begins. That is no
+// damage.
 func TestVerifyAfterDeletion(t *testing.T) {
-	rows := os.Getpagesize() / 20 // so many that the deletion does not move the first leaves
-	path := buildStoreFile(t, rows).Name()
-	s, err := Open(path, false)
+	const rows = 40
+	s, err := Open(buildStoreFile(t, rows).Name(), false)
 	must(t, err)
 	defer s.Close()
 	_, err = s.Verify(rows - 1)
@@ -58,7 +57,16 @@ func TestVerifyAfterDeletion(t *testing.T) {
 	if more, err := s.Verify(1); more || err != nil {
 		t.Errorf("behind the last row: %v, %v", more, err)
 	}
+}
 
+// TestVerifyBetweenLeaves begins a step of Verify at a key that has no row, as after a deletion. A
+// smaller key in the next leaf is damage. The test commits nothing: bbolt would put the branch,
+// which repeats keys of the leaves, into any free page.
+func TestVerifyBetweenLeaves(t *testing.T) {
+	path := buildStoreFile(t, os.Getpagesize()/100).Name() // more than two leaves
+	s, err := Open(path, false)
+	must(t, err)
+	defer s.Close()
 	whole, err := os.ReadFile(path)
 	must(t, err)
 	find := func(row uint64) int { return bytes.Index(whole, be.AppendUint64([]byte("inode"), row)) }
@@ -68,7 +76,7 @@ func TestVerifyAfterDeletion(t *testing.T) {
 	}
 	_, err = s.file.WriteAt([]byte("a"), int64(find(first)))
 	must(t, err)
-	s.seen = append(be.AppendUint64([]byte("inode"), first-1), 0) // a deleted key between the leaves
+	s.seen = append(be.AppendUint64([]byte("inode"), first-1), 0)
 	if _, err := s.Verify(1); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("a smaller key begins the next leaf: %v", err)
 	}
