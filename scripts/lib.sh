@@ -132,7 +132,10 @@ go_tool() {
     echo "installing $1 $2" >&2
     mkdir -p "$dir"
     new=$(mktemp -d "$dir.XXXXXX")
-    GOBIN=$new go install "$3@$2" >&2
+    if ! GOBIN=$new go install "$3@$2" >&2; then
+      rm -r "$new"
+      die "cannot install $3@$2; check the network and GOPROXY, and run this again"
+    fi
     mv "$new/$1" "$dir" # whole at once, as another script may look for it
     rmdir "$new"
   fi

@@ -209,3 +209,10 @@ func TestMissingPackages(t *testing.T) {
 	m.write("bin/sudo", "#!/bin/sh\n[ $1 = -n ] || BY=root \"$@\"")
 	m.run(`need fusermount3=fuse3; sed 's/ -.*=600//' installed`, true, "root install fuse3 curl unzip\n")
 }
+
+// TestToolNotInstalled has "go install" fail. The script must name the tool, and end.
+func TestToolNotInstalled(t *testing.T) {
+	m := newMachine(t, "mktemp", "rmdir")
+	m.write("bin/go", "#!/bin/sh\nexit 1")
+	m.run(`tool=$(go_tool tool v1.0.0 some/tool)`, false, "cannot install some/tool@v1.0.0")
+}
