@@ -11,24 +11,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestModeAcrossTakeover changes the mode of an open file with an access control list. The first
-// permission check after a takeover must use that mode, and must not keep stale pages alive.
+// TestModeAcrossTakeover changes the mode of an open file with an access control list, before or
+// after a takeover. The first permission check after both must use that mode, and must not keep
+// stale pages alive.
 func TestModeAcrossTakeover(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
 	for rights, want := range map[byte]error{6: unix.EACCES, 7: nil} {
-		f := openStaleFile(t, c, fmt.Sprint(rights), rights)
-		mayExecute := func() error { return unix.Faccessat2(int(f.Fd()), "", unix.X_OK, unix.AT_EMPTY_PATH) }
-		if err := repeatIfInterrupted(mayExecute); !errors.Is(err, want) {
+		f := openStaleFile(t, c, fmt.Sprint(rights), rights, true)
+		if err := checkExecutable(f); !errors.Is(err, want) {
 			t.Errorf("executing a file of mode %d00: %v, want %v", rights, err, want)
 		}
 		checkNewBytes(t, f)
 	}
-	checkNewBytes(t, openStaleFile(t, c, "read first", 7))
+	f := openStaleFile(t, c, "list after", 7, false)
+	must(t, repeatIfInterrupted(func() error { return setOwnerRights(f, 7) }))
+	if err := checkExecutable(f); err != nil {
+		t.Errorf("executing a file that has got mode 700 after the takeover: %v", err)
+	}
+	checkNewBytes(t, f)
+	checkNewBytes(t, openStaleFile(t, c, "read first", 7, true))
+}
+
+func checkExecutable(f *os.File) error {
+	return repeatIfInterrupted(func() error { return unix.Faccessat2(int(f.Fd()), "", unix.X_OK, unix.AT_EMPTY_PATH) })
+}
+
+// setOwnerRights sets an access control list that gives rights to the owner alone.
+func setOwnerRights(f *os.File, rights byte) error {
+	list := []byte{2, 0, 0, 0, // the version; then the owner, the group and the others
+		1, 0, rights, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0}
+	return unix.Fsetxattr(int(f.Fd()), accessList, list, 0)
 }
 
 // openStaleFile returns a file of the first mount, right after a takeover. The kernel has the
 // file's earlier mode, and pages that the second mount has rewritten with the same size and mtime.
-func openStaleFile(t *testing.T, c *Cluster, name string, rights byte) *os.File {
+// The earlier mode differs from rights in the bit for execution.
+func openStaleFile(t *testing.T, c *Cluster, name string, rights byte, setRights bool) *os.File {
 	old := time.Unix(1e9, 0)
 	f, err := os.OpenFile(filepath.Join(c.Mounts[0], name), os.O_RDWR|os.O_CREATE, os.FileMode(rights^1)<<6)
 	must(t, err)
@@ -36,9 +54,10 @@ func openStaleFile(t *testing.T, c *Cluster, name string, rights byte) *os.File 
 	_, err = f.WriteString("old")
 	must(t, errors.Join(err, os.Chtimes(f.Name(), old, old), f.Sync()))
 	_, err = f.ReadAt(make([]byte, 3), 0)
-	list := []byte{2, 0, 0, 0, // the version; then the owner, the group and the others
-		1, 0, rights, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0}
-	must(t, errors.Join(err, unix.Fsetxattr(int(f.Fd()), accessList, list, 0)))
+	must(t, err)
+	if setRights {
+		must(t, setOwnerRights(f, rights))
+	}
 
 	other := filepath.Join(c.Mounts[1], name)
 	must(t, errors.Join(os.WriteFile(other, []byte("new"), 0), os.Chtimes(other, old, old)))
