@@ -23,7 +23,8 @@
 //
 // After an orderly stop, or if only the process has died, Open checks the tree above the rows and
 // the master serves at once; a goroutine verifies the rows meanwhile (intact.go). After a power
-// cut, Open verifies all rows first. The master rebuilds a damaged state from the log.
+// cut, Open verifies all rows first. Each raft snapshot, backup and offsite copy verifies the rows
+// that it copies. The master rebuilds a damaged state from the log.
 //
 // # Snapshots
 //

@@ -24,9 +24,10 @@ import (
 // before it had verified them, because a damaged row may have killed it.
 //
 // Until the verification ends, the master may trust a damaged row. A running master takes the same
-// risk whenever it reads an evicted page again, and the outcome is the same: the master stops,
-// another master leads, and the next start rebuilds the state from the log. The goroutine does not
-// check a leaf's count of overflow pages; only the full check in Open does.
+// risk whenever it reads an evicted page again, until its next raft snapshot, backup or offsite
+// copy verifies all rows. The outcome is the same: the master stops, another master leads, and the
+// next start rebuilds the state from the log. The goroutine does not check a leaf's count of
+// overflow pages; only the full check in Open does.
 
 const intactSuffix = ".closed"
 
@@ -86,8 +87,7 @@ func (m *Machine) verifyRows(s *boltstore.Store) {
 			return
 		}
 		if err != nil {
-			m.damaged.Store(true)
-			m.fatal(lcfs.E("check state", lcfs.Corrupt, err).WithRemedy("the next start makes it anew from the log"))
+			m.fatal(m.noteDamage(err))
 		}
 		if !more {
 			m.markIntact(true)
@@ -99,6 +99,13 @@ func (m *Machine) verifyRows(s *boltstore.Store) {
 		case <-time.After(19 * time.Since(from)):
 		}
 	}
+}
+
+// noteDamage makes runFlusher stop the master, and returns the error to report.
+func (m *Machine) noteDamage(cause error) error {
+	m.damaged.Store(true)
+	return lcfs.Errorf("check state", lcfs.Corrupt, "the master's %s is damaged: %w", fileName, cause).
+		WithRemedy("the master stops, and its next start makes the file anew from the log")
 }
 
 func (m *Machine) markIntact(open bool) {

@@ -3,6 +3,8 @@ package state
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -10,6 +12,7 @@ import (
 	"runtime"
 	"testing"
 
+	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 )
@@ -196,4 +199,85 @@ func TestDeadProcess(t *testing.T) {
 	m.running.Go(func() { m.fatal(errors.New("a sync failed")) })
 	die()
 	whole("the disk failed", false)
+}
+
+func numberedKey(i int) []byte { return fmt.Appendf(tableKey(tEdits), "row%04d", i) }
+
+// openAndDamage opens a verified state of 100 rows. It then flips bits in one byte of the file, at
+// an offset from the key of row 60. The channel gets the error that stops the state.
+func openAndDamage(t *testing.T, offset int, bits byte) (*Machine, <-chan error) {
+	dir, fatal := t.TempDir(), make(chan error, 1)
+	path := filepath.Join(dir, fileName)
+	b, err := boltstore.NewBuilder(path)
+	for i := 0; i < 100 && err == nil; i++ {
+		err = b.Put(numberedKey(i), make([]byte, 100))
+	}
+	if err != nil || b.Finish() != nil {
+		t.Fatal("the store was not built: ", err)
+	}
+	m, err := Open(Config{Dir: dir, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) {
+		fatal <- err
+		runtime.Goexit()
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = m.Close() })
+	// Builder writes the leaves before their branch.
+	modifyFileInPlace(t, path, func(b []byte) { b[bytes.Index(b, numberedKey(60))+offset] ^= bits })
+	return m, fatal
+}
+
+// TestCopyOfDamagedRows damages a row after the verification. A raft snapshot, a backup or an
+// offsite copy would give the row a valid checksum, so each must fail, and the state must stop.
+func TestCopyOfDamagedRows(t *testing.T) {
+	snapshot := func(m *Machine, write func(consensus.Snapshot) error) error {
+		s, err := m.Snapshot()
+		if err != nil {
+			return err
+		}
+		defer s.Release()
+		return write(s)
+	}
+	copies := map[string]func(m *Machine) error{
+		"stream": func(m *Machine) error {
+			return snapshot(m, func(s consensus.Snapshot) error { return s.Stream(io.Discard) })
+		},
+		"segments": func(m *Machine) error {
+			return snapshot(m, func(s consensus.Snapshot) error {
+				return EachSegment(s, func([]byte, []Chunk) error { return nil })
+			})
+		},
+		"rehearsal": func(m *Machine) error { return m.Rehearse(io.Discard) },
+	}
+	keySize := len(numberedKey(0))
+	for name, copyRows := range copies {
+		for part, offset := range map[string]int{"key": keySize - 2, "value": keySize + 2} {
+			t.Run(name+"/"+part, func(t *testing.T) {
+				t.Parallel()
+				m, fatal := openAndDamage(t, offset, 2)
+				if err := copyRows(m); lcfs.KindOf(err) != lcfs.Corrupt {
+					t.Fatalf("the copy ends with %v", err)
+				}
+				if err := <-fatal; lcfs.KindOf(err) != lcfs.Corrupt {
+					t.Errorf("the state stops with %v", err)
+				}
+				if intact, err := takeIntactMark(filepath.Join(m.cfg.Dir, fileName)); intact || err != nil {
+					t.Errorf("the next start would trust the rows; %v", err)
+				}
+			})
+		}
+	}
+}
+
+// TestScanOfDamagedKey makes a key smaller. A scan in steps must not get that key: it would go on
+// from there, and never end.
+func TestScanOfDamagedKey(t *testing.T) {
+	m, _ := openAndDamage(t, len(numberedKey(0))-2, 2)
+	defer func() {
+		if p := recover(); p != boltstore.ErrDamaged {
+			t.Errorf("the scan ends with %v", p)
+		}
+	}()
+	m.View(func(v *View) { v.r.keysWithPrefix(tableKey(tEdits), 100) })
 }

@@ -48,7 +48,7 @@ type Machine struct {
 	stop    chan struct{}
 	wake    chan struct{} // the overlay is full
 	noRoom  atomic.Bool   // the store's disk has no room for the overlay
-	damaged atomic.Bool   // verifyRows has found damage in the store
+	damaged atomic.Bool   // see noteDamage
 	tx      *tx           // of Apply
 	// caches the result of View.Servers; nil after a server's row has changed; set under mu
 	servers  atomic.Pointer[[]Server]

@@ -65,6 +65,7 @@ func (m *Machine) waitForFlush() {
 }
 
 // runFlusher flushes the overlay every second, and whenever a generation is full, until Close.
+// It also stops the master if the store is damaged.
 func (m *Machine) runFlusher() {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
@@ -74,6 +75,9 @@ func (m *Machine) runFlusher() {
 			return
 		case <-tick.C:
 		case <-m.wake:
+		}
+		if m.damaged.Load() {
+			m.fatal(m.noteDamage(boltstore.ErrDamaged))
 		}
 		err := m.flushUnless(m.isScattered)
 		if err != nil && !boltstore.IsFull(err) {

@@ -26,6 +26,7 @@ const (
 )
 
 type stateSnapshot struct {
+	m    *Machine
 	gens []*generation
 	base boltstore.View
 }
@@ -39,10 +40,25 @@ func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	if err != nil {
 		return nil, lcfs.E("snapshot", lcfs.IO, err)
 	}
-	return &stateSnapshot{m.freezeGeneration(), base}, nil
+	return &stateSnapshot{m, m.freezeGeneration(), base}, nil
 }
 
 func (s *stateSnapshot) Release() { s.base.Release() }
+
+// scanRows calls f for each row in order, until f returns false. After the last row, it verifies
+// the rows of the store: the caller would give a damaged row a new, valid checksum. After an
+// error, the caller must not complete its copy, and the master stops within a second.
+func (s *stateSnapshot) scanRows(f func(key, val []byte) bool) (err error) {
+	defer func() {
+		if p := recover(); p == boltstore.ErrDamaged {
+			err = s.m.noteDamage(boltstore.ErrDamaged)
+		} else if p != nil {
+			panic(p)
+		}
+	}()
+	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool { return f(key, val) })
+	return nil
+}
 
 func (s *stateSnapshot) Stream(w io.Writer) error {
 	if err := s.write(w); err != nil {
@@ -62,7 +78,7 @@ func (s *stateSnapshot) write(w io.Writer) error {
 	sum := blake3.New(32, nil)
 	out := bufio.NewWriterSize(io.MultiWriter(z, sum), 256<<10)
 	var head [6]byte
-	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool {
+	err = s.scanRows(func(key, val []byte) bool {
 		binary.BigEndian.PutUint16(head[:], uint16(len(key)))
 		binary.BigEndian.PutUint32(head[2:], uint32(len(val)))
 		out.Write(head[:]) // Flush returns the error
@@ -70,6 +86,9 @@ func (s *stateSnapshot) write(w io.Writer) error {
 		_, err := out.Write(val)
 		return err == nil
 	})
+	if err != nil {
+		return err
+	}
 	out.Write([]byte{0, 0})
 	if err := out.Flush(); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"hash/crc32"
 
 	"lcfs/master/internal/consensus"
@@ -18,12 +19,13 @@ const (
 func (k *Chunk) IsUsed() bool { return k.Live != 0 || k.Kept != 0 }
 
 // EachSegment cuts a result of Machine.Snapshot into segments. f gets each with the chunks among
-// its rows, and may keep both. EachSegment returns the first error of f.
+// its rows, and may keep both. EachSegment returns the first error of f. Kind Corrupt: the
+// state is damaged, and so may be the segments that f has got.
 func EachSegment(snapshot consensus.Snapshot, f func(rows []byte, chunks []Chunk) error) (err error) {
 	s, castagnoli := snapshot.(*stateSnapshot), crc32.MakeTable(crc32.Castagnoli)
 	var rows []byte
 	var chunks []Chunk
-	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool {
+	damage := s.scanRows(func(key, val []byte) bool {
 		if table(key[0]) == tChunk {
 			chunks = append(chunks, mustParse(key, val, parseRecord[Chunk]))
 		}
@@ -38,7 +40,7 @@ func EachSegment(snapshot consensus.Snapshot, f func(rows []byte, chunks []Chunk
 		}
 		return err == nil
 	})
-	if err != nil || len(rows) == 0 {
+	if err = cmp.Or(err, damage); err != nil || len(rows) == 0 {
 		return err
 	}
 	return f(rows, chunks)

@@ -2,7 +2,7 @@
 // only package that imports bbolt, and it knows nothing of the rows' meaning.
 //
 // Reads and transactions go through bbolt (store.go). Each transaction reserves its disk space
-// first (freespace.go) and updates the checksum.
+// first (freespace.go) and updates the checksum. A Cursor that passes all rows verifies it.
 //
 // For three tasks, the package reads and writes bbolt's page format itself (page.go):
 //

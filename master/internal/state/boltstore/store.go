@@ -24,6 +24,9 @@ type View interface {
 }
 
 // Cursor points to a row. Behind the last row or before the first, its key is nil.
+//
+// Seek and Next panic with ErrDamaged at a key that is out of order. A cursor that goes from
+// Seek(nil) to the end also adds up the rows, and panics if the store has another sum.
 type Cursor interface {
 	Row() (key, val []byte)
 	Next()
@@ -38,6 +41,9 @@ type Batch interface {
 
 // ErrClosed is the cause of an error of a Store after Close.
 var ErrClosed = bolterrors.ErrDatabaseNotOpen
+
+// ErrDamaged is the panic of a Cursor that has found damage.
+var ErrDamaged = errors.New(otherRows)
 
 // MaxValue is the length of the longest value. Open takes a longer page for damage.
 const MaxValue = 1 << 20
@@ -226,10 +232,14 @@ func getWithCursor(c *bbolt.Cursor, key []byte) []byte {
 func (v *boltView) Release() { _ = v.tx.Rollback() } // fails only if called twice
 
 func (v *boltView) Seek(key []byte) Cursor {
-	c := &boltCursor{c: v.b.Cursor()}
+	c := &boltCursor{c: v.b.Cursor(), whole: key == nil}
 	if c.key, c.val = c.c.Seek(key); c.key != nil {
+		if bytes.Compare(c.key, key) < 0 {
+			panic(ErrDamaged)
+		}
 		c.ahead.beginScan(c.key)
 	}
+	c.addRowToSum()
 	return c
 }
 
@@ -237,17 +247,36 @@ type boltCursor struct {
 	c        *bbolt.Cursor
 	key, val []byte
 	ahead    readAhead
+	whole    bool   // the cursor has passed all rows before its own
+	sum      uint64 // of those and its own, if whole
+}
+
+// addRowToSum adds the cursor's row to its sum. Behind the last row, it checks the sum.
+func (c *boltCursor) addRowToSum() {
+	switch {
+	case !c.whole:
+	case c.key != nil:
+		c.sum += RowSum(c.key, c.val)
+	case c.sum != be.Uint64(c.c.Bucket().Tx().Bucket(sumName).Get(sumName)):
+		panic(ErrDamaged)
+	}
 }
 
 func (c *boltCursor) Row() (key, val []byte) { return c.key, c.val }
 
 func (c *boltCursor) Next() {
+	previous := c.key
 	if c.key, c.val = c.c.Next(); c.key != nil {
 		c.ahead.noteRowAndPrefetch(c.key)
+		if bytes.Compare(c.key, previous) <= 0 {
+			panic(ErrDamaged)
+		}
 	}
+	c.addRowToSum()
 }
 
 func (c *boltCursor) Prev() {
+	c.whole = false
 	if c.key == nil {
 		c.key, c.val = c.c.Last()
 		return

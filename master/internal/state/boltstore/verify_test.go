@@ -80,6 +80,12 @@ func TestVerifyBetweenLeaves(t *testing.T) {
 	if _, err := s.Verify(1); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("a smaller key begins the next leaf: %v", err)
 	}
+	v, err := s.Read()
+	must(t, err)
+	defer v.Release()
+	if err := catchPanic(func() { v.Seek(s.seen) }); err == nil || err.Error() != ErrDamaged.Error() {
+		t.Errorf("Seek finds the smaller key: %v", err)
+	}
 }
 
 // TestAhead counts how often the kernel is asked for pages, and for how many.
