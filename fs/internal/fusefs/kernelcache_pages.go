@@ -128,7 +128,7 @@ func (h *handles) noteSetACL(ino lcfs.Ino) {
 	defer h.mu.RUnlock()
 	if c := h.caches[ino]; c != nil {
 		c.record.Set(pagesSetACL, 1)
-		if c.reported.read == unknown { // the takeover has come first
+		if c.reported.read == unknown { // as after a takeover
 			c.lacksMode.Store(true)
 		}
 	}
