@@ -283,6 +283,27 @@ func testWriteAfterMove(t *testing.T) {
 	must(t, errors.Join(r.v.Files().Write(bg, h.file, int64(len(content)), content), h.Close()))
 }
 
+// TestWriteAfterOwnMove: an open file that this mount has moved into a project follows its quota,
+// although a refused rename has dropped the file's record from the cache.
+func TestWriteAfterOwnMove(t *testing.T) { memnet.Run(t, testWriteAfterOwnMove) }
+
+func testWriteAfterOwnMove(t *testing.T) {
+	r, _ := newTree(t)
+	must(t, errorOfTwo(r.v.CreateProject(bg, lcfs.RootIno, "p", 0o755, Caller{},
+		ProjectChange{Bytes: new(int64(64 << 10))})))
+	tooMuch := bytes.Repeat([]byte("a"), 65<<10)
+	must(t, errors.Join(r.WriteFile("moved", nil, 0o644), r.WriteFile("large", tooMuch, 0o644)))
+	files := r.v.Files()
+	f, err := files.Open(bg, lcfs.Ino(statOf(t, r, "moved").Ino), false)
+	must(t, err)
+	defer files.Release(f.Ino)
+	must(t, r.Rename("moved", "p/moved"))
+	wantError(t, r.Rename("large", "p/moved"), syscall.EDQUOT)
+	if err := files.Write(bg, f, 0, tooMuch); lcfs.KindOf(err) != lcfs.Quota {
+		t.Errorf("a write past the quota: %v", err)
+	}
+}
+
 // TestRootAttributes covers what the comparison with os.Root does not meet.
 func TestRootAttributes(t *testing.T) { memnet.Run(t, testRootAttributes) }
 

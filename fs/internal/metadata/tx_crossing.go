@@ -31,7 +31,7 @@ func (tx *Tx) CrossBorder(n, dir *Node) {
 
 // acceptedWrites says in which project the mount has accepted the writes to an open file.
 type acceptedWrites struct {
-	project lcfs.ProjectID // of the latest write
+	project lcfs.ProjectID // of the latest write, or of NoteMove
 	some    bool           // there has been a write
 	mixed   bool           // an earlier write had another project
 }
@@ -46,17 +46,32 @@ func (v *DB) ProjectOfWrite(ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
 	if o == nil {
 		return known
 	}
-	a := o.accepted
 	if n := v.nodes[ino]; n != nil && !n.gone {
 		known = n.Rec.Project()
-	} else if a.some {
-		known = a.project
+	} else if o.accepted.some {
+		known = o.accepted.project
 	}
-	o.accepted = acceptedWrites{project: known, some: true, mixed: a.includesOtherProject(known)}
-	if o.accepted != a {
+	v.acceptWritesIn(known, ino, o)
+	return known
+}
+
+// NoteMove records the project of an open file that this mount has moved. The file's next write
+// then claims its room there, even if the cache has dropped the record.
+func (v *DB) NoteMove(ino lcfs.Ino) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if o, n := v.opens[ino], v.nodes[ino]; o != nil && n != nil && !n.gone {
+		v.acceptWritesIn(n.Rec.Project(), ino, o)
+	}
+}
+
+// acceptWritesIn sets the project of the latest write to an open file. mu is held.
+func (v *DB) acceptWritesIn(id lcfs.ProjectID, ino lcfs.Ino, o *openInode) {
+	before := o.accepted
+	o.accepted = acceptedWrites{project: id, some: true, mixed: before.includesOtherProject(id)}
+	if o.accepted != before {
 		o.recordForHandover(v.journal.shared, ino)
 	}
-	return known
 }
 
 // projectNumberToSend returns the Quota with which the batch sends the record of n; see

@@ -58,6 +58,7 @@ func (v *Volume) renameAcrossProjects(ctx context.Context, r *renaming, change f
 			return err
 		}
 		defer func() {
+			v.db.NoteMove(ino)
 			_ = v.data.WriteOut(ctx, ino) // the programs of the file learn of a loss
 			v.releaseHandle(ino)
 		}()
