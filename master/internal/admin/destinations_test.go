@@ -29,3 +29,17 @@ func TestRotOfAnotherDisk(t *testing.T) {
 		}
 	}
 }
+
+// TestAcceptedRotOnDiskWithNewID: once the user has accepted the losses, a run that reads
+// everything ends the alarm without meeting rot. The disk with the old id must still be read whole.
+func TestAcceptedRotOnDiskWithNewID(t *testing.T) {
+	var o report.DestinationRecord
+	addLosses(&o, &wire.OffsiteLosses{Ledger: 1, Files: 1, HasRot: true}, 0)
+	if addLosses(&o, &wire.OffsiteLosses{Ledger: 1, IsAccepted: true}, 1); !o.HasRot || o.LostFiles > 0 {
+		t.Errorf("after the losses are accepted, the record is %+v", o)
+	}
+	addLosses(&o, &wire.OffsiteLosses{Ledger: 2, EarlierLedger: 1, IsTotal: true, HasReadAll: true}, 2)
+	if o.HasRot || !slices.ContainsFunc(o.Disks, needsFullRead) {
+		t.Errorf("after the run with the new id, the record is %+v", o)
+	}
+}

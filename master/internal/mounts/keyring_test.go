@@ -33,6 +33,18 @@ func TestExpiredMember(t *testing.T) {
 	})
 }
 
+// TestExpiryBetween: the leader searches its sessions only when a member has just expired.
+func TestExpiryBetween(t *testing.T) {
+	_, k := newKeyringsWithGuest(t)
+	all, until := new(Mounts), k.Slots()[1].Until
+	all.ring.Store(k)
+	for after, want := range map[time.Duration]bool{-time.Second: false, 0: true, time.Second: false} {
+		if now := until.Add(after); all.hasExpiryBetween(now.Add(-time.Second), now) != want {
+			t.Errorf("%v after the member's time: want %v", after, want)
+		}
+	}
+}
+
 // TestTimeLimitBesideOlderMaster checks that no key gets a time that an older master would ignore.
 func TestTimeLimitBesideOlderMaster(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)

@@ -234,6 +234,7 @@ func TestFirstWrites(t *testing.T) {
 	scratch := w.create(b, top, "scratch", meta.TypeFile)
 	w.mustChange(b, func(c *meta.Commit) { w.recordInCommit(c, scratch).Size = 10 })
 	old := w.create(b, w.root, "old", meta.TypeFile)
+	w.mustChange(b, func(c *meta.Commit) { w.recordInCommit(c, old).Size = 10 })
 	first := w.takeSnapshot(AllVolumes)
 	w.create(a, w.root, "dir", meta.TypeDir)
 	w.expectWriters(first, map[MachineID]int64{})
