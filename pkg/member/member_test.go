@@ -57,6 +57,20 @@ func findMember(p *Pool, id lcfs.ServerID) (m Member) {
 	return m
 }
 
+// awaitMember waits until p knows a member as alive, or as failed. Unlike awaitEvent, it does not
+// mind a member that a busy machine has lost sight of before.
+func awaitMember(t *testing.T, p *Pool, id lcfs.ServerID, alive bool) {
+	t.Helper()
+	timeout := time.After(patience)
+	for m := findMember(p, id); m.ID != id || m.Alive != alive; m = findMember(p, id) {
+		select {
+		case <-p.Events():
+		case <-timeout:
+			t.Fatalf("%s sees %v; want %s alive: %v", p.name, p.Members(), id, alive)
+		}
+	}
+}
+
 func TestKilledMemberFailsAndReturns(t *testing.T) {
 	t.Parallel()
 	a := openPool(t, "master-1", func(c *Config) { c.Role = lcfs.RoleMaster })
@@ -153,13 +167,13 @@ func TestNewKey(t *testing.T) {
 	t.Parallel()
 	newKey := []byte("fedcba9876543210fedcba9876543210")
 	a, b, late, gone := openPool(t, "a"), openPool(t, "b"), openPool(t, "late"), openPool(t, "gone")
-	for _, p := range []*Pool{b, late, gone} {
+	for _, p := range []*Pool{late, gone, b} {
 		if err := p.Join([]string{a.Addr()}); err != nil {
 			t.Fatal(err)
 		}
 		awaitEvent(t, a, Joined, lcfs.ServerID(p.name))
 	}
-	awaitEvent(t, b, Joined, "a")
+	awaitMember(t, b, "late", true) // only a known member can fail
 	if err := a.keys.AddKey([]byte("fedcba9876543210")); err != nil {
 		// as any member may have it do
 		t.Fatal(err)
@@ -172,21 +186,17 @@ func TestNewKey(t *testing.T) {
 			t.Errorf("%s has the keys %q", p.name, keys)
 		}
 	}
-	awaitEvent(t, a, Failed, "gone")
-	awaitEvent(t, b, Failed, "late")
+	awaitMember(t, a, "gone", false)
+	awaitMember(t, b, "late", false)
 	if err := late.SetKey(newKey); err != nil {
 		t.Fatal(err)
 	}
-	awaitEvent(t, b, Joined, "late")
+	awaitMember(t, b, "late", true)
 	if err := gone.Join([]string{a.Addr()}); !errors.Is(err, lcfs.Unavailable) {
 		t.Errorf("with the old key: %v", err)
 	}
-	if findMember(a, "gone").Alive {
-		t.Errorf("a sees %v", a.Members())
-	}
-	for !findMember(a, "b").Alive { // a busy machine may have lost sight of it for a moment
-		awaitEvent(t, a, Joined, "b")
-	}
+	awaitMember(t, a, "gone", false) // late may have brought a newer report of it
+	awaitMember(t, a, "b", true)
 	if err := a.SetKey([]byte("short")); !errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a key of 5 bytes: %v", err)
 	}
