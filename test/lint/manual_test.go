@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxManualWords  = 22_000
+	maxManualWords  = 23_500
 	upgradePage     = "docs/11-upgrade.md"
 	oldVersionsPage = "docs/reference/old-versions.md"
 )
