@@ -13,7 +13,7 @@ import (
 
 const maxText = 100 // columns of Markdown
 
-var fix = flag.Bool("fix", false, "wrap the paragraphs of all Markdown pages")
+var fix = flag.Bool("fix", false, "wrap the Markdown pages, and lower the record of conditions")
 
 // TestMarkdown holds that paragraphs and list items are filled up to maxText columns, so that a
 // change shows as one. Tables, headings, code and generated pages are free.
