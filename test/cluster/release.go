@@ -10,8 +10,13 @@ import (
 	"testing"
 )
 
-// LastRelease is the commit of the newest release.
-const LastRelease = "7ae0fbbb"
+const (
+	// LastRelease is the commit of the newest release.
+	LastRelease = "438f834d"
+	// OlderRelease is the commit of 0.4. Its processes lack unsent changes, compression and the
+	// cluster version WithTouches, so new processes have other code for them.
+	OlderRelease = "7ae0fbbb"
+)
 
 // Release returns the path of lcfs as of an earlier commit. The program is built once for each
 // machine. Without the commit, as in a shallow clone, the test is skipped.

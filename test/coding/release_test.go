@@ -27,11 +27,16 @@ import (
 
 // TestUpgradeOfLastRelease follows docs/11-upgrade.md while programs write. The cluster has two
 // volumes, shards, a project, snapshots and an offsite copy, all from the last release.
-func TestUpgradeOfLastRelease(t *testing.T) {
+func TestUpgradeOfLastRelease(t *testing.T) { testUpgradeOf(t, cluster.LastRelease) }
+
+// TestUpgradeOfOlderRelease does the same with 0.4, so the cluster version rises meanwhile.
+func TestUpgradeOfOlderRelease(t *testing.T) { testUpgradeOf(t, cluster.OlderRelease) }
+
+func testUpgradeOf(t *testing.T, commit string) {
 	if why := cluster.Unavailable(); why != "" || testing.Short() {
 		t.Skip("building an earlier release is slow;", why)
 	}
-	old, programs := cluster.Release(t, cluster.LastRelease), map[string]string{}
+	old, programs := cluster.Release(t, commit), map[string]string{}
 	masters := []string{"master-1", "master-2", "master-3"}
 	servers := []string{heal.Server(0), heal.Server(1), heal.Server(2), heal.Server(3)}
 	for _, name := range slices.Concat(masters, servers, []string{"mount-1", "mount-2"}) {
@@ -61,7 +66,7 @@ func TestUpgradeOfLastRelease(t *testing.T) {
 	}
 	r.AwaitStatus("no process to restart", func(s *status.Cluster) bool { return s.Upgrade.CountProcesses() == 0 })
 	r.lcfs(0, "backup", filepath.Join(r.Dir, "after.backup")) // a restart ends the metric of backups
-	cluster.Wait(r, "the fields and metrics of the last release", func() error {
+	cluster.Wait(r, "the fields and metrics of "+commit, func() error {
 		present := r.listFieldsAndMetrics("")
 		gone := slices.DeleteFunc(slices.Sorted(maps.Keys(promised)), func(name string) bool { return present[name] })
 		if len(gone) > 0 {

@@ -18,11 +18,16 @@ const lastWithout = "815ecf3"
 // TestUpgrade replaces the processes of an earlier release one by one. Conversion waits for the
 // last of them, and the status names them. A master, a chunkserver and a mount go only to the last
 // release, which must not hinder the conversion.
-func TestUpgrade(t *testing.T) {
+func TestUpgrade(t *testing.T) { testUpgradeBeside(t, cluster.LastRelease) }
+
+// TestUpgradeBesideOlderRelease does the same with 0.4 in place of the last release.
+func TestUpgradeBesideOlderRelease(t *testing.T) { testUpgradeBeside(t, cluster.OlderRelease) }
+
+func testUpgradeBeside(t *testing.T, commit string) {
 	if why := cluster.Unavailable(); why != "" || testing.Short() {
 		t.Skip("building an earlier release is slow;", why)
 	}
-	old, last, programs := cluster.Release(t, lastWithout), cluster.Release(t, cluster.LastRelease), map[string]string{}
+	old, last, programs := cluster.Release(t, lastWithout), cluster.Release(t, commit), map[string]string{}
 	for _, name := range []string{"master-1", "master-2", "master-3", "chunkserver-1", "chunkserver-2", "chunkserver-3",
 		"chunkserver-4", "mount-1", "mount-2"} {
 		programs[name] = old

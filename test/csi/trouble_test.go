@@ -24,13 +24,13 @@ func (r *rig) restartMount(program string) {
 }
 
 // TestDrainedNode switches a node off as soon as its volume is unpublished. An upgrade of the
-// driver leaves the node's mount at the last release.
+// driver leaves the node's mount at an earlier release.
 func TestDrainedNode(t *testing.T) {
 	r := newRig(t)
 	controller, node := r.startPair()
 	controller.create("a", 0, nil)
-	old := cluster.Release(t, cluster.LastRelease)
-	for i, next := range []string{old, ""} {
+	older, last := cluster.Release(t, cluster.OlderRelease), cluster.Release(t, cluster.LastRelease)
+	for i, next := range []string{older, last, ""} {
 		target, name := node.publish("a"), fmt.Sprint("/state-", i)
 		r.put(target+name, "saved")
 		node.unpublish("a", target)

@@ -16,11 +16,16 @@ import (
 
 // TestOldRelease upgrades a cluster of the last release. The new worker takes over from the old
 // holder, with a load's open files and locks, and with changes that the master has never got.
-func TestOldRelease(t *testing.T) {
+func TestOldRelease(t *testing.T) { testTakeoverFrom(t, cluster.LastRelease) }
+
+// TestOlderRelease does the same with 0.4, whose records of files and handles are shorter.
+func TestOlderRelease(t *testing.T) { testTakeoverFrom(t, cluster.OlderRelease) }
+
+func testTakeoverFrom(t *testing.T, commit string) {
 	if rerunInChild(t) {
 		return
 	}
-	old := cluster.Release(t, cluster.LastRelease)
+	old := cluster.Release(t, commit)
 	r := newRig(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1,
 		Programs: map[string]string{"master-1": old, "chunkserver-1": old, "mount-1": old}}))
 	m, c := r.mount(0), &heal.CheckedCluster{T: t, Cluster: r.Cluster}

@@ -16,7 +16,7 @@ import (
 const lastWithout = "815ecf3"
 
 // TestOldRelease upgrades a cluster of an earlier release, except for its second mount. In the end,
-// the first mount runs the last release.
+// the first mount runs 0.4, and then the last release.
 func TestOldRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("building an earlier release is slow")
@@ -58,17 +58,20 @@ func TestOldRelease(t *testing.T) {
 	if names, err := os.ReadDir(r.path(0, "alone")); len(names) != 100 {
 		t.Errorf("%d of 100 files are left: %v", len(names), err)
 	}
-	r.checkLastRelease()
+	r.checkRelease(cluster.OlderRelease)
+	r.shell(0, "truncate -s 0 p/last; mv large p/large")
+	r.awaitUse("p", mib/2, 5)
+	r.checkRelease(cluster.LastRelease)
 }
 
-// checkLastRelease has a mount of the last release move a file out of the project p and fill p.
-// That mount must undo no change.
-func (r *rig) checkLastRelease() {
+// checkRelease has a mount of a release move a file out of the project p and fill p. That mount
+// must undo no change.
+func (r *rig) checkRelease(commit string) {
 	r.Helper()
-	r.Must(r.SetProgram("mount-1", cluster.Release(r, cluster.LastRelease)))
+	r.Must(r.SetProgram("mount-1", cluster.Release(r, commit)))
 	r.End("mount-1")
 	r.Up(r)
-	r.wantErr("mkdir in the last release", os.Mkdir(r.path(0, "p/sixth"), 0o755), unix.EDQUOT)
+	r.wantErr("mkdir in "+commit, os.Mkdir(r.path(0, "p/sixth"), 0o755), unix.EDQUOT)
 	r.Must(os.Rename(r.path(0, "p/large"), r.path(0, "large")))
 	r.wantContent("p/last", r.put(0, "p/last", mib/2))
 	r.wantFull(0, "p")
