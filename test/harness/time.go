@@ -12,10 +12,12 @@ const Patience = 2 * time.Minute
 // RunInVirtualTime runs a test in a bubble of testing/synctest, whose clock begins at the present.
 // The test may call neither t.Run nor t.Parallel. After its cleanups, goroutines have a minute in
 // which to end; a goroutine that stays fails the test.
-func RunInVirtualTime(t *testing.T, test func(*testing.T)) {
-	now := time.Now()
+func RunInVirtualTime(t *testing.T, test func(*testing.T)) { RunInVirtualTimeAt(t, time.Now(), test) }
+
+// RunInVirtualTimeAt is RunInVirtualTime with a clock that begins at start.
+func RunInVirtualTimeAt(t *testing.T, start time.Time, test func(*testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now)) // the bubble begins in 2000, before every certificate
+		time.Sleep(time.Until(start)) // the bubble begins in 2000, before every certificate
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		test(t)
 	})

@@ -11,36 +11,46 @@ import (
 )
 
 const (
-	// storeCopy makes a small volume, and leaves its copy and its recovery copy in $stored.
-	storeCopy = `lcfs mount mnt; mkdir "$stored"
-echo passphrase | lcfs key recovery --bare >"$stored/recovery.txt"
-lcfs project create mnt/scratch --snapshots off --quota 1G
-seq 2000 >mnt/scratch/numbers; seq 1000 >mnt/deleted; ln -s scratch/numbers mnt/link
-lcfs snapshot create before; lcfs key rotate
-rm mnt/deleted; echo after >mnt/new; sync mnt/new
-lcfs offsite run "$stored/destination"; lcfs umount mnt`
+	checkStoredCopy = `cp -r "$stored/destination" usb; lcfs offsite check --all ./usb
+`
 
-	restoreStoredCopy = `cp -r "$stored/destination" usb; lcfs offsite check --all ./usb
-echo passphrase | lcfs restore ./usb --key "$stored/recovery.txt"
+	// loseSparedFiles removes each file that has a spare, but for the ledger, which must notice.
+	loseSparedFiles = `test "$(find usb/spare/copies usb/spare/objects -type f | wc -l)" -ge 2
+(cd usb/spare; find copies objects -type f) | (cd usb; xargs rm)
+if lcfs offsite check ./usb >said 2>&1; then false; fi; cat said; grep 'copies/000001' said
+`
+
+	restoreStoredCopy = `echo passphrase | lcfs restore ./usb --key "$stored/recovery.txt"
 lcfs mount mnt; lcfs offsite fetch ./usb
 seq 2000 | cmp - mnt/link; seq 1000 | cmp - mnt/.snapshots/before/deleted; echo after | cmp - mnt/new
 test ! -e mnt/deleted; lcfs project list mnt/scratch | grep '1 GiB'; lcfs verify mnt
-lcfs offsite run --take-over ./usb; lcfs umount mnt`
+lcfs offsite run --take-over ./usb
+`
+
+	readCompressedFiles = `log() { seq -f 'line %g of a log that shrinks well' $1; }
+log 5000 | cmp - mnt/.snapshots/before/logs/slow; log 5000 | sed 1s/line/LINE/ | cmp - mnt/logs/slow
+log 6000 | cmp - mnt/logs/fast
+`
 )
 
 // TestStoredCopies restores the copies that earlier versions of lcfs have written, which must never
-// change. LCFS_TEST_STORE_COPY=NAME adds testdata/stored-NAME. stored-7ae0fbbb has a second copy,
-// from the cluster that was restored from the first; its name has an incarnation.
+// change. test/cluster/store-release.sh adds one. stored-7ae0fbbb has a second copy, from the
+// cluster that was restored from the first; its name has an incarnation. The later copies have
+// compressed files, a ledger and spares, and are also restored from their spares.
 func TestStoredCopies(t *testing.T) {
-	if name := os.Getenv("LCFS_TEST_STORE_COPY"); name != "" {
-		runWithStoredCopy(t, "testdata/stored-"+name, storeCopy)
-	}
+	const finish = "lcfs offsite check --all ./usb; lcfs umount mnt"
 	all, _ := filepath.Glob("testdata/stored-*")
 	if len(all) == 0 {
 		t.Fatal("no copy is stored")
 	}
 	for _, stored := range all {
-		runWithStoredCopy(t, stored, restoreStoredCopy)
+		if stored == "testdata/stored-1" || stored == "testdata/stored-7ae0fbbb" {
+			runWithStoredCopy(t, stored, checkStoredCopy+restoreStoredCopy+finish)
+			continue
+		}
+		for _, damage := range []string{"", loseSparedFiles} {
+			runWithStoredCopy(t, stored, checkStoredCopy+damage+restoreStoredCopy+readCompressedFiles+finish)
+		}
 	}
 }
 

@@ -15,8 +15,9 @@ import (
 )
 
 // releasedFacts has, by format, the lines of listFacts that a store has beyond the earlier stores.
-// One script wrote the stores from backupFormat on, each with a real cluster. For the formats
-// before editsFormat, the master raised the cluster version only to 45, 46 and 51.
+// One script wrote the stores from backupFormat to editsFormat, each with a real cluster. For the
+// formats before editsFormat, the master raised the cluster version only to 45, 46 and 51.
+// test/cluster/store-release.sh writes the later stores, whose facts begin anew.
 var releasedFacts = map[uint8][]string{
 	// lcfs backup; a file is cut from 4 MiB to 1 MiB, and compacted
 	backupFormat: {"backup of master-1, saved: true", "chunk c1 of 4197440 bytes is held"},
@@ -28,6 +29,12 @@ var releasedFacts = map[uint8][]string{
 	editsFormat: {"volume 0: creator on a changed the content of 4097",
 		"volume 0: creator on a changed the permissions of 4098", "volume 0: creator on a unlinked 4099",
 		"volume 3: creator on a unlinked 16384", "volume 3: creator on a linked 16384"},
+	// two projects, one with compressed logs; after a snapshot: a write, chmod, touch and rm
+	touchesFormat: {"project with 8893 of 1073741824 bytes, and 832 of metadata",
+		"project with 404786 of 1073741824 bytes, and 1536 of metadata", "compression saves 390446 bytes",
+		"volume 0: creator on a changed the content of 4102", "volume 0: creator on a changed the permissions of 4105",
+		"volume 0: creator on a touched 4104", "volume 0: creator on a unlinked 4099",
+		"volume 0: creator on a is a writer"},
 }
 
 // TestReleasedStores opens a store of each format that a released master can leave behind, and
@@ -38,6 +45,7 @@ func TestReleasedStores(t *testing.T) {
 		"1-cf5c48d": version, "2-815ecf3": versionedFormat, "3-815ecf3": snapshotFormat, "4-815ecf3": indexedFormat,
 		"5-bc2561e6": codedFormat, "6-bc2561e6": projectFormat, "7-7ae0fbbb": backupFormat,
 		"8-7ae0fbbb": metadataFormat, "9-7ae0fbbb": volumeFormat, "10-7ae0fbbb": editsFormat,
+		"11-438f834d": touchesFormat,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "released", name)
@@ -82,7 +90,11 @@ func checkReleasedFacts(t *testing.T, m *Machine, format uint8) {
 		return
 	}
 	var got, want []string
-	for f := uint8(backupFormat); f <= format; f++ {
+	first := uint8(backupFormat)
+	if format >= touchesFormat {
+		first = touchesFormat
+	}
+	for f := first; f <= format; f++ {
 		want = append(want, releasedFacts[f]...)
 	}
 	m.View(func(v *View) { got = listFacts(v) })
@@ -92,7 +104,7 @@ func checkReleasedFacts(t *testing.T, m *Machine, format uint8) {
 	}
 }
 
-// listFacts describes the backups, held chunks, projects, further volumes and edits.
+// listFacts describes the backups, held chunks, projects, compression, further volumes and edits.
 func listFacts(v *View) (facts []string) {
 	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
 	for _, b := range v.Backups() {
@@ -107,6 +119,9 @@ func listFacts(v *View) (facts []string) {
 	for _, p := range projects {
 		add("project with %d of %d bytes, and %d of metadata", p.Used.Bytes, p.Quota.Bytes, p.Metadata)
 	}
+	if saved, _ := v.SavedBytes(); saved != 0 {
+		add("compression saves %d bytes", saved)
+	}
 	numbers := []lcfs.VolumeNumber{lcfs.FirstVolume}
 	for _, volume := range v.Volumes() {
 		numbers = append(numbers, volume.Number)
@@ -120,9 +135,16 @@ func listFacts(v *View) (facts []string) {
 		}
 	}
 	verbs := map[EditKind]string{EditContent: "changed the content of", EditPermissions: "changed the permissions of",
-		EditUnlink: "unlinked", EditLink: "linked"}
+		EditUnlink: "unlinked", EditLink: "linked", EditTouch: "touched"}
 	for _, n := range numbers {
-		for _, row := range v.In(n).ListEdits(v.EditsFrom(), 0, nil, nil).Rows {
+		page := v.In(n).ListEdits(v.EditsFrom(), 0, nil, nil)
+		for _, w := range page.Writers {
+			if w.First != 0 {
+				machine, _ := v.In(n).MachineNames(w.Machine)
+				add("volume %d: %s on %s is a writer", n, machine.Label, machine.Host)
+			}
+		}
+		for _, row := range page.Rows {
 			for _, e := range row.Edits {
 				machine, _ := v.In(n).MachineNames(e.Machine)
 				add("volume %d: %s on %s %s %d", n, machine.Label, machine.Host, verbs[e.Kind], e.Ino)

@@ -20,13 +20,16 @@ var hosts sync.Map
 // Run runs a test in virtual time (harness.RunInVirtualTime), on the machine 127.0.0.1 of a steady
 // network of its own. The test and its helpers get that network from Of. The test begins
 // five minutes past a full hour, so that hourly work and tickers meet it alike in every run.
-func Run(t *testing.T, test func(*testing.T)) {
+func Run(t *testing.T, test func(*testing.T)) { RunAt(t, time.Now(), test) }
+
+// RunAt is Run in the hour after start. It is for stored data whose certificates expire.
+func RunAt(t *testing.T, start time.Time, test func(*testing.T)) {
 	name := t.Name()
 	defer time.AfterFunc(hangsAfter, func() {
 		debug.SetTraceback("all")
 		panic(name + " hangs; look for a goroutine in its bubble whose wait is not durable")
 	}).Stop()
-	harness.RunInVirtualTime(t, func(t *testing.T) {
+	harness.RunInVirtualTimeAt(t, start, func(t *testing.T) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(65 * time.Minute)))
 		hosts.Store(t, NewSteady().NewHost("127.0.0.1"))
 		t.Cleanup(func() { hosts.Delete(t) })
