@@ -121,7 +121,7 @@ func testAppendIsOneExtent(t *testing.T) {
 	m := newModel(t, d, c, 2, 1)
 	m.content = make([]byte, 1<<20)
 	harness.FillText(m.rnd, m.content[:512<<10])
-	if err := d.Append(WithRules(t.Context(), Rules{Compress: true}), 2, fid, m.content, 1, func() {}); err != nil {
+	if err := d.Append(t.Context(), 2, fid, Rules{Compress: true}, m.content, 1, func() {}); err != nil {
 		t.Fatal(err)
 	}
 	if m.check(); len(m.extents()) != 1 || m.countCompressed() == 0 {
@@ -133,26 +133,26 @@ func TestResealAndCodecs(t *testing.T) { harness.RunInVirtualTime(t, testResealA
 
 func testResealAndCodecs(t *testing.T) {
 	d, c := startData(t, 0)
-	m, off, on := newModel(t, d, c, 2, 1).compressing(harness.FillText), t.Context(), Rules{Compress: true}
+	m, ctx, on := newModel(t, d, c, 2, 1).compressing(harness.FillText), t.Context(), Rules{Compress: true}
 	m.write(0, 300<<10)
 	m.flush()
 	m.write(100<<10, 50<<10)
-	_ = d.Fsync(off, 2) // check finds a loss
+	_ = d.Fsync(ctx, 2) // check finds a loss
 	step := func(what string, err error, want int) {
 		t.Helper()
 		if m.check(); err != nil || m.countCompressed() != want {
 			t.Fatalf("%s: %v; %d bytes are compressed, want %d", what, err, m.countCompressed(), want)
 		}
 	}
-	step("a move keeps each codec", d.Move(WithRules(off, on), 2, fid, m.extents()), 250<<10)
-	step("a mixture without the rule", d.Reseal(off, 2, fid, m.extents()), 0)
-	step("with the rule", d.Reseal(WithRules(off, on), 2, fid, m.extents()), 300<<10)
-	step("compressed bytes without the rule", d.Reseal(off, 2, fid, m.extents()), 0)
+	step("a move keeps each codec", d.Move(ctx, 2, fid, on, m.extents()), 250<<10)
+	step("a mixture without the rule", d.Reseal(ctx, 2, fid, Rules{}, m.extents()), 0)
+	step("with the rule", d.Reseal(ctx, 2, fid, on, m.extents()), 300<<10)
+	step("compressed bytes without the rule", d.Reseal(ctx, 2, fid, Rules{}, m.extents()), 0)
 	m.rules = Rules{}
 	m.write(0, 100)
 	m.flush()
-	step("with bytes that no rule has covered", d.Reseal(WithRules(off, on), 2, fid, m.extents()), 0)
-	step("the same again", d.Reseal(WithRules(off, on), 2, fid, m.extents()), 0)
+	step("with bytes that no rule has covered", d.Reseal(ctx, 2, fid, on, m.extents()), 0)
+	step("the same again", d.Reseal(ctx, 2, fid, on, m.extents()), 0)
 }
 
 // TestMoveKeepsBorders moves bytes that shrink only within the borders of their blocks.
@@ -170,7 +170,7 @@ func testMoveKeepsBorders(t *testing.T) {
 	m.write(0, 1<<20)
 	m.flush()
 	slice, before := m.extents()[0].Slice(lcfs.Range{Off: half, Len: 1<<20 - half}), c.Stored()
-	err := d.Move(t.Context(), 2, fid, []meta.Extent{slice})
+	err := d.Move(t.Context(), 2, fid, Rules{}, []meta.Extent{slice})
 	if m.check(); err != nil || c.Stored()-before > slice.Weight()+half {
 		t.Errorf("%v: a slice of weight %d has taken %d bytes", err, slice.Weight(), c.Stored()-before)
 	}

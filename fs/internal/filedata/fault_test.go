@@ -175,7 +175,7 @@ func testBothFsyncsHear(t *testing.T) {
 		}
 		programs := []*losses.Handle{d.cfg.Losses.Open(2), d.cfg.Losses.Open(2)}
 		for i := range programs {
-			if err := d.Write(context.Background(), 2, fid, int64(i)*4096, make([]byte, 4096), 1); err != nil {
+			if err := d.Write(context.Background(), 2, fid, Rules{}, int64(i)*4096, make([]byte, 4096), 1); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -308,7 +308,7 @@ func testAppendAndForget(t *testing.T) {
 	var want []byte
 	want = append(want, m.content...)
 	for _, p := range []string{"one", "two"} {
-		if err := d.Append(context.Background(), 2, fid, []byte(p), 5, func() {}); err != nil {
+		if err := d.Append(context.Background(), 2, fid, Rules{}, []byte(p), 5, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		want = append(want, p...)
@@ -345,7 +345,7 @@ func testKeepOnce(t *testing.T) {
 	var kept []*Lost
 	d.cfg.Keep = func(l *Lost) { kept = append(kept, l) }
 	write := func(off int64, text string) {
-		if err := d.Write(context.Background(), 2, fid, off, []byte(text), 1); err != nil {
+		if err := d.Write(context.Background(), 2, fid, Rules{}, off, []byte(text), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -397,7 +397,7 @@ func testKeepUntold(t *testing.T) {
 			t.Error("it counts as heard of")
 		}
 	}
-	if err := d.Write(context.Background(), 2, fid, 0, make([]byte, 10), 1); err != nil {
+	if err := d.Write(context.Background(), 2, fid, Rules{}, 0, make([]byte, 10), 1); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.WriteOut(context.Background(), 2); err != nil || kept != 1 {

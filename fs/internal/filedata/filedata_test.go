@@ -58,7 +58,7 @@ func (m *model) write(off, n int) {
 	}
 	p := m.content[off : off+n]
 	m.fill(m.rnd, p)
-	if err := m.d.Write(WithRules(context.Background(), m.rules), m.ino, fid, int64(off), p, 1); err != nil {
+	if err := m.d.Write(context.Background(), m.ino, fid, m.rules, int64(off), p, 1); err != nil {
 		m.t.Fatalf("inode %d: %v", m.ino, err)
 	}
 }
@@ -197,7 +197,7 @@ func testStream(t *testing.T) {
 	p := make([]byte, 1<<20)
 	for off := int64(from); off < from+size; off += 1 << 20 {
 		fillRandomly(rand.New(rand.NewPCG(uint64(off), 0)), p)
-		if err := d.Write(t.Context(), 2, fid, off, p, 1); err != nil {
+		if err := d.Write(t.Context(), 2, fid, Rules{}, off, p, 1); err != nil {
 			t.Fatal(err)
 		}
 		if writes, _, unused := d.Memory(); writes > 16<<20+2<<20 || unused > 4<<20 {
@@ -319,7 +319,7 @@ func benchmark(b *testing.B, size int64, f func(d *Data, i int64) error) {
 	defer d.Close()
 	p := make([]byte, 1<<20)
 	for off := int64(0); off < 64<<20; off += 1 << 20 {
-		if err := d.Write(context.Background(), 2, fid, off, p, 1); err != nil {
+		if err := d.Write(context.Background(), 2, fid, Rules{}, off, p, 1); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -342,7 +342,7 @@ func benchmark(b *testing.B, size int64, f func(d *Data, i int64) error) {
 func BenchmarkWrite(b *testing.B) {
 	p := make([]byte, 1<<20)
 	benchmark(b, 1<<20, func(d *Data, i int64) error {
-		return d.Write(context.Background(), 3, fid, i<<20, p, 1)
+		return d.Write(context.Background(), 3, fid, Rules{}, i<<20, p, 1)
 	})
 }
 
@@ -357,7 +357,7 @@ func BenchmarkRead(b *testing.B) {
 func BenchmarkSmallSync(b *testing.B) {
 	p := make([]byte, 4096)
 	benchmark(b, 4096, func(d *Data, i int64) error {
-		if err := d.Write(context.Background(), 3, fid, i%1000*4096, p, 1); err != nil {
+		if err := d.Write(context.Background(), 3, fid, Rules{}, i%1000*4096, p, 1); err != nil {
 			return err
 		}
 		return d.Flush(context.Background(), 3)

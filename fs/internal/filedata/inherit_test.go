@@ -76,8 +76,8 @@ func TestInheritFirstWrite(t *testing.T) {
 		harness.RunInVirtualTime(t, func(t *testing.T) {
 			p := startMortal(t, chunktest.New(t.Errorf), handovertest.New(t))
 			m, ctx := newModel(t, p.d, p.Cluster, 2, 1), WithStoresSince(t.Context(), opened)
-			err := errors.Join(p.d.Write(ctx, m.ino, fid, 0, []byte("work"), 200),
-				p.d.WriteMapped(ctx, m.ino, fid, 4, []byte("more"), 300))
+			err := errors.Join(p.d.Write(ctx, m.ino, fid, Rules{}, 0, []byte("work"), 200),
+				p.d.WriteMapped(ctx, m.ino, fid, Rules{}, 4, []byte("more"), 300))
 			p.gate.Lock()
 			p = p.dieAndRestart(t, m.ino)
 			if err = errors.Join(err, p.d.WriteOut(ctx)); err != nil || p.since.Load() != want {
@@ -167,7 +167,7 @@ func testInheritAppend(t *testing.T) {
 		var note handover.Note
 		note.Begin(p.memory.Memory, 4)
 		ctx := context.WithValue(t.Context(), handover.NoteKey{}, &note)
-		if err := p.d.WriteAtEnd(ctx, 2, fid, 100, make([]byte, 50), 5); err != nil {
+		if err := p.d.WriteAtEnd(ctx, 2, fid, Rules{}, 100, make([]byte, 50), 5); err != nil {
 			t.Fatal(err)
 		}
 		withLockedFile(p.d, 2, func(f *file) { f.record.Set(fileRequest, 4) })
@@ -191,7 +191,7 @@ func testInheritReplicas(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	p := startMortal(t, c, handovertest.New(t))
 	p.gate.Lock()
-	if err := p.d.Write(WithRules(t.Context(), Rules{Replicas: 3}), ino, fid, 0, []byte("x"), 1); err != nil {
+	if err := p.d.Write(t.Context(), ino, fid, Rules{Replicas: 3}, 0, []byte("x"), 1); err != nil {
 		t.Fatal(err)
 	}
 	newModel(t, p.dieAndRestart(t, ino).d, c, ino, 1).flush()
@@ -212,7 +212,7 @@ func testInheritLost(t *testing.T) {
 	p := startMortal(t, chunktest.New(t.Errorf), handovertest.New(t))
 	want := []Part{{0, []byte("first")}, {100, bytes.Repeat([]byte("second"), 1000)}}
 	for _, part := range want {
-		if err := p.d.Write(t.Context(), ino, fid, part.Off, part.Bytes, 7); err != nil {
+		if err := p.d.Write(t.Context(), ino, fid, Rules{}, part.Off, part.Bytes, 7); err != nil {
 			t.Fatal(err)
 		}
 	}

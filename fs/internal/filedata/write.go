@@ -26,22 +26,6 @@ type Rules struct {
 	IsUnsure bool // Compress is off only because the rule is not known yet; see SettleCompression
 }
 
-type rulesKey struct{}
-
-// WithRules returns a context with which writes, Append and Reseal follow these rules.
-func WithRules(ctx context.Context, r Rules) context.Context {
-	if r == (Rules{}) {
-		return ctx
-	}
-	return context.WithValue(ctx, rulesKey{}, r)
-}
-
-// RulesOf returns the rules of WithRules.
-func RulesOf(ctx context.Context) Rules {
-	r, _ := ctx.Value(rulesKey{}).(Rules)
-	return r
-}
-
 // chooseCompress returns whether a job of this size is compressed. A small job that a program has
 // to sync stays plain, so that fsync takes no longer; defragmentation compresses it later.
 func (r Rules) chooseCompress(size int64, synced bool) chunkio.Compress {
@@ -71,17 +55,19 @@ func (d *Data) SettleCompression(ino lcfs.Ino, load func() bool) {
 
 // Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
 // nanoseconds since 1970. Write blocks while the party of ctx has its share of the memory.
-func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
-	return d.write(ctx, ino, fid, off, p, mtime, nil)
+func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
+	mtime int64) error {
+	return d.write(ctx, ino, fid, rules, off, p, mtime, nil)
 }
 
 // WriteAtEnd is like Write, for an append to a file that ends at off. It marks the handover.Note of
 // ctx as made, so that the next process does not append again.
-func (d *Data) WriteAtEnd(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
-	return d.write(ctx, ino, fid, off, p, mtime, handover.NoteOf(ctx))
+func (d *Data) WriteAtEnd(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
+	mtime int64) error {
+	return d.write(ctx, ino, fid, rules, off, p, mtime, handover.NoteOf(ctx))
 }
 
-func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64,
+func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte, mtime int64,
 	note *handover.Note) error {
 	if len(p) == 0 {
 		return nil
@@ -99,7 +85,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.recordWriteForTakeover(fid, mtime, RulesOf(ctx))
+	f.recordWriteForTakeover(fid, mtime, rules)
 	f.party = who
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
 	f.guardPendingBytes()

@@ -23,7 +23,7 @@ func testSharesOfDirtyBytes(t *testing.T) {
 	write := func(project lcfs.ProjectID) error {
 		ino++
 		return d.Write(context.WithValue(impatient, shares.Key{}, &shares.Party{Project: project}), ino,
-			lcfs.FID{byte(ino)}, 0, p, 1)
+			lcfs.FID{byte(ino)}, Rules{}, 0, p, 1)
 	}
 	for write(1) == nil {
 	}
@@ -53,7 +53,7 @@ func TestSmallFilesCountInFull(t *testing.T) {
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
 	files := lcfs.Ino(1)
-	for d.Write(impatient, files, lcfs.FID{1}, 0, []byte("x"), 1) == nil {
+	for d.Write(impatient, files, lcfs.FID{1}, Rules{}, 0, []byte("x"), 1) == nil {
 		files++
 	}
 	if files > limit/(4<<10) {

@@ -281,7 +281,8 @@ func (d *Data) Forget(ino lcfs.Ino) {
 // durable and committed. It serves files that several mounts append to. Append does not retain p.
 // After an error of Kind Interrupted, the write may still take effect; Append calls over once it
 // cannot any more.
-func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte, mtime int64, over func()) error {
+func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, p []byte, mtime int64,
+	over func()) error {
 	started := false
 	defer func() {
 		if !started {
@@ -309,8 +310,8 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 	started = true
 	d.writer.Write(&chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
-		Runs:     []chunkio.Run{{Parts: [][]byte{b}, Compress: RulesOf(ctx).chooseCompress(int64(len(p)), true)}},
-		Replicas: RulesOf(ctx).Replicas,
+		Runs:     []chunkio.Run{{Parts: [][]byte{b}, Compress: rules.chooseCompress(int64(len(p)), true)}},
+		Replicas: rules.Replicas,
 		Done: func(err error) {
 			d.mem.add(who, -int64(cap(b)))
 			d.pool.Put(b)

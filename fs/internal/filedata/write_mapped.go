@@ -33,16 +33,17 @@ func WithStoresSince(ctx context.Context, at int64) context.Context {
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. Until the file
 // is clean again, its bytes wait in memory if the cluster is full. Call NoteVersion afterwards.
-func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
+func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
+	mtime int64) error {
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
 	f.mu.Lock()
-	f.recordWriteForTakeover(fid, 0, RulesOf(ctx))
+	f.recordWriteForTakeover(fid, 0, rules)
 	since, _ := ctx.Value(storesSinceKey{}).(int64)
 	f.mapped, f.stored = true, earlierTime(f.stored, since)
 	f.recordWaiting()
 	f.mu.Unlock()
-	return d.Write(ctx, ino, fid, off, p, mtime)
+	return d.Write(ctx, ino, fid, rules, off, p, mtime)
 }
 
 // RefuseMapped records the loss of pages for which the caller has found no room.

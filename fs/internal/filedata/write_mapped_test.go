@@ -31,7 +31,7 @@ func (m *model) writeMapped(off, n int) {
 	m.content = append(m.content, make([]byte, max(0, off+n-len(m.content)))...)
 	p := m.content[off : off+n]
 	fillRandomly(m.rnd, p)
-	if err := m.d.WriteMapped(m.t.Context(), m.ino, fid, int64(off), p, 1); err != nil {
+	if err := m.d.WriteMapped(m.t.Context(), m.ino, fid, Rules{}, int64(off), p, 1); err != nil {
 		m.t.Fatal(err)
 	}
 }

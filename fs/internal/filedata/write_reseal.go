@@ -18,9 +18,9 @@ import (
 //
 // Reseal does not wait for memory: the memory may be full of writes that wait for the very space
 // that this compaction frees.
-func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent) error {
-	return d.reseal(ctx, ino, fid, extents,
-		[]chunkio.Run{{Off: extents[0].Off, Compress: JoinedForm(extents, RulesOf(ctx).Compress)}})
+func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent) error {
+	return d.reseal(ctx, ino, fid, rules.Replicas, extents,
+		[]chunkio.Run{{Off: extents[0].Off, Compress: JoinedForm(extents, rules.Compress)}})
 }
 
 // JoinedForm returns the form that Reseal gives to the bytes of extents. It compresses them only if
@@ -41,7 +41,7 @@ func JoinedForm(extents []meta.Extent, ruleIsOn bool) chunkio.Compress {
 // Move is like Reseal, but each byte keeps its form: the masters have reserved room only for the
 // stored bytes, and must not be able to have plain bytes compressed. Compressed blocks also keep
 // their borders, because other blocks of the same bytes might shrink less.
-func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent) error {
+func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent) error {
 	var runs []chunkio.Run
 	for i := range extents {
 		e, form := &extents[i], chunkio.CompressOf(&extents[i])
@@ -52,11 +52,11 @@ func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []m
 			runs = append(runs, chunkio.Run{Off: e.Off + head, Compress: form})
 		}
 	}
-	return d.reseal(ctx, ino, fid, extents, runs)
+	return d.reseal(ctx, ino, fid, rules.Replicas, extents, runs)
 }
 
 // reseal writes the bytes of extents as these runs, which lack their Parts.
-func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent,
+func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, replicas uint8, extents []meta.Extent,
 	runs []chunkio.Run) error {
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off
@@ -75,7 +75,7 @@ func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 	}
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{
-		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Replicas: RulesOf(ctx).Replicas,
+		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Replicas: replicas,
 		Runs: runs,
 		Done: func(err error) {
 			over()

@@ -13,7 +13,7 @@ var zeros [64 << 10]byte
 
 // StoreZeros stores n zeros, at most chunkio.MaxJob, and returns an extent for them that no file
 // has yet. Until a file has it, the masters may erase its chunk.
-func (d *Data) StoreZeros(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, n int) (meta.Extent, error) {
+func (d *Data) StoreZeros(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, n int) (meta.Extent, error) {
 	parts := slices.Repeat([][]byte{zeros[:]}, n/len(zeros))
 	if rest := n % len(zeros); rest > 0 {
 		parts = append(parts, zeros[:rest])
@@ -21,7 +21,7 @@ func (d *Data) StoreZeros(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, n int
 	var stored meta.Extent
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{Ino: ino, FID: fid, Runs: []chunkio.Run{{Parts: parts}}, Stored: &stored, Wait: true,
-		Replicas: RulesOf(ctx).Replicas, Done: func(err error) { done <- err }})
+		Replicas: rules.Replicas, Done: func(err error) { done <- err }})
 	select {
 	case err := <-done:
 		stored.Origin = fid

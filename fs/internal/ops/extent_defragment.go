@@ -142,7 +142,8 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 	for round := range mostRounds {
 		compress := w.chunks == nil && d.finder.loadCompression(ctx, w.ino)
 		rec, runs, later, err := d.findRunsToReseal(ctx, w, compress)
-		if err != nil || len(runs) == 0 && !later {
+		isDone := len(runs) == 0 && !later
+		if err != nil || isDone {
 			return err
 		}
 		if len(runs) == 0 {
@@ -153,15 +154,16 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 		} else if round == mostRounds-1 && slices.EqualFunc(runs, first, slices.Equal) {
 			return nil
 		}
-		ctx, err := d.finder.withReplicas(ctx, rec.Project(), compress)
+		replicas, err := d.finder.loadReplicas(ctx, rec.Project())
 		if err != nil {
 			return err
 		}
+		rules := filedata.Rules{Replicas: replicas, Compress: compress}
 		for _, run := range runs {
 			if w.chunks == nil {
-				err = d.joinRunAndPause(ctx, w.ino, rec.FID, run)
+				err = d.joinRunAndPause(ctx, w.ino, rec.FID, rules, run)
 			} else {
-				err = d.data.Move(ctx, w.ino, rec.FID, run)
+				err = d.data.Move(ctx, w.ino, rec.FID, rules, run)
 			}
 			if err != nil {
 				return err
@@ -178,15 +180,16 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 
 // joinRunAndPause reseals the small extents that the file now has in the range of run, and then
 // pauses.
-func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run []meta.Extent) error {
+func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules filedata.Rules,
+	run []meta.Extent) error {
 	began := time.Now()
 	_, extents, err := ReadExtents(ctx, d.db.ViewBytes, ino, Span(run))
 	if err == nil {
 		extents, err = d.skipUnsynced(ctx, extents)
 	}
-	for _, run := range smallRunsOf(extents, filedata.RulesOf(ctx).Compress) {
+	for _, run := range smallRunsOf(extents, rules.Compress) {
 		if err == nil {
-			err = d.data.Reseal(ctx, ino, fid, run)
+			err = d.data.Reseal(ctx, ino, fid, rules, run)
 		}
 	}
 	_ = wait.Sleep(ctx, min(breaks*time.Since(began), mostBreak)) // the run is done either way
@@ -195,15 +198,16 @@ func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lc
 
 // joinWindowNow reseals the small extents in the window of an offset, without pauses, and reports
 // whether there were any.
-func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, off int64) (found bool, err error) {
+func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, rules filedata.Rules,
+	off int64) (found bool, err error) {
 	if err := d.data.WriteOut(ctx, ino); err != nil {
 		return false, err
 	}
 	r := lcfs.Range{Off: off - off%lcfs.WindowSize, Len: lcfs.WindowSize}
 	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, ino, r)
-	runs := smallRunsOf(extents, filedata.RulesOf(ctx).Compress)
+	runs := smallRunsOf(extents, rules.Compress)
 	for i := 0; i < len(runs) && err == nil; i++ {
-		err = d.data.Reseal(ctx, ino, rec.FID, runs[i])
+		err = d.data.Reseal(ctx, ino, rec.FID, rules, runs[i])
 	}
 	return len(runs) > 0, err
 }

@@ -205,39 +205,39 @@ func (o *openFiles) claimAndWrite(ctx context.Context, f File, off int64, p []by
 	if err == nil && fits >= int64(least) {
 		err = o.quotas.spendOnWrite(ctx, claim.Project, f, lcfs.Range{Off: off, Len: fits})
 	}
-	ctx = o.rules.withCachedRules(ctx, f.Ino, claim.Project)
+	rules := o.rules.findCached(f.Ino, claim.Project)
 	switch {
 	case err != nil:
 		return 0, err
 	case fits < int64(least):
 		return 0, metadata.ProjectFullError(claim.Project)
 	case !f.Append && preparesMapping(off, p):
-		return len(p), o.writeMapped(ctx, f, off, p)
+		return len(p), o.writeMapped(ctx, f, rules, off, p)
 	case !f.Append:
-		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.db.Now())
+		return int(fits), o.data.Write(ctx, f.Ino, f.FID, rules, off, p[:fits], o.db.Now())
 	}
 	if fits < int64(len(p)) {
 		handover.NoteOf(ctx).Shorten(int(fits))
 	}
-	return int(fits), o.append(ctx, f, p[:fits], &claim)
+	return int(fits), o.append(ctx, f, rules, p[:fits], &claim)
 }
 
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
-func (o *openFiles) append(ctx context.Context, f File, p []byte, claim *quota.Claim) error {
+func (o *openFiles) append(ctx context.Context, f File, rules filedata.Rules, p []byte, claim *quota.Claim) error {
 	done := o.appends.begin()
 	if !o.db.Owns(f.Ino) {
 		done()
 		held := *claim // an interrupted append outlives this call
 		*claim = quota.Claim{}
-		return o.data.Append(ctx, f.Ino, f.FID, p, o.db.Now(), held.End)
+		return o.data.Append(ctx, f.Ino, f.FID, rules, p, o.db.Now(), held.End)
 	}
 	defer done()
 	a, err := o.inodes.GetAttr(ctx, f.Ino)
 	if err != nil {
 		return err
 	}
-	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, a.Size, p, o.db.Now())
+	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, a.Size, p, o.db.Now())
 }
 
 // appendTracker tracks the appends in progress under a lease. An append first finds the end of the

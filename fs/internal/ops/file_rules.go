@@ -17,9 +17,9 @@ type ruleFinder struct {
 
 func newRuleFinder(db *metadata.DB) ruleFinder { return ruleFinder{db, make(chan lcfs.Ino, 64)} }
 
-// withCachedRules returns the context for a write to a file in a project, and never waits. Until
-// the mount knows the rule for compression, it writes plain bytes.
-func (r ruleFinder) withCachedRules(ctx context.Context, ino lcfs.Ino, id lcfs.ProjectID) context.Context {
+// findCached returns the rules for a write to a file in a project, and never waits. Until the
+// mount knows the rule for compression, it writes plain bytes.
+func (r ruleFinder) findCached(ino lcfs.Ino, id lcfs.ProjectID) filedata.Rules {
 	on, known, load := r.db.CompressionRule(ino)
 	rules := filedata.Rules{Compress: on, IsUnsure: !known}
 	if load {
@@ -31,7 +31,7 @@ func (r ruleFinder) withCachedRules(ctx context.Context, ino lcfs.Ino, id lcfs.P
 	if rooms := r.db.Rooms(); id != 0 && rooms != nil {
 		rules.Replicas = rooms.Replicas(id)
 	}
-	return filedata.WithRules(ctx, rules)
+	return rules
 }
 
 // loadCompression returns a file's rule for compression, and may wait for the masters.
@@ -40,17 +40,15 @@ func (r ruleFinder) loadCompression(ctx context.Context, ino lcfs.Ino) bool {
 	return on
 }
 
-// withReplicas returns a context with this rule for compression. It asks the leader for the
-// replicas of the project.
-func (r ruleFinder) withReplicas(ctx context.Context, id lcfs.ProjectID, compress bool) (_ context.Context, err error) {
-	rules := filedata.Rules{Compress: compress}
+// loadReplicas asks the leader for the replicas of a project, as filedata.Rules has them.
+func (r ruleFinder) loadReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
 	if rooms := r.db.Rooms(); id != 0 && rooms != nil {
-		rules.Replicas, err = rooms.AskReplicas(ctx, id)
+		return rooms.AskReplicas(ctx, id)
 	}
-	return filedata.WithRules(ctx, rules), err
+	return 0, nil
 }
 
-// loadMissingRules fetches the rows that withCachedRules has lacked, and applies the rule to the
+// loadMissingRules fetches the rows that findCached has lacked, and applies the rule to the
 // bytes that are still dirty, until ctx ends.
 func (r ruleFinder) loadMissingRules(ctx context.Context, data *filedata.Data) {
 	for {

@@ -27,8 +27,8 @@ func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) er
 		return err
 	}
 	// The commit decides about room, and the end of the mount keeps the bytes in any case.
-	ctx = filedata.WithOverdraft(v.rules.withCachedRules(ctx, f.Ino, f.project))
-	return v.data.WriteMapped(ctx, f.Ino, f.FID, off, p, v.db.Now())
+	rules := v.rules.findCached(f.Ino, f.project)
+	return v.data.WriteMapped(filedata.WithOverdraft(ctx), f.Ino, f.FID, rules, off, p, v.db.Now())
 }
 
 // eitherContext also ends with another context. Unlike context.WithCancel, it calls Done only on

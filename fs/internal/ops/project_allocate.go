@@ -58,9 +58,9 @@ func (v *Volume) allocateZeros(ctx context.Context, ino lcfs.Ino, mode uint32, r
 	if err := f.checkRoom(ctx, missing); err != nil {
 		return false, err
 	}
-	ctx = v.rules.withCachedRules(ctx, rec.Ino, rec.Project())
+	rules := v.rules.findCached(rec.Ino, rec.Project())
 	for tries := 1; ; tries++ {
-		if f.zeros, err = v.data.StoreZeros(ctx, ino, rec.FID, zeroRunLength(size)); err != nil {
+		if f.zeros, err = v.data.StoreZeros(ctx, ino, rec.FID, rules, zeroRunLength(size)); err != nil {
 			return false, err
 		}
 		for err == nil && r.Len > 0 {

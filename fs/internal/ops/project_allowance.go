@@ -136,7 +136,7 @@ func (q quotas) spendOnWrite(ctx context.Context, id lcfs.ProjectID, f File, r l
 // tries again. In the background, that work may lag far behind a program's small writes.
 func (q quotas) defragmentAndSpend(ctx context.Context, id lcfs.ProjectID, cost quota.Cost, off int64) error {
 	for range joinTries {
-		found, err := q.defragmenter.joinWindowNow(q.files.rules.withCachedRules(ctx, cost.Of, id), cost.Of, off)
+		found, err := q.defragmenter.joinWindowNow(ctx, cost.Of, q.files.rules.findCached(cost.Of, id), off)
 		if lcfs.KindOf(err) == lcfs.Interrupted {
 			return err
 		}

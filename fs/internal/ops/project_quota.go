@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/quota"
 	"lcfs/pkg/lcfs"
@@ -147,13 +148,13 @@ func (v *Volume) claimAndWriteMapped(ctx context.Context, f File, off int64, p [
 		return err
 	}
 	v.space.written.Store(true)
-	return v.writeMapped(v.rules.withCachedRules(ctx, f.Ino, claim.Project), f, off, p)
+	return v.writeMapped(ctx, f, v.rules.findCached(f.Ino, claim.Project), off, p)
 }
 
 // writeMapped takes bytes that may wait for room, and notes the version of the file that they
 // build on.
-func (o *openFiles) writeMapped(ctx context.Context, f File, off int64, p []byte) error {
-	err := o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.db.Now())
+func (o *openFiles) writeMapped(ctx context.Context, f File, rules filedata.Rules, off int64, p []byte) error {
+	err := o.data.WriteMapped(ctx, f.Ino, f.FID, rules, off, p, o.db.Now())
 	if err == nil && !o.db.ReportVersion(f.Ino) {
 		_, _ = ReadRecord(ctx, o.db.Peek, f.Ino) // after an error, any later version overtakes the bytes
 	}

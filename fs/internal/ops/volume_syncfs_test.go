@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio/chunktest"
+	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -108,7 +109,7 @@ var syncFSCases = map[string]func(syncing){
 	},
 	"stores wait for room": func(s syncing) {
 		end := s.onStep(chunktest.OpOpen, refuseAsFull)
-		must(s.t, s.data.WriteMapped(bg, s.f.Ino, s.f.FID, 0, []byte("saved"), 1))
+		must(s.t, s.data.WriteMapped(bg, s.f.Ino, s.f.FID, filedata.Rules{}, 0, []byte("saved"), 1))
 		s.want(bg, lcfs.NoSpace, 0, 5*time.Second)
 		s.want(bg, lcfs.NoSpace, 0, 0)
 		end()

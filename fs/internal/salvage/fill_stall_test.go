@@ -30,7 +30,7 @@ func TestCopyOutlastsStall(t *testing.T) {
 		defer cancel()
 		go d.Run(ctx)
 		old, copied := lcfs.FID{1}, &inode{id: id{ino: 3, fid: lcfs.FID{2}}}
-		if err := d.Write(ctx, 2, old, 0, []byte("old"), 1); err != nil {
+		if err := d.Write(ctx, 2, old, filedata.Rules{}, 0, []byte("old"), 1); err != nil {
 			t.Fatal(err)
 		}
 		if err := d.Flush(ctx, 2); err != nil {
