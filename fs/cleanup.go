@@ -16,33 +16,34 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func init() {
-	undoplan.JudgeAside = func(ctx context.Context, v any, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
-		return v.(*Volume).judgeAside(ctx, q)
+// FindOpenFiles returns a machine for each of the inodes that is open. It serves 'lcfs clean-up',
+// and may change in any release.
+func (v *Volume) FindOpenFiles(ctx context.Context, numbers []uint64) (map[uint64]string, error) {
+	inos, open := make([]lcfs.Ino, len(numbers)), map[uint64]string{}
+	for i, n := range numbers {
+		inos[i] = lcfs.Ino(n)
 	}
-	undoplan.FindOpen = func(ctx context.Context, v any, numbers []uint64) (map[uint64]string, error) {
-		inos, open := make([]lcfs.Ino, len(numbers)), map[uint64]string{}
-		for i, n := range numbers {
-			inos[i] = lcfs.Ino(n)
-		}
-		found, err := v.(*Volume).findOpenFiles(ctx, inos)
-		for ino, machine := range found {
-			open[uint64(ino)] = machine
-		}
-		return open, err
+	found, err := v.findOpenInodes(ctx, inos)
+	for ino, machine := range found {
+		open[uint64(ino)] = machine
 	}
-	undoplan.NameMachine = func(ctx context.Context, v any) (string, error) {
-		found, err := v.(*Volume).session.FindOpen(ctx, nil)
-		if err != nil {
-			return "", err
-		}
-		machines, err := v.(*Volume).newEditReader().ListMachines(ctx)
-		return machines.Name(edits.MachineID(found.GetOwn())), err
-	}
+	return open, err
 }
 
-// judgeAside returns one page of verdicts for 'lcfs clean-up'.
-func (v *Volume) judgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
+// NameMachine returns the name of the mount's own machine. It serves 'lcfs clean-up', and may
+// change in any release.
+func (v *Volume) NameMachine(ctx context.Context) (string, error) {
+	found, err := v.session.FindOpen(ctx, nil)
+	if err != nil {
+		return "", err
+	}
+	machines, err := v.newEditReader().ListMachines(ctx)
+	return machines.Name(edits.MachineID(found.GetOwn())), err
+}
+
+// JudgeAside returns one page of verdicts. It serves 'lcfs clean-up', and may change in any
+// release.
+func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
 	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
 		cfg := v.prepareAside(q, all, v.newEditReader())
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
@@ -54,7 +55,7 @@ func (v *Volume) judgeAside(ctx context.Context, q undoplan.AsideRequest) (*undo
 
 func (v *Volume) prepareAside(q undoplan.AsideRequest, all []SnapshotInfo, r *edits.Reader) aside.Config {
 	return aside.Config{AsideRequest: q, Present: v.ops, Top: v.top, Snapshots: all, Edits: r,
-		FindOpen:     v.findOpenFiles,
+		FindOpen:     v.findOpenInodes,
 		OpenSnapshot: func(ctx context.Context, i int) (diff.Moment, error) { return v.openTree(ctx, all[i].Number) },
 		SameContent: func(ctx context.Context, i int, was, is Attr) (bool, error) {
 			return v.hasSameContent(ctx, [2]uint64{all[i].Number, 0}, [2]Attr{was, is})
@@ -88,10 +89,10 @@ func (v *Volume) canRead(ctx context.Context, snapshot uint64, files []Attr) (bo
 	return err == nil, err
 }
 
-// findOpenFiles returns a machine for each of the inodes that a mount has open or mapped. Kind
+// findOpenInodes returns a machine for each of the inodes that a mount has open or mapped. Kind
 // Unsupported: the leader runs an older release. Kind Busy: a mount is silent, so the result may
 // lack its files.
-func (v *Volume) findOpenFiles(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
+func (v *Volume) findOpenInodes(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
 	const op, page = "find open files", 4096
 	machines, err := v.newEditReader().ListMachines(ctx)
 	if err != nil {

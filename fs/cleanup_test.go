@@ -27,7 +27,7 @@ func testFindOpenFiles(t *testing.T) {
 	file := storeFile(t, v, "file", "good")
 	expect := func(machine string, kind lcfs.Kind) {
 		t.Helper()
-		open, err := v.findOpenFiles(bg, []lcfs.Ino{lcfs.RootIno, file})
+		open, err := v.findOpenInodes(bg, []lcfs.Ino{lcfs.RootIno, file})
 		if open[file] != machine || open[lcfs.RootIno] != "" || (err == nil) != (kind == 0) ||
 			err != nil && lcfs.KindOf(err) != kind {
 			t.Errorf("the open files are %v (%v), want %q (%v)", open, err, machine, kind)
@@ -67,7 +67,7 @@ func testFindOpenFiles(t *testing.T) {
 	expect("", lcfs.Busy)
 	l.setCut(false)
 	harness.Await(t, "the laptop to be back", func() bool {
-		_, err := v.findOpenFiles(bg, []lcfs.Ino{file})
+		_, err := v.findOpenInodes(bg, []lcfs.Ino{file})
 		return err == nil
 	})
 	expect("laptop", 0)
@@ -117,7 +117,7 @@ func (l *laptop) setAsideAndJudge(name string, q undoplan.AsideRequest) *undopla
 	q.Now = time.Now()
 	must(l, l.root.Rename(name, undoplan.AsideName(name, q.Now, 0)))
 	must(l, l.v.Sync(bg))
-	page, err := l.v.judgeAside(bg, q)
+	page, err := l.v.JudgeAside(bg, q)
 	must(l, err)
 	return page
 }

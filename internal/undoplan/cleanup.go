@@ -1,19 +1,6 @@
 package undoplan
 
-import (
-	"context"
-	"time"
-)
-
-// The calls of 'lcfs clean-up'. Package fs sets them; volume is an *fs.Volume.
-var (
-	// JudgeAside returns one page of verdicts.
-	JudgeAside func(ctx context.Context, volume any, q AsideRequest) (*AsidePage, error)
-	// FindOpen returns a machine for each of the inodes that is open.
-	FindOpen func(ctx context.Context, volume any, inos []uint64) (map[uint64]string, error)
-	// NameMachine returns the name of the mount's own machine.
-	NameMachine func(ctx context.Context, volume any) (string, error)
-)
+import "time"
 
 // WriteDelay is the time within which a connected mount commits a write. Writes to one file may
 // meanwhile become one change, which has the time of the last one.

@@ -31,9 +31,14 @@ var withdrawn = []string{"fs.Volume.Granted", "fs.Volume.Recalled", "fs.Volume.L
 // The members that earlier releases list stay, but no later release promises any.
 const behindRows = "fs.Snapshot.Rows#"
 
+// forCommands are the methods that only the commands of lcfs need. No release promises them, or
+// the internal types that only their signatures have.
+var forCommands = []string{"fs.Volume.JudgeAside", "fs.Volume.FindOpenFiles", "fs.Volume.NameMachine"}
+
 // isPromised reports whether the list of a new release has a name.
 func isPromised(name string) bool {
-	return !slices.Contains(withdrawn, name) && !strings.HasPrefix(name, behindRows)
+	isLeftOut := slices.Contains(withdrawn, name) || slices.Contains(forCommands, name)
+	return !isLeftOut && !strings.HasPrefix(name, behindRows)
 }
 
 // TestReleases fails for each name of a release that is gone or has another type.
@@ -63,6 +68,28 @@ func TestMetadataIsNotPromised(t *testing.T) {
 	}
 	for name := range names {
 		if strings.HasSuffix(name, ".ChangeAndWait") || strings.HasSuffix(name, ".PutExtents") {
+			t.Errorf("a release would promise %s", name)
+		}
+	}
+}
+
+// TestNamesLeftOut fails if a new release would promise a withdrawn name, a method for commands, or
+// the verdicts of the clean-up behind such a method.
+func TestNamesLeftOut(t *testing.T) {
+	pkgs := load(t, "../..")
+	all, promised := describe(pkgs, func(string) bool { return true }), describe(pkgs, isPromised)
+	for _, name := range forCommands {
+		if all[name] == "" {
+			t.Errorf("%s is gone; take it off the list", name)
+		}
+	}
+	for _, name := range slices.Concat(withdrawn, forCommands) {
+		if isPromised(name) {
+			t.Errorf("a release would promise %s", name)
+		}
+	}
+	for name := range promised {
+		if strings.HasSuffix(name, ".Verdict") {
 			t.Errorf("a release would promise %s", name)
 		}
 	}

@@ -129,19 +129,19 @@ func (c *Client) ListSnapshots(ctx context.Context, q Request) ([]when.Snapshot,
 	return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
 }
 
-// JudgeAside is undoplan.JudgeAside.
+// JudgeAside is fs.Volume.JudgeAside.
 func (c *Client) JudgeAside(ctx context.Context, q Request, aside undoplan.AsideRequest) (*undoplan.AsidePage, error) {
 	q.Aside = aside
 	return fetch[*undoplan.AsidePage](ctx, c, "judge-aside", q)
 }
 
-// FindOpen is undoplan.FindOpen.
+// FindOpen is fs.Volume.FindOpenFiles.
 func (c *Client) FindOpen(ctx context.Context, q Request, inos []uint64) (map[uint64]string, error) {
 	q.Open = inos
 	return fetch[map[uint64]string](ctx, c, "find-open", q)
 }
 
-// NameMachine is undoplan.NameMachine.
+// NameMachine is fs.Volume.NameMachine.
 func (c *Client) NameMachine(ctx context.Context, q Request) (string, error) {
 	return fetch[string](ctx, c, "name-machine", q)
 }

@@ -209,14 +209,12 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"snapshots": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Snapshots(ctx) },
 	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
 	"judge-aside": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
-		return undoplan.JudgeAside(ctx, v, q.Aside)
+		return v.JudgeAside(ctx, q.Aside)
 	},
 	"find-open": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
-		return undoplan.FindOpen(ctx, v, q.Open)
+		return v.FindOpenFiles(ctx, q.Open)
 	},
-	"name-machine": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) {
-		return undoplan.NameMachine(ctx, v)
-	},
+	"name-machine": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.NameMachine(ctx) },
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Damaged(ctx, q.Path, q.Chunks)
 	},
