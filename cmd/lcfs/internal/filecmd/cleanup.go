@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -38,7 +35,7 @@ type cleanUp struct {
 	request                undoplan.AsideRequest
 	since                  string
 	acceptsLosses, discard bool
-	dry, yes, asJSON       bool
+	dry, asJSON            bool
 
 	process asideJudge
 	place   daemon.Request
@@ -91,7 +88,7 @@ file.`,
 	f.BoolVar(&c.acceptsLosses, "accept-losses", false, "with --by: remove its work although that may hold remains of lost versions")
 	f.BoolVar(&c.discard, "discard", false, "also remove files that may be the only copy of good work")
 	f.BoolVarP(&c.dry, "dry-run", "n", false, "only show the plan")
-	f.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	f.BoolP("yes", "y", false, "do not ask")
 	f.BoolVar(&c.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
 	return c.cmd
 }
@@ -322,7 +319,7 @@ func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
 	if c.dry {
 		fmt.Fprintln(out, "nothing was changed (--dry-run)")
 	} else if planned > 0 {
-		if err := c.askToProceed(ctx, out); err != nil {
+		if err := c.askToProceed(); err != nil {
 			return err
 		}
 		if err := c.removeFiles(ctx, out, uint64(planned)); err != nil {
@@ -330,7 +327,8 @@ func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
 		}
 		fmt.Fprintln(out, "done")
 	}
-	if c.done = !c.dry; len(c.missing) > 0 {
+	c.done = !c.dry
+	if len(c.missing) > 0 {
 		return c.fail(cli.ExitFailure, strings.Join(c.missing, ", ")+": "+undoplan.NoSuchPath,
 			"check the spelling, unless an earlier clean-up has removed it")
 	}
@@ -341,16 +339,14 @@ func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
 	return nil
 }
 
-func (c *cleanUp) askToProceed(ctx context.Context, out io.Writer) error {
-	var st unix.Statfs_t
-	switch {
-	case unix.Statfs(c.place.Mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0:
+func (c *cleanUp) askToProceed() error {
+	if isReadOnly(c.place.Mount) {
 		return c.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
-	case c.yes:
-	case !term.IsTerminal(int(os.Stdin.Fd())):
-		return c.fail(cli.ExitUsage, "there is no terminal to ask for confirmation", "run it with --yes")
-	case !cli.Confirm(ctx, out, "Remove these files?"):
-		return c.fail(cli.ExitFailure, "nothing was changed", "")
 	}
-	return nil
+	return cli.ConfirmPlan(c.cmd, "clean up", "Remove these files?")
+}
+
+func isReadOnly(mount string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0
 }

@@ -79,8 +79,9 @@ func TestCleanUpRemovesDirectory(t *testing.T) {
 	}
 	file := undoplan.File{Path: name, Dir: parent.Ino, Version: undoplan.Version{
 		Ino: is.Ino, Size: is.Size, Mtime: is.Mtim.Nano(), Ctime: is.Ctim.Nano(), Mode: is.Mode}}
-	c := &cleanUp{cmd: &cobra.Command{}, yes: true, process: idleMount{}, place: daemon.Request{Mount: top},
+	c := &cleanUp{cmd: &cobra.Command{}, process: idleMount{}, place: daemon.Request{Mount: top},
 		files: []undoplan.AsideFile{{File: file, Verdict: undoplan.IsDirectory}}}
+	c.cmd.Flags().Bool("yes", true, "")
 	c.cmd.SetOut(io.Discard)
 	if err := c.confirmAndRemove(t.Context()); err != nil {
 		t.Errorf("the clean-up fails: %v", err)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -32,19 +31,18 @@ const filesShown = 30
 
 // restoreFiles holds the options and the state of one run of 'lcfs restore-files'.
 type restoreFiles struct {
-	cmd                     *cobra.Command
-	from, dir               string
-	dry, yes, exact, asJSON bool
-	out, warn               io.Writer
-	now                     time.Time
-	interactive             bool
-	chosen                  map[string]string // the snapshot for each mount point
-	paths                   []restorePath
-	restorer                *treecopy.Restorer
-	lacking                 map[string]bool // errors for the projects that the snapshot lacks
-	told                    map[string]bool // the other errors that were printed
-	report                  restoreReport
-	watches                 map[string]*ruleWatch // by mount point
+	cmd                *cobra.Command
+	from, dir          string
+	dry, exact, asJSON bool
+	out, warn          io.Writer
+	now                time.Time
+	chosen             map[string]string // the snapshot for each mount point
+	paths              []restorePath
+	restorer           *treecopy.Restorer
+	lacking            map[string]bool // errors for the projects that the snapshot lacks
+	told               map[string]bool // the other errors that were printed
+	report             restoreReport
+	watches            map[string]*ruleWatch // by mount point
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -80,7 +78,6 @@ if one cannot be read. To look at the old files first, open .snapshots in the di
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
 			}
 			r.cmd, r.out, r.warn, r.now = cmd, cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
-			r.interactive = term.IsTerminal(int(os.Stdin.Fd()))
 			if r.asJSON {
 				r.out, r.report = r.warn, restoreReport{DryRun: r.dry, Changes: []restoredFile{}}
 			}
@@ -93,7 +90,7 @@ if one cannot be read. To look at the old files first, open .snapshots in the di
 	}
 	cmd.Flags().StringVar(&r.from, "from", "", "snapshot, time, or how long ago")
 	cmd.Flags().BoolVarP(&r.dry, "dry-run", "n", false, "only show the plan")
-	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolP("yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&r.exact, "exact", false, "also set aside the files that the snapshot lacks")
 	cmd.Flags().StringVar(&r.dir, "snapshots", ".snapshots", "name of the directory that has the snapshots")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
@@ -163,7 +160,7 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 		_, err := fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
 		return cmp.Or(err, r.checkCompared())
 	}
-	if err := r.askToProceed(ctx); err != nil {
+	if err := cli.ConfirmPlan(r.cmd, "bring back files", "Bring them back?"); err != nil {
 		return err
 	}
 	cleanUps := r.describeCleanUps(ctx, plan)
@@ -206,20 +203,6 @@ func (r *restoreFiles) checkCompared() error {
 	}
 	return cli.Fail("bring back files", fmt.Errorf("%s cannot be compared, see above",
 		units.Count(len(r.report.Uncompared), "path")), "become root for files of other users; --json lists all paths")
-}
-
-func (r *restoreFiles) askToProceed(ctx context.Context) error {
-	if r.yes {
-		return nil
-	}
-	if !r.interactive {
-		return &cli.Failure{What: "bring back files", Why: "there is no terminal to ask for confirmation",
-			Remedy: "run it with --yes", Status: cli.ExitUsage}
-	}
-	if !cli.Confirm(ctx, r.out, "Bring them back?") {
-		return &cli.Failure{What: "bring back files", Why: "nothing was changed", Status: cli.ExitFailure}
-	}
-	return nil
 }
 
 // runPlan makes the changes durable, and returns the failures.

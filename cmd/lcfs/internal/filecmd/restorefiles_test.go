@@ -18,8 +18,9 @@ func TestRestoreReportsChangeOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dry := range []bool{true, false} {
-		r := &restoreFiles{cmd: &cobra.Command{}, dry: dry, yes: true, asJSON: true, out: io.Discard, warn: t.Output(),
+		r := &restoreFiles{cmd: &cobra.Command{}, dry: dry, asJSON: true, out: io.Discard, warn: t.Output(),
 			restorer: &treecopy.Restorer{}, told: map[string]bool{}}
+		r.cmd.Flags().Bool("yes", true, "")
 		err := r.confirmAndRestore(t.Context(), []treecopy.Target{{Now: dir + "/now", Past: "../past", Below: "f"}})
 		if got := r.report.Changes; err != nil || len(got) != 1 || got[0].Action != "restore" {
 			t.Errorf("with --dry-run=%v, the JSON has the changes %+v: %v", dry, got, err)

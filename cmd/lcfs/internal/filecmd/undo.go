@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -31,15 +30,15 @@ import (
 
 // undoRun holds the options and the state of one run of 'lcfs undo'.
 type undoRun struct {
-	cmd              *cobra.Command
-	request          undoplan.Request
-	dry, yes, asJSON bool
-	process          *daemon.Client
-	place            daemon.Request
-	mount            string
-	plan             *undoplan.Plan
-	report           undoReport
-	hasSetAside      atomic.Bool
+	cmd         *cobra.Command
+	request     undoplan.Request
+	dry, asJSON bool
+	process     *daemon.Client
+	place       daemon.Request
+	mount       string
+	plan        *undoplan.Plan
+	report      undoReport
+	hasSetAside atomic.Bool
 }
 
 func undoCommand() *cobra.Command {
@@ -79,7 +78,7 @@ files that it has brought back; it fails if one cannot be read.`,
 	f.StringVar(&u.request.Machine, "by", "", "the machine whose changes to undo")
 	f.StringVar(&u.request.Since, "since", "", "snapshot, time, or how long ago")
 	f.BoolVarP(&u.dry, "dry-run", "n", false, "only show the plan")
-	f.BoolVarP(&u.yes, "yes", "y", false, "do not ask")
+	f.BoolP("yes", "y", false, "do not ask")
 	f.BoolVar(&u.asJSON, "json", false, "print the changes as JSON, and the plan on stderr")
 	return u.cmd
 }
@@ -159,7 +158,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		return u.explainRemains()
 	}
 	if len(u.plan.Stages) > 0 {
-		if err := u.askToProceed(ctx, out); err != nil {
+		if err := u.askToProceed(); err != nil {
 			return err
 		}
 		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
@@ -185,7 +184,8 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	if unread == nil && len(u.plan.Stages) > 0 {
 		fmt.Fprintln(out, "done")
 	}
-	if u.report.Done = unread == nil; u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
+	u.report.Done = unread == nil
+	if u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
 		if hasLosses(u.plan) {
 			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; the clean-up spares them.")
 		}
@@ -195,24 +195,18 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	return cmp.Or(unread, u.explainRemains())
 }
 
-func (u *undoRun) askToProceed(ctx context.Context, out io.Writer) error {
-	var st unix.Statfs_t
+func (u *undoRun) askToProceed() error {
 	var is unix.Stat_t
 	snapshots := filepath.Join(u.mount, u.plan.SnapshotsDir)
 	switch {
-	case unix.Statfs(u.mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0:
+	case isReadOnly(u.mount):
 		return u.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
 	case u.plan.SnapshotsDir == "":
 		return u.fail(cli.ExitFailure, "directories show no snapshots", "run 'lcfs snapshot schedule dir=.snapshots' on a master")
 	case unix.Lstat(snapshots, &is) == nil && treecopy.IsPresent(&is):
 		return u.fail(cli.ExitFailure, "the ordinary file or directory "+snapshots+" hides the snapshots", "rename it")
-	case u.yes:
-	case !term.IsTerminal(int(os.Stdin.Fd())):
-		return u.fail(cli.ExitUsage, "there is no terminal to ask for confirmation", "run it with --yes")
-	case !cli.Confirm(ctx, out, "Undo these changes?"):
-		return u.fail(cli.ExitFailure, "nothing was changed", "")
 	}
-	return nil
+	return cli.ConfirmPlan(u.cmd, u.describeAction(), "Undo these changes?")
 }
 
 // describeResume names the base or the time, because "latest" or "2h" may soon mean another one.
