@@ -79,6 +79,9 @@ func (k *Keyring) CompressionRules() []CompressionRule { return slices.Clone(k.c
 // been.
 func (k *Keyring) HasUsedCompression() bool { return k.compression.used }
 
+// HasHadCompressionRules reports whether the volume has a rule, on or off, or has ever had one.
+func (k *Keyring) HasHadCompressionRules() bool { return k.compression.changes > 0 }
+
 // SetCompressionRules returns the next keyring, which has these rules. Kinds: NotPermitted without
 // the root key; Limit for too many rules; Unsupported for a volume with an unusual block size.
 func (k *Keyring) SetCompressionRules(root *Identity, rules []CompressionRule) (*Keyring, error) {

@@ -17,6 +17,20 @@ func withRules(t *testing.T, k *Keyring, root *Identity, rules ...CompressionRul
 	return encodeAndParse(t, next, root.Volume)
 }
 
+// TestHasHadCompressionRules takes away a rule that is off, in a volume that has never compressed.
+func TestHasHadCompressionRules(t *testing.T) {
+	root, k := newVolume(t)
+	if k.HasHadCompressionRules() {
+		t.Error("a new volume has had rules")
+	}
+	for _, rules := range [][]CompressionRule{{{8, lcfs.NewFID(), false}}, nil} {
+		k = withRules(t, k, root, rules...)
+		if !k.HasHadCompressionRules() {
+			t.Errorf("a volume with the rules %v has had none", rules)
+		}
+	}
+}
+
 // TestCompressionRules also checks the version, which alone keeps earlier releases out.
 func TestCompressionRules(t *testing.T) {
 	root, k := newVolume(t)

@@ -105,25 +105,15 @@ func TestRuleOffStays(t *testing.T) {
 	r.Must(os.Mkdir(r.a+"/home/db/part", 0o755))
 	r.run("snapshot", "create", "s")
 	r.Must(os.Rename(r.a+"/home/db", r.a+"/renamed"))
-	for i, c := range []struct {
-		from, into string
-		warns      bool
-	}{{"old", "", true}, {"old/part", "", true}, {"outer", "", true}, {".snapshots/s/old", "", true},
-		{".snapshots/.backup/latest/old", "", true}, {"outer/plain", "", false}, {"old", "new", false},
-		{".snapshots/s/home/db", "", true}, {".snapshots/s/home/db/part", "", true}, {"home/.snapshots/s", "", true},
-		{"old/part/.snapshots/s", "", true}, {".snapshots/s/home", "new", false}, {"home", "", false},
-		{".snapshots/s/outer/plain", "", false}} {
-		said := r.run("clone", r.a+"/"+c.from, filepath.Join(r.a, c.into, fmt.Sprint("clone", i)))
-		if strings.Contains(said, "--compress off") != c.warns {
-			t.Errorf("the clone of %q into %q says %q", c.from, c.into, said)
-		}
+	for i, c := range []struct{ from, into string }{{"old", ""}, {"old/part", ""}, {"outer", ""},
+		{".snapshots/s/old", ""}, {".snapshots/.backup/latest/old", ""}, {"outer/plain", ""}, {"old", "new"},
+		{".snapshots/s/home/db", ""}, {".snapshots/s/home/db/part", ""}, {"home/.snapshots/s", ""},
+		{"old/part/.snapshots/s", ""}, {".snapshots/s/home", "new"}, {"home", ""}, {".snapshots/s/outer/plain", ""}} {
+		r.wantWarnings(1, "clone", r.a+"/"+c.from, filepath.Join(r.a, c.into, fmt.Sprint("clone", i)))
 	}
-	for path, warns := range map[string]bool{"home": true, "home/db/part": true, "old": false, "outer": false} {
+	for _, path := range []string{"home", "home/db/part", "old", "outer"} {
 		r.Must(errors.Join(os.RemoveAll(r.a+"/home/db"), os.RemoveAll(r.a+"/old/part"), os.RemoveAll(r.a+"/outer/plain")))
-		said := r.run("restore-files", r.a+"/"+path, "--from", "s", "--yes")
-		if strings.Contains(said, "--compress off") != warns {
-			t.Errorf("the restore of %q says %q", path, said)
-		}
+		r.restoreFiles(path)
 	}
 }
 

@@ -63,6 +63,20 @@ func TestHugeSparseFile(t *testing.T) {
 	}
 }
 
+// TestLostRuleInLog clones a volume that an operator has given the rule "off".
+func TestLostRuleInLog(t *testing.T) {
+	r := newRig(t)
+	d := r.startDriver(0)
+	d.create("a", mib, nil)
+	r.lcfs("project", "set", r.path(0, "volumes", "a", "data"), "--compress", "off")
+	d.create("clone", mib, ofVolume("a"))
+	said, err := os.ReadFile(d.log.Name())
+	r.must(err)
+	if strings.Count(string(said), "--compress off") != 1 {
+		t.Errorf("the driver does not warn once:\n%s", said)
+	}
+}
+
 // TestCopies checks that clones and restored snapshots equal their source, and do not depend on it.
 func TestCopies(t *testing.T) {
 	r := newRig(t)

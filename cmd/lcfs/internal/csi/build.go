@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
@@ -145,6 +146,9 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 	if sourceID != "" {
 		if err := c.copySource(ctx, p, sync, in, d, &o); err != nil {
 			return err
+		}
+		if p.client.MayLoseRule(ctx, p.request) {
+			c.Log.Warn(daemon.LostRuleWarning, "id", idForName(o.Name), "source", sourceID)
 		}
 	}
 	if o.in == volumes {

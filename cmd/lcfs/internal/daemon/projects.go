@@ -42,9 +42,11 @@ type ProjectList struct {
 	// removed.
 	Paths        map[lcfs.Ino][]byte `json:"paths,omitempty"`
 	Chunkservers int                 `json:"chunkservers"`
-	// LostRule says that a removed project had the rule "off".
-	LostRule bool `json:"lost_rule,omitempty"`
-	Compress bool `json:"compress,omitempty"` // the rule outside all projects
+	// HadRules is keys.Keyring.HasHadCompressionRules. A process of 0.5 sends only the next two
+	// fields, and a command of 0.5 reads only those.
+	HadRules bool `json:"had_rules,omitempty"`
+	LostRule bool `json:"lost_rule,omitempty"` // a removed project had the rule "off"
+	Compress bool `json:"compress,omitempty"`  // the rule outside all projects
 }
 
 // flushPatience is how long project-list waits for the mount's pending changes, so that the use
@@ -59,7 +61,7 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 	all, err := v.Projects(ctx)
 	list := ProjectList{Projects: all, Root: v.RootIno(), Top: v.TopIno(),
 		Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers(), LostRule: hasLostRule(v.Keyring(), all),
-		Compress: status.CompressesVolume(v.Keyring())}
+		Compress: status.CompressesVolume(v.Keyring()), HadRules: v.Keyring().HasHadCompressionRules()}
 	if err != nil || !r.Paths {
 		return list, err
 	}

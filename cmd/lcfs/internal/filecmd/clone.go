@@ -73,9 +73,8 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string, asJSON
 	case err != nil:
 		return cli.Fail("make "+dst, cli.WithoutPath(err), "")
 	}
-	rules := watchClone(ctx, from, into)
+	target.WarnOfLostRule(ctx, warn, filepath.Dir(into))
 	c, finish := newCopier(ctx, warn)
-	c.Entered = rules.checkDir
 	told := c.Failed
 	c.Failed = func(err error) { told(errors.New(strings.ReplaceAll(err.Error(), draft.Name, name))) }
 	if err = c.Copy(ctx, source, filepath.Base(from), parent, draft.Name); err == nil {
@@ -88,7 +87,6 @@ func cloneTree(ctx context.Context, out, warn io.Writer, src, dst string, asJSON
 	if err != nil {
 		return discardClone(draft, warn, c, what, dst, err)
 	}
-	rules.warnIfLost(warn)
 	if failed > 0 {
 		return cli.Fail(what, fmt.Errorf("%d files were not copied, or not with all attributes", failed),
 			"see above; the other files are in "+dst)

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -42,7 +42,6 @@ type restoreFiles struct {
 	lacking            map[string]bool // errors for the projects that the snapshot lacks
 	told               map[string]bool // the other errors that were printed
 	report             restoreReport
-	watches            map[string]*ruleWatch // by mount point
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -121,14 +120,6 @@ func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
 	if r.restorer.Fault, err = process.ReadFaults(); err != nil {
 		return err
 	}
-	r.watches = map[string]*ruleWatch{}
-	for mount := range r.chosen {
-		r.watches[mount] = watchRules(ctx, mount)
-		defer r.watches[mount].warnIfLost(r.warn)
-	}
-	for _, p := range r.paths {
-		r.watches[p.mount].checkTop(filepath.Join(p.Now, p.Past, p.Below), p.path())
-	}
 	if err := r.confirmAndRestore(ctx, listTargets(r.paths)); err != nil || len(r.lacking) == 0 {
 		return err
 	}
@@ -151,6 +142,7 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	}
 	r.printPlan(plan)
 	r.warnOfJournals(targets)
+	target.WarnOfLostRule(ctx, r.warn, slices.Collect(maps.Keys(r.chosen))...)
 	switch {
 	case len(plan.Changes) == 0 && r.dry:
 		return r.checkCompared()
@@ -307,11 +299,6 @@ func (r *restoreFiles) beginPass(ctx context.Context) (finish func() []error) {
 	var failed []error
 	c, end := newCopier(ctx, r.warn)
 	c.Whole, r.restorer.Copier = true, c
-	c.Entered = func(source uint64, into string) {
-		for _, w := range r.watches {
-			w.checkDir(source, into)
-		}
-	}
 	c.Failed = func(err error) {
 		mu.Lock()
 		defer mu.Unlock()

@@ -153,6 +153,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	if u.plan.Active {
 		u.cmd.PrintErrln("lcfs: warning: " + isActive + "; " + stopMachine)
 	}
+	target.WarnOfLostRule(ctx, u.cmd.ErrOrStderr(), u.mount)
 	if u.dry {
 		fmt.Fprintln(out, "nothing was changed (--dry-run)")
 		return u.explainRemains()
@@ -163,9 +164,6 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		}
 		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
 			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
-		}
-		if watchRules(ctx, u.mount).hasRemoved { // before the steps, which may never end
-			warnOfRule(u.cmd.ErrOrStderr(), ruleIsRemoved)
 		}
 		if err := u.runPlan(ctx); err != nil {
 			if u.hasSetAside.Load() { // the next run marks its files with another time

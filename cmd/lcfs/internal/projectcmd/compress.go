@@ -36,6 +36,10 @@ func (o *projectOptions) setsRule() bool {
 	return o.compress != nil && *o.compress != fs.CompressionDefault
 }
 
+func (o *projectOptions) turnsCompressionOff() bool {
+	return o.compress != nil && *o.compress == fs.CompressionOff
+}
+
 // checkMayCompress refuses --compress before a project is created, if the mount lacks the key for
 // it.
 func (o *projectOptions) checkMayCompress(ctx context.Context, d *projectDir) error {

@@ -16,6 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/process"
+	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/internal/units"
@@ -51,6 +52,9 @@ func (o *projectOptions) convertDir(ctx context.Context, what, path string) (err
 		err := cmp.Or(c.parent.checkWritable(), c.refuseInnerProjects(ctx), c.checkMayCompress(ctx, c.dir))
 		if err != nil {
 			return err
+		}
+		if !c.turnsCompressionOff() { // a directory that is no project may still have a rule
+			target.WarnOfLostRule(ctx, c.warn, c.dir.path)
 		}
 		if err := c.askToProceed(ctx); err != nil {
 			return err

@@ -33,9 +33,6 @@ type Copier struct {
 	Whole bool
 	// Exact makes it a failure if this user may not give a copy its owner, an attribute or a link.
 	Exact bool
-	// Entered, unless it is nil, gets the InodeNumber of each copied directory, and the path of its
-	// copy. Restorer.Compare adds the copies that it finds or plans. Calls may run in parallel.
-	Entered func(source uint64, path string)
 
 	places chan struct{}
 	mu     sync.Mutex
@@ -143,9 +140,6 @@ func (c *Copier) copyDirContent(ctx context.Context, from sourceFile, dst *Dir, 
 		return err
 	}
 	defer src.Close()
-	if c.Entered != nil {
-		c.Entered(InodeNumber(from.Stat_t), dst.Path)
-	}
 	lends := top && dst.lendsGroup(from.Gid)
 	if top {
 		removeInheritedACLs(procFDPath(dst.f))

@@ -139,7 +139,6 @@ func (c *comparison) findParent(t Target) (*dirPair, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.noteStandIn(change)
 	p := in.newSubdir(change)
 	if change.is == nil {
 		change.makes, c.parents = p, append(c.parents, change)
@@ -150,13 +149,6 @@ func (c *comparison) findParent(t Target) (*dirPair, error) {
 	}
 	c.above[t] = p
 	return p, nil
-}
-
-// noteStandIn calls Entered if another directory has, or will get, the place of the snapshot's.
-func (c *comparison) noteStandIn(change *Change) {
-	if c.Entered != nil && isDir(change.was) && (change.is == nil || !isOriginal(change.was, change.is)) {
-		c.Entered(InodeNumber(change.was), change.Path)
-	}
 }
 
 var errCovered = errors.New("a mount covers it; unmount that, or restore the paths beside it")
@@ -177,7 +169,6 @@ func (c *comparison) compareName(ctx context.Context, in *dirPair, past, now *Di
 	if err != nil {
 		return err
 	}
-	c.noteStandIn(change)
 	from, is := change.findFiles(past, now)
 	if isDir(change.was) && isDir(change.is) {
 		return c.compareDirs(ctx, change, from, is)

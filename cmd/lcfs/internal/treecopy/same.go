@@ -16,9 +16,6 @@ import (
 // ownBits are the bits of an inode number that a file has in the present and in every snapshot.
 const ownBits = 1<<48 - 1
 
-// InodeNumber returns the number that a file has in the present, also if st is from a snapshot.
-func InodeNumber(st *unix.Stat_t) uint64 { return st.Ino & ownBits }
-
 // version is a file between two changes. No program can set the time of change.
 type version struct {
 	inode
