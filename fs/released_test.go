@@ -53,16 +53,24 @@ func testReleasedCluster(t *testing.T, dir string) {
 	if n := countUnsent(); n != 1 {
 		t.Fatalf("the mount has left %d files of unsent changes, want 1", n)
 	}
-	v, err := OpenKeyDir(bg, keyDir, cfg)
-	must(t, err)
-	harness.Await(t, "the unsent changes to be saved", func() bool { return countUnsent() == 0 })
-	must(t, v.Root(bg).WriteFile("logs/later", []byte(formatLines(logLine, 4000)), 0o644))
-	must(t, v.Close(bg))
+	useVolume := func(use func(v *Volume)) {
+		v, err := OpenKeyDir(bg, keyDir, cfg)
+		must(t, err)
+		defer func() { must(t, v.Close(bg)) }()
+		use(v)
+	}
+	useVolume(func(v *Volume) {
+		harness.Await(t, "the unsent changes to be saved", func() bool { return countUnsent() == 0 })
+		must(t, v.Root(bg).WriteFile("logs/later", []byte(formatLines(logLine, 4000)), 0o644))
+	})
+	useVolume(func(v *Volume) { // has no file in its cache
+		checkReleasedFiles(t, v.Root(bg))
+		checkReleasedCompression(t, v)
+	})
+}
 
-	v, err = OpenKeyDir(bg, keyDir, cfg) // has no file in its cache
-	must(t, err)
-	defer func() { must(t, v.Close(bg)) }()
-	checkReleasedFiles(t, v.Root(bg))
+func checkReleasedCompression(t *testing.T, v *Volume) {
+	t.Helper()
 	if k := v.Keyring(); k.Bytes()[len("LCFSKEYR")] != 2 || len(k.CompressionRules()) != 1 {
 		t.Errorf("the keyring begins with %q, and has the rules %v", k.Bytes()[:9], k.CompressionRules())
 	}
