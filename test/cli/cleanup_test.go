@@ -1,8 +1,9 @@
 package cli
 
 import (
+	"bufio"
+	"io"
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -16,20 +17,24 @@ func changeDuringCleanUp(t *testing.T, h *home, mount string) {
 	wantText(t, h.refused(t, 2, "clean-up", "--by", "laptop", mount), "--since is missing")
 	wantText(t, h.refused(t, 2, "clean-up", "--by", "laptop", "--since", "2h", "--until", "14:00"), "as in the names")
 	cmd := h.command("clean-up", "--discard", mount+"/late")
-	var out strings.Builder
-	cmd.Stdout = &out
-	person := startUntilQuestion(t, cmd)
+	person, program := openTerminal(t)
+	cmd.Stdin = program
+	pipe, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	out := bufio.NewReader(pipe)
+	_, err = out.ReadString('?')
+	must(t, err)
 	f, err := os.Open(mount + "/late/opened" + stamp)
 	must(t, err)
 	h.shellIn(t, mount+"/late", `echo work >written`+stamp+`; touch filled`+stamp+`/new; mv moved* kept`)
 	_, err = person.WriteString("y\n")
 	must(t, err)
-	_ = cmd.Wait()
-	said := out.String()
-	if cmd.ProcessState.ExitCode() != 1 {
+	said, _ := io.ReadAll(out)
+	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("the clean-up ends with %v:\n%s", cmd.ProcessState, said)
 	}
 	must(t, f.Close())
-	wantText(t, said, "opened"+stamp+": it is open on creator")
+	wantText(t, string(said), "opened"+stamp+": it is open on creator")
 	h.shellIn(t, mount+"/late", `test ! -e idle*; ls opened* written* filled*/new kept/f; rm -r ../late`)
 }

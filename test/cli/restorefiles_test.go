@@ -3,9 +3,7 @@ package cli
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -222,30 +220,20 @@ func restoreHindered(t *testing.T, h *home, point string) {
 func interruptQuestion(t *testing.T, h *home, args ...string) {
 	t.Helper()
 	cmd := h.command(args...)
-	var plan strings.Builder
-	cmd.Stdout = &plan
-	person := startUntilQuestion(t, cmd)
-	must(t, cmd.Process.Signal(os.Interrupt))
-	said, _ := io.ReadAll(person) // ends with EIO
-	if err := cmd.Wait(); err == nil || strings.Contains(plan.String(), "replaced") ||
-		!strings.Contains(string(said), "nothing was changed") {
-		t.Errorf("after Ctrl-C: %v\n%s\n%s", err, &plan, said)
-	}
-}
-
-// startUntilQuestion starts a command with stdin and stderr at a terminal, and waits until it asks.
-func startUntilQuestion(t *testing.T, cmd *exec.Cmd) (person *os.File) {
-	t.Helper()
-	person, program := openTerminal(t)
-	cmd.Stdin, cmd.Stderr = program, program
+	var stderr strings.Builder
+	_, cmd.Stdin = openTerminal(t)
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	must(t, err)
 	must(t, cmd.Start())
-	program.Close()
-	limit := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
-	t.Cleanup(func() { limit.Stop() })
-	if said, err := bufio.NewReader(person).ReadString('?'); err != nil {
-		t.Fatalf("it does not ask: %s, %v", said, err)
+	defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+	asked, err := bufio.NewReader(out).ReadString('?')
+	must(t, err)
+	must(t, cmd.Process.Signal(os.Interrupt))
+	if err := cmd.Wait(); err == nil || strings.Contains(asked, "replaced") ||
+		!strings.Contains(stderr.String(), "nothing was changed") {
+		t.Errorf("after Ctrl-C: %v\n%s\n%s", err, asked, stderr.String())
 	}
-	return person
 }
 
 // openTerminal returns both ends of a terminal, that of a person and that of a program.
@@ -281,15 +269,23 @@ func TestRestoreFilesElsewhere(t *testing.T) {
 	must(t, os.Remove(his+"/file"))
 
 	cmd := h.command("restore-files", his, "--from", "before")
-	var said strings.Builder
-	cmd.Stdout = &said
-	person := startUntilQuestion(t, cmd)
+	person, program := openTerminal(t)
+	cmd.Stdin = program
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	said := bufio.NewReader(out)
+	asked, err := said.ReadString('?')
+	if err != nil {
+		t.Fatalf("it does not ask: %s, %v", asked, err)
+	}
 	must(t, os.Rename(his, his+".away"))
 	must(t, os.Symlink(point+"/other", his))
-	_, err := person.WriteString("y\n")
+	_, err = person.WriteString("y\n")
 	must(t, err)
-	if err := cmd.Wait(); err == nil || !strings.Contains(said.String(), "differs     "+his+": its type differs") {
-		t.Errorf("it does not list the difference: %s%v", &said, err)
+	rest, _ := said.ReadString(0)
+	if err := cmd.Wait(); err == nil || !strings.Contains(rest, "differs     "+his+": its type differs") {
+		t.Errorf("it does not list the difference: %s%s%v", asked, rest, err)
 	}
 
 	var st syscall.Stat_t

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"io"
 	"os"
 	"os/exec"
 	"regexp"
@@ -66,15 +65,10 @@ func (h *home) typeOnTerminal(t *testing.T, mount, block string) (said string) {
 	must(t, err)
 	script := `PATH=$PWD/../../bin:/usr/bin:/bin; cd "$0"; ` + strings.ReplaceAll(block, "a$ ", "")
 	cmd := exec.Command("bash", "-exc", script, mount)
-	var out strings.Builder
-	cmd.Env = append(harness.EnvWithoutSettings(), h.env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = program, &out, program
-	must(t, cmd.Start())
-	program.Close()
-	shown, _ := io.ReadAll(person) // ends with EIO
-	err = cmd.Wait()
-	said = out.String() + string(shown)
-	t.Log(said)
-	must(t, err)
-	return said
+	cmd.Env, cmd.Stdin = append(harness.EnvWithoutSettings(), h.env...), program
+	out, err := cmd.CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Fatal(err)
+	}
+	return string(out)
 }

@@ -34,27 +34,34 @@ func TestConfirmPlan(t *testing.T) {
 	defer func() { os.Stdin, os.Stderr = stdin, stderr }()
 	for _, c := range []struct {
 		typed                   string
-		yes, hidesStderr, asked bool
+		yes, asked              bool
+		hidesStdin, hidesStderr bool
 		status                  int
 	}{
 		{typed: "y\n", asked: true},
 		{typed: "n\n", asked: true, status: ExitFailure},
 		{typed: "n\n", yes: true},
-		{typed: "y\n", hidesStderr: true, status: ExitUsage},
-		{typed: "n\n", hidesStderr: true, yes: true},
+		{typed: "y\n", hidesStderr: true, asked: true},
+		{typed: "y\n", hidesStdin: true, status: ExitUsage},
+		{typed: "n\n", hidesStdin: true, yes: true},
 	} {
 		os.Stdin = openTerminal(t, c.typed)
 		os.Stderr = os.Stdin
 		if c.hidesStderr {
 			os.Stderr = nil
 		}
+		if c.hidesStdin {
+			os.Stdin = nil
+		}
+		if CanAsk() == (c.hidesStdin || c.hidesStderr) {
+			t.Errorf("%+v: CanAsk is %t", c, CanAsk())
+		}
 		var said strings.Builder
 		cmd := &cobra.Command{}
 		cmd.Flags().Bool("yes", c.yes, "")
 		cmd.SetContext(t.Context())
-		cmd.SetErr(&said)
 		failure := &Failure{}
-		errors.As(ConfirmPlan(cmd, "tidy", "Tidy up?"), &failure)
+		errors.As(ConfirmPlan(cmd, &said, "tidy", "Tidy up?"), &failure)
 		if failure.Status != c.status || strings.Contains(said.String(), "Tidy up?") != c.asked {
 			t.Errorf("%+v: the status is %d after %q", c, failure.Status, &said)
 		}

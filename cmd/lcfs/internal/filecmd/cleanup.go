@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"strings"
@@ -319,7 +320,7 @@ func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
 	if c.dry {
 		fmt.Fprintln(out, "nothing was changed (--dry-run)")
 	} else if planned > 0 {
-		if err := c.askToProceed(); err != nil {
+		if err := c.askToProceed(out); err != nil {
 			return err
 		}
 		if err := c.removeFiles(ctx, out, uint64(planned)); err != nil {
@@ -339,11 +340,11 @@ func (c *cleanUp) confirmAndRemove(ctx context.Context) error {
 	return nil
 }
 
-func (c *cleanUp) askToProceed() error {
+func (c *cleanUp) askToProceed(out io.Writer) error {
 	if isReadOnly(c.place.Mount) {
 		return c.fail(cli.ExitFailure, "the mount is read-only", "use a mount that may write")
 	}
-	return cli.ConfirmPlan(c.cmd, "clean up", "Remove these files?")
+	return cli.ConfirmPlan(c.cmd, out, "clean up", "Remove these files?")
 }
 
 func isReadOnly(mount string) bool {

@@ -152,7 +152,7 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 		_, err := fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
 		return cmp.Or(err, r.checkCompared())
 	}
-	if err := cli.ConfirmPlan(r.cmd, "bring back files", "Bring them back?"); err != nil {
+	if err := cli.ConfirmPlan(r.cmd, r.out, "bring back files", "Bring them back?"); err != nil {
 		return err
 	}
 	cleanUps := r.describeCleanUps(ctx, plan)

@@ -159,7 +159,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		return u.explainRemains()
 	}
 	if len(u.plan.Stages) > 0 {
-		if err := u.askToProceed(); err != nil {
+		if err := u.askToProceed(out); err != nil {
 			return err
 		}
 		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
@@ -193,7 +193,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	return cmp.Or(unread, u.explainRemains())
 }
 
-func (u *undoRun) askToProceed() error {
+func (u *undoRun) askToProceed(out io.Writer) error {
 	var is unix.Stat_t
 	snapshots := filepath.Join(u.mount, u.plan.SnapshotsDir)
 	switch {
@@ -204,7 +204,7 @@ func (u *undoRun) askToProceed() error {
 	case unix.Lstat(snapshots, &is) == nil && treecopy.IsPresent(&is):
 		return u.fail(cli.ExitFailure, "the ordinary file or directory "+snapshots+" hides the snapshots", "rename it")
 	}
-	return cli.ConfirmPlan(u.cmd, u.describeAction(), "Undo these changes?")
+	return cli.ConfirmPlan(u.cmd, out, u.describeAction(), "Undo these changes?")
 }
 
 // describeResume names the base or the time, because "latest" or "2h" may soon mean another one.

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
-	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -119,7 +118,7 @@ func (c *conversion) askToProceed(ctx context.Context) error {
 	if c.yes || isEmptyDir(c.dir.path) {
 		return nil
 	}
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
+	if !cli.CanReadAnswer() {
 		return &cli.Failure{What: c.what, Status: cli.ExitUsage,
 			Why:    "the directory has files, and there is no terminal to ask for confirmation",
 			Remedy: "stop all programs that use it, on all machines, then run the command with --yes"}
