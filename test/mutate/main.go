@@ -21,11 +21,13 @@ import (
 )
 
 type options struct {
-	since, run, exec string
-	seed             uint64
-	count            int
-	slack            time.Duration
-	bugs, packages   []string
+	since, run     string
+	exec, sizes    string
+	gate           bool
+	seed           uint64
+	count          int
+	slack          time.Duration
+	bugs, packages []string
 }
 
 func main() {
@@ -62,7 +64,9 @@ func parseOptions(args []string) (o options, err error) {
 	flags.IntVar(&o.count, "count", 20, "")
 	flags.StringSliceVar(&o.bugs, "bug", nil, "")
 	flags.StringVar(&o.run, "run", "", "")
-	flags.StringVar(&o.exec, "exec", "env", "") // test/isolate
+	flags.StringVar(&o.exec, "exec", "env", "")              // test/isolate
+	flags.StringVar(&o.sizes, "sizes", "bin/test-sizes", "") // test/sizes
+	flags.BoolVar(&o.gate, "gate", false, "")
 	flags.DurationVar(&o.slack, "slack", 30*time.Second, "")
 	err = flags.Parse(args)
 	o.packages = flags.Args()
@@ -99,6 +103,11 @@ func searchInCopy(ctx context.Context, o options, progress io.Writer) (s *search
 	}
 	if s.packages, err = s.listPackages(ctx, "./..."); err != nil {
 		return nil, err
+	}
+	if o.gate {
+		if s.gate, err = s.listGateTests(o.sizes); err != nil {
+			return nil, err
+		}
 	}
 	if s.bugs, err = s.chooseBugs(ctx, o); err != nil {
 		return nil, err
@@ -172,7 +181,11 @@ func (s *search) printReport(w io.Writer) {
 				tests += s.describeTests(folder, b)
 			}
 		}
-		fmt.Fprintf(w, "%s  again: scripts/soak mutate --bug %s\n", cmp.Or(tests, "  no test ran\n"), b.name)
+		again := "scripts/soak mutate --bug " + b.name
+		if s.gate != nil {
+			again += " --gate"
+		}
+		fmt.Fprintf(w, "%s  again: %s\n", cmp.Or(tests, "  no test ran\n"), again)
 	}
 	fmt.Fprintf(w, "\nfound %d of %d\n", len(s.bugs)-len(survivors), len(s.bugs))
 }

@@ -130,6 +130,18 @@ func TestProgram(t *testing.T) {
 	wantRun(t, again+" --run TestNone", 1, "no test ran")
 }
 
+func TestOnlyGate(t *testing.T) {
+	newTree(t, map[string]string{
+		"cmd/rules/rules_test.go": testHeader + `
+func TestCommit(t *testing.T) { if wrong(Commit) { t.Fail() } }
+func TestGate(t *testing.T) { if wrong(Gate) { t.Fail() } }
+func TestSuites(t *testing.T) { if wrong(Suites) { t.Fail() } }`,
+		"sizes": "#!/bin/sh\ncase $3 in commit) echo cmd/rules TestCommit;; gate) echo cmd/rules TestGate;; esac",
+	}, "Commit", "Gate", "Suites")
+	wantRun(t, "--since HEAD --gate --sizes ./sizes", 1, "by ./cmd/rules TestCommit", "by ./cmd/rules TestGate",
+		`survived: cmd/rules/rules.go:6\n(.*\n)*.* --gate\n\nfound 2 of 3\n$`)
+}
+
 func TestErrors(t *testing.T) {
 	newTree(t, map[string]string{"cmd/rules/rules_test.go": testHeader + "func TestA(t *testing.T) { missing() }",
 		"plain/plain.go": "package plain"}, "New")

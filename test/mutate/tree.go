@@ -21,6 +21,7 @@ type tree struct {
 	dir, module string
 	exec        string               // the program that runs each command
 	packages    map[string]goPackage // by folder
+	gate        map[testName]bool    // if not nil, the only tests that may run
 }
 
 type goPackage struct {
@@ -175,9 +176,26 @@ func (t *tree) listTests(folder string, pattern *regexp.Regexp) (tests []string,
 			return nil, err
 		}
 		for _, m := range testFunction.FindAllStringSubmatch(string(src), -1) {
-			if pattern.MatchString(m[1]) && !foreignTest.MatchString(m[1]) {
+			isAllowed := t.gate == nil || t.gate[testName{folder, m[1]}]
+			if isAllowed && pattern.MatchString(m[1]) && !foreignTest.MatchString(m[1]) {
 				tests = append(tests, m[1])
 			}
+		}
+	}
+	return tests, nil
+}
+
+// listGateTests asks the program of test/sizes for the tests that .ci/run runs.
+func (t *tree) listGateTests(program string) (map[testName]bool, error) {
+	tests := map[testName]bool{}
+	for _, size := range []string{"commit", "gate"} {
+		out, err := readOutput(exec.Command(program, t.dir, "tests", size))
+		if err != nil {
+			return nil, err
+		}
+		for line := range strings.Lines(out) {
+			folder, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+			tests[testName{folder, name}] = true
 		}
 	}
 	return tests, nil
