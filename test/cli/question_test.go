@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestQuestionInBackground runs the commands that ask before a change as background jobs of a shell.
+// TestQuestionInBackground runs the commands that must ask as background jobs of a shell.
 // A job that reads from the terminal is stopped, and 'wait' then returns 128 plus SIGTTIN.
 func TestQuestionInBackground(t *testing.T) {
 	h := newHome(t)

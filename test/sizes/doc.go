@@ -8,9 +8,9 @@
 // A test below the folder test has the size suites, and any other test has the size commit, unless
 // the table says otherwise. So a new test with real processes does not make the gate longer.
 //
-//	sizes ROOT tests SIZE                    prints the folder and the name of each test of a size
-//	sizes ROOT packages SIZE                 prints each package with such a test, and its kind
-//	sizes ROOT run SIZE PROGRAM [ARGUMENT…]  runs these tests of a test program, for 'go test -exec'
+//	sizes ROOT tests SIZE          prints the folder and the name of each test of a size
+//	sizes ROOT packages SIZE       prints each package with such a test, and its kind
+//	sizes ROOT run SIZE PROGRAM…   runs these tests of a test program, for 'go test -exec'
 //
 // ROOT is the root of the tree. The packages come in the order of the table, and then by name.
 //
