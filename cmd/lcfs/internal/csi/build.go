@@ -144,11 +144,11 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 		o.Version, o.Driver, o.Created = recordVersion, c.Name, time.Now().UTC()
 	}
 	if sourceID != "" {
-		if err := c.copySource(ctx, p, sync, in, d, &o); err != nil {
-			return err
-		}
 		if p.client.MayLoseRule(ctx, p.request) {
 			c.Log.Warn(daemon.LostRuleWarning, "id", idForName(o.Name), "source", sourceID)
+		}
+		if err := c.copySource(ctx, p, sync, in, d, &o); err != nil {
+			return err
 		}
 	}
 	if o.in == volumes {

@@ -1,11 +1,6 @@
 package daemon
 
-import (
-	"context"
-	"slices"
-
-	"lcfs/fs"
-)
+import "context"
 
 // LostRuleWarning is the text for a copy of which MayLoseRule is true.
 const LostRuleWarning = "a copy has no rule for compression, so its new bytes may get compressed; if the source " +
@@ -26,11 +21,5 @@ func MayLoseRule(ctx context.Context, dir string) bool {
 // MayLoseRule is like the function of that name, for the mount of q.
 func (c *Client) MayLoseRule(ctx context.Context, q Request) bool {
 	list, err := c.ListProjects(ctx, q, false)
-	return err != nil || list.showsRules()
-}
-
-// showsRules reports whether the list has any sign of a present or past rule for compression.
-func (l ProjectList) showsRules() bool {
-	compresses := l.Compress || slices.ContainsFunc(l.Projects, func(p fs.Project) bool { return p.Compress })
-	return l.HadRules || l.LostRule || compresses
+	return err != nil || !list.NeverHadRules
 }

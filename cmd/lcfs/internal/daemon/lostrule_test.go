@@ -5,22 +5,29 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"testing"
 )
 
-// TestSignsOfRules reads answers of this release, and of 0.5, which lacks had_rules.
+type fixedAnswer string
+
+func (a fixedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	err := json.NewEncoder(w).Encode(reply{Result: []byte(a)})
+	return w.Result(), err
+}
+
+// TestSignsOfRules reads answers of this release, and of 0.5, which cannot tell of every rule.
 func TestSignsOfRules(t *testing.T) {
-	for answer, want := range map[string]bool{
-		`{"projects": [{}]}`:                     false,
-		`{"had_rules": true}`:                    true,
-		`{"lost_rule": true}`:                    true,
-		`{"compress": true}`:                     true,
-		`{"projects": [{}, {"compress": true}]}`: true,
+	for answer, want := range map[fixedAnswer]bool{
+		`{"never_had_rules": true}`: false,
+		`{"projects": [{}]}`:        true,
+		`{"lost_rule": true}`:       true,
 	} {
-		var list ProjectList
-		if err := json.Unmarshal([]byte(answer), &list); err != nil || list.showsRules() != want {
-			t.Errorf("%s shows rules: %v, %v", answer, list.showsRules(), err)
+		c := &Client{http: &http.Client{Transport: answer}}
+		if got := c.MayLoseRule(t.Context(), Request{}); got != want {
+			t.Errorf("after the answer %s, a copy may lose a rule: %t", answer, got)
 		}
 	}
 }

@@ -42,11 +42,11 @@ type ProjectList struct {
 	// removed.
 	Paths        map[lcfs.Ino][]byte `json:"paths,omitempty"`
 	Chunkservers int                 `json:"chunkservers"`
-	// HadRules is keys.Keyring.HasHadCompressionRules. A process of 0.5 sends only the next two
-	// fields, and a command of 0.5 reads only those.
-	HadRules bool `json:"had_rules,omitempty"`
-	LostRule bool `json:"lost_rule,omitempty"` // a removed project had the rule "off"
-	Compress bool `json:"compress,omitempty"`  // the rule outside all projects
+	// NeverHadRules is true if the volume has never had a rule for compression. A process of 0.5
+	// does not send it, and a command of 0.5 reads the next two fields instead.
+	NeverHadRules bool `json:"never_had_rules,omitempty"`
+	LostRule      bool `json:"lost_rule,omitempty"` // a removed project had the rule "off"
+	Compress      bool `json:"compress,omitempty"`  // the rule outside all projects
 }
 
 // flushPatience is how long project-list waits for the mount's pending changes, so that the use
@@ -61,7 +61,7 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 	all, err := v.Projects(ctx)
 	list := ProjectList{Projects: all, Root: v.RootIno(), Top: v.TopIno(),
 		Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers(), LostRule: hasLostRule(v.Keyring(), all),
-		Compress: status.CompressesVolume(v.Keyring()), HadRules: v.Keyring().HasHadCompressionRules()}
+		Compress: status.CompressesVolume(v.Keyring()), NeverHadRules: !v.Keyring().HasHadCompressionRules()}
 	if err != nil || !r.Paths {
 		return list, err
 	}
