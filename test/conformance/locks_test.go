@@ -91,11 +91,15 @@ func startLockProgram(t *testing.T, task ...string) (p *exec.Cmd, said *bufio.Re
 	t.Helper()
 	p = exec.Command(os.Args[0])
 	p.Env = append(os.Environ(), asProgram+"="+strings.Join(task, "|"))
-	p.Stderr = os.Stderr
+	p.Stderr, p.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setpgid: true}
 	out, err := p.StdoutPipe()
 	must(t, err)
 	must(t, p.Start())
-	t.Cleanup(func() { _ = p.Process.Kill(); _ = p.Wait() })
+	group := p.Process.Pid
+	t.Cleanup(func() {
+		_ = syscall.Kill(-group, syscall.SIGKILL) // also the program's heir
+		_ = p.Wait()
+	})
 	return p, bufio.NewReader(out)
 }
 
