@@ -106,6 +106,8 @@ fi
 . "$(dirname "$0")/../../scripts/lib.sh"
 case ${1:--h} in -h | --help) usage; exit ;; esac
 commit=$1
+stored=$root/test/offsite/testdata/stored-$commit
+[ ! -e "$stored" ] || die "$commit has its stores, and a released store never changes"
 need ip=iproute2 pgrep=procps unshare=util-linux zstd=zstd
 need_go
 program=$(lcfs_release "$commit")
@@ -149,6 +151,5 @@ zstd -q -19 <"$work/store/master/state.db" >"$state.db.zst"
 rm -f "$work/store/master/state.db.closed" # describes a file of this machine
 tar -C "$work/store" --numeric-owner --sort=name -c . | zstd -q -19 >"$root/fs/testdata/cluster-$commit.tar.zst"
 
-stored=$root/test/offsite/testdata/stored-$commit
 mkdir "$stored"
 cp -r "$work/destination" "$work/recovery.txt" "$stored"
