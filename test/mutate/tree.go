@@ -42,6 +42,9 @@ func (t *tree) command(ctx context.Context, folder string, args ...string) *exec
 	cmd := exec.CommandContext(ctx, t.exec, args...)
 	cmd.Dir = filepath.Join(t.dir, folder)
 	cmd.Env = append(cmd.Environ(), "TMPDIR="+filepath.Dir(t.dir))
+	if t.gate != nil {
+		cmd.Env = append(cmd.Env, "LCFS_TEST_SEEDS=1") // as in scripts/test
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	return cmd

@@ -71,6 +71,9 @@ func runProgram(root, size string, program []string) error {
 	if len(program) == 0 {
 		return errUsage
 	}
+	if slices.ContainsFunc(program, choosesTests) { // as for scripts/test --again
+		return syscall.Exec(program[0], program, os.Environ())
+	}
 	folder, err := findFolder(root)
 	if err != nil {
 		return err
@@ -90,6 +93,8 @@ func runProgram(root, size string, program []string) error {
 	args := append(program, "-test.run=^("+strings.Join(names, "|")+")$")
 	return syscall.Exec(program[0], args, os.Environ())
 }
+
+func choosesTests(arg string) bool { return strings.HasPrefix(arg, "-test.run=") }
 
 // findFolder returns the path of the working directory in the tree. Either may have symlinks.
 func findFolder(root string) (string, error) {

@@ -81,6 +81,11 @@ func TestRunNamesTheTests(t *testing.T) {
 			t.Errorf("the program of %s got %q", folder, got)
 		}
 	}
+	again := exec.Command(self, root, "run", "commit", "/bin/echo", "-test.run=^TestB$")
+	again.Dir = filepath.Join(root, "b")
+	if got := strings.TrimSpace(harness.Text(t, again)); got != "-test.run=^TestB$" {
+		t.Errorf("the repetition of one test got %q", got)
+	}
 }
 
 func TestWrongTable(t *testing.T) {
@@ -105,7 +110,7 @@ var essentialTests = map[string][]string{
 	"a power cut":                    {"test/power TestCluster"},
 	"the simulation":                 {"test/sim TestSim"},
 	"the stores of all releases": {"master/internal/state TestReleasedStores",
-		"test/offsite TestStoredCopies"},
+		"fs TestReleasedClusters", "test/offsite TestStoredCopies"},
 	"the programs of all releases":     {"test/api TestReleases"},
 	"a takeover from the last release": {"test/handover TestOldRelease"},
 }
