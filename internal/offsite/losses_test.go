@@ -441,3 +441,18 @@ func TestOnlyMarkerIsLeft(t *testing.T) {
 		t.Error("the marker is no lost file")
 	}
 }
+
+// TestRottenLedgersLoseNoCopy: a bucket that has all its copies has not gone back.
+func TestRottenLedgersLoseNoCopy(t *testing.T) {
+	w := newWorld(t)
+	w.config.Marks = []Mark{{Number: w.run().Mark.Number}} // the masters keep no id of a bucket
+	for _, name := range withSpare(ledgerName) {
+		w.bucket.damageFile(name, "changed", "")
+	}
+	if w.check(false).Mark.IsBehind(w.config.Marks) {
+		t.Error("the check says that the bucket has gone back")
+	}
+	if r := w.run(); r.HasGoneBack {
+		t.Errorf("the run says that the bucket has gone back: %+v", r)
+	}
+}

@@ -232,6 +232,30 @@ func TestIntactTwinWins(t *testing.T) {
 	}
 }
 
+// TestUnfinalizedReplicaIsNoTwin: a finalized replica has lost its end, and another disk has an
+// unfinalized one of the same epoch. No move leaves that, so the damaged replica belongs in the
+// quarantine, where it stays. The root of an unfinalized replica proves nothing.
+func TestUnfinalizedReplicaIsNoTwin(t *testing.T) {
+	t.Parallel()
+	for _, hasRoot := range []bool{false, true} {
+		h := newStore(t, t.TempDir(), t.TempDir())
+		r := sample.putReplica(h, erasure.Whole, 5)
+		other := r.twinOn(h.otherDisk(r))
+		head := leavesHead{Tree: r.tree, State: Writing, Epoch: r.Epoch, Header: r.Header}
+		if hasRoot {
+			_, _, head.Root = r.Status()
+		}
+		h.unregisterReplica(r)
+		check(t, other.disk().makeChunkDir(r.ID))
+		check(t, os.WriteFile(other.leavesFile(), head.appendTo(nil), 0o600))
+		check(t, os.WriteFile(other.dataFile(), sample.shards[erasure.Whole], 0o600))
+		check(t, os.Truncate(r.dataFile(), int64(other.Size())-1))
+		check(t, errors.Join(scanFolder(h.Store, r.disk(), 1), scanFolder(h.Store, other.disk(), 1)))
+		h.checkFileEndings("quarantine", r.fileExtensions().data, r.fileExtensions().leaves)
+		h.checkFileEndings("trash")
+	}
+}
+
 // TestPowerCutInMove cuts the power at each step of a move, and afterwards.
 func TestPowerCutInMove(t *testing.T) {
 	needLossFS(t)

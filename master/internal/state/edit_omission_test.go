@@ -137,6 +137,18 @@ func TestTemporarySnapshotIsGap(t *testing.T) {
 	w.expectGap(third, true)
 }
 
+// TestTemporarySnapshotBeforeTouches: older masters count no gap, and all masters must have the
+// same rows.
+func TestTemporarySnapshotBeforeTouches(t *testing.T) {
+	w := newEditors(t, 0)
+	w.m.totals.touches = false
+	id, _ := w.createProjectIn(w.root, "project")
+	first := w.takeSnapshot(AllVolumes)
+	w.setSnapshots(id, true)
+	w.mustApply(&TakeSnapshot{Name: TemporaryPrefix + "a"})
+	w.expectGap(first, false)
+}
+
 func TestShortLivedProjectLeavesNoGap(t *testing.T) {
 	w := newEditors(t, 0)
 	first := w.takeSnapshot(AllVolumes)
