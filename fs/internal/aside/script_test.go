@@ -74,3 +74,16 @@ func answerQuery(v *editstest.Volume, words []string, options map[string]string)
 		lines = append(lines, "next page")
 	}
 }
+
+// TestFirstReplacedVersion lets the culprit overwrite a file after each of many snapshots. Only the
+// first one has the good version, so the damage must stay if that cannot be read. The judge visits
+// the versions in random order, so the test asks many times.
+func TestFirstReplacedVersion(t *testing.T) {
+	const snapshots, queries = 10, 20
+	input := "pc: write a\n" + strings.Repeat("snapshot\nlaptop: write a\n", snapshots) + "pc: mv a a~22" +
+		strings.Repeat("\njudge since=s1 corrupt=a in=s1", queries)
+	got := editstest.Run(t, answerQuery, input)
+	if n := strings.Count(got, "loss: a version that the damage has replaced cannot be read"); n != queries {
+		t.Errorf("%d of %d answers report the loss:\n%s", n, queries, got)
+	}
+}
