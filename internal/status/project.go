@@ -81,7 +81,7 @@ func SortFullest(all []Project) {
 // MarkCompression sets Compress in all projects of a volume, by the rules in its keyring. k may be
 // nil.
 func MarkCompression(all []Project, k *keys.Keyring, root lcfs.Ino) {
-	if k == nil || !k.HasUsedCompression() {
+	if k == nil {
 		return
 	}
 	rules, byID := map[lcfs.Ino]bool{}, map[lcfs.ProjectID]*Project{}
