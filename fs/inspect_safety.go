@@ -39,6 +39,11 @@ type Safety struct {
 // Safety saves the changes of the mount, and counts the live replicas of the files at or below
 // path.
 func (v *Volume) Safety(ctx context.Context, path string) (*Safety, error) {
+	return v.measureSafety(ctx, path, maxSafetyNames)
+}
+
+// measureSafety is Safety with a limit on the names.
+func (v *Volume) measureSafety(ctx context.Context, path string, maxNames int) (*Safety, error) {
 	in, err := &v.inspector, v.flush(ctx)
 	s := &Safety{Spare: lcfs.MaxReplicas, Unsaved: lcfs.KindOf(err) == lcfs.NoSpace}
 	if err != nil && !s.Unsaved {
@@ -55,14 +60,16 @@ func (v *Volume) Safety(ctx context.Context, path string) (*Safety, error) {
 	}
 	names := 0
 	isOver := func(next lcfs.Ino) bool {
-		if names++; at.rows == in.db && ops.HasUnreportedLoss(v.ops, next) {
+		names++
+		if at.rows == in.db && ops.HasUnreportedLoss(v.ops, next) {
 			s.Losses++
 		}
-		s.IsPartial = names > maxSafetyNames || len(seen) > maxSafetyChunks
+		s.IsPartial = names > maxNames || len(seen) > maxSafetyChunks
 		return s.IsPartial
 	}
 	err = at.walkExtents(ctx, ino, path, c, isOver, func(file string, _ lcfs.FID, e meta.Extent) {
-		if seen[e.Chunk] = true; file != last.file || e.Off >= last.end { // an extent may come twice
+		seen[e.Chunk] = true
+		if file != last.file || e.Off >= last.end { // an extent may come twice
 			s.Bytes, last.file, last.end = s.Bytes+int64(e.Len), file, e.Off+int64(e.Len)
 			s.Saved += int64(e.Len) - e.Weight()
 		}
