@@ -77,6 +77,36 @@ func testInnermostRuleHolds(t *testing.T) {
 	}
 }
 
+// TestRuleOfUnlistableDirectory: a mount that searches for a file's name gives up at a listing that
+// fails. The write waits for that search, and its bytes stay plain.
+func TestRuleOfUnlistableDirectory(t *testing.T) {
+	harness.RunInVirtualTime(t, testRuleOfUnlistableDirectory)
+}
+
+func testRuleOfUnlistableDirectory(t *testing.T) {
+	w := newWorld(t).withData(t)
+	m := w.mount(t, false)
+	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
+	file := m.create(t, dir, "file", meta.TypeFile|0o644)
+	w.setCompression(t, m, map[lcfs.Ino]bool{dir: true})
+	const damaged = 100 // listings; later ones are sound, so that an endless search fails the test
+	var listings atomic.Int64
+	honest := w.Answer
+	w.Answer = func(g *wire.Get, r *wire.Rows) {
+		honest(g, r)
+		if g.List != nil && listings.Add(1) <= damaged {
+			r.Dentries = nil
+		}
+	}
+	on, err := w.mount(t, false).names.LoadCompressionRule(bg, file)
+	if on || lcfs.KindOf(err) != lcfs.Corrupt {
+		t.Errorf("after %d listings, the rule is %v: %v", listings.Load(), on, err)
+	}
+	if w.mount(t, false).compresses(t, file) {
+		t.Error("a file without a verified name is compressed")
+	}
+}
+
 // TestDirectoryMovedElsewhere: the program looks no name above its files up again.
 func TestDirectoryMovedElsewhere(t *testing.T) {
 	harness.RunInVirtualTime(t, testDirectoryMovedElsewhere)
