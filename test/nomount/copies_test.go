@@ -71,7 +71,6 @@ func TestPipes(t *testing.T) {
 
 // TestOwner puts a file into the directory of a team. Only Linux knows the user's own number.
 func TestOwner(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		const owner, group = 5001, 5000
 		check(t, os.Chown(m.mounted(""), owner, group), syscall.Chmod(m.mounted(""), 0o2770))
@@ -91,7 +90,6 @@ func TestOwner(t *testing.T) {
 
 // TestOddNames checks that each name arrives with its own content, or is named.
 func TestOddNames(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		notOnWindows := []string{"a:b", "NUL", `..\up`, "what?", "dot.", "latin\xe9"}
 		names := append([]string{"plain", "Case", "case", "caf\u00e9", "cafe\u0301", "dot"}, notOnWindows...)
@@ -116,7 +114,6 @@ func TestOddNames(t *testing.T) {
 
 // TestNamesOfMac puts the files that the Finder leaves, and a decomposed name.
 func TestNamesOfMac(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		names := []string{".DS_Store", "._plan", "cafe\u0301"}
 		for _, name := range names {
@@ -133,7 +130,6 @@ func TestNamesOfMac(t *testing.T) {
 
 // TestGetKeepsFilePrivate replaces a private file in a directory that all users can read.
 func TestGetKeepsFilePrivate(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		writeFile(t, m.mounted("private"), []byte("newer"))
 		writeFile(t, m.local("open/private"), []byte("old"))
@@ -148,7 +144,6 @@ func TestGetKeepsFilePrivate(t *testing.T) {
 }
 
 func TestSnapshot(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		m.feed(t, []byte("old"), "put", "-", m.remote("file")).want(t, 0)
 		m.cluster.MustRun(t, "snapshot", "create", m.name)
@@ -165,7 +160,6 @@ func TestSnapshot(t *testing.T) {
 
 // TestQuota replaces a file with one that does not fit.
 func TestQuota(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		m.cluster.MustRun(t, "project", "create", m.mounted("small"), "--quota", "1M")
 		m.feed(t, []byte("old"), "put", "-", m.remote("small/file")).want(t, 0)
@@ -177,7 +171,6 @@ func TestQuota(t *testing.T) {
 }
 
 func TestOpenSSH(t *testing.T) {
-	skipEveryday(t)
 	if _, err := exec.LookPath("sftp"); err != nil && os.Getenv("CI") != "true" {
 		t.Skip("needs sftp, of the package openssh-client")
 	}

@@ -7,7 +7,7 @@
 //	portable  a build with the tag portable, which has the code of macOS
 //	PATH.exe  a build for Windows, under wine; 'scripts/soak windows' prepares WINEPREFIX
 //
-// Without that variable, only the tests of everyday copies run, with bin/lcfs.
+// Without that variable, the tests use bin/lcfs.
 // 'scripts/soak rclone' sets LCFS_TEST_RCLONE for TestRclone.
 //
 // All tests share one cluster, except that TestDisruptions has one for each program.

@@ -57,7 +57,6 @@ func (m *machine) hasDraft(t *testing.T) bool {
 }
 
 func TestInterruptedPut(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		const cleanUpTime = 5 * time.Second // after which put gives up; a busy machine may need more
 		writeFile(t, m.mounted("file"), []byte("old"))
@@ -93,7 +92,6 @@ func TestInterruptedPut(t *testing.T) {
 
 // TestPutAfterLoss repeats a put when the only replica of the copy is gone.
 func TestPutAfterLoss(t *testing.T) {
-	skipEveryday(t)
 	own := cluster.New(t, cluster.Config{Chunkservers: 2, Replicas: 1, Mounts: 1, Top: cluster.FurtherVolume})
 	m, content := newMachine(t, clients[0], own).join(t), randomBytes(2<<20)
 	writeFile(t, m.local("file"), content)
@@ -120,7 +118,6 @@ func TestPutAfterLoss(t *testing.T) {
 
 // TestDisruptions has the checks that would disturb other tests. They all run in a further volume.
 func TestDisruptions(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		own := cluster.New(t, cluster.Config{Replicas: 2, Mounts: 1, Top: cluster.FurtherVolume})
 		m := newMachine(t, c, own).join(t)

@@ -32,7 +32,6 @@ func (m *machine) showKey(t *testing.T) shownKey {
 }
 
 func TestReadOnlyKey(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		m := newMachine(t, c, shared).join(t, "--read-only")
 		writeFile(t, m.mounted("file"), []byte("old"))
@@ -44,7 +43,6 @@ func TestReadOnlyKey(t *testing.T) {
 }
 
 func TestStatus(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		r := m.run(t, "status", "--json")
 		s := decode[struct {
@@ -62,7 +60,6 @@ func TestStatus(t *testing.T) {
 }
 
 func TestPassphrase(t *testing.T) {
-	skipEveryday(t)
 	forMembers(t, func(t *testing.T, m *machine) {
 		writeFile(t, m.mounted("file"), nil)
 		check(t, os.WriteFile(m.local("words"), []byte("five rather long words here\n"), 0o600))
@@ -80,7 +77,6 @@ func TestPassphrase(t *testing.T) {
 
 // TestKeysFrom gives a directory of 'lcfs key create' to a machine that has not joined.
 func TestKeysFrom(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		m := newMachine(t, c, shared)
 		create := shared.Command("key", "create", m.local("secret"))
@@ -100,7 +96,6 @@ func TestKeysFrom(t *testing.T) {
 // TestPrivateKey uses the default directory on Windows. wine turns access lists into mode bits, and
 // back. It gives the user's rights to the group, too; a file without a list gets 0644.
 func TestPrivateKey(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		m := newMachine(t, c, shared)
 		dir, others, remedy := m.local("keys"), os.FileMode(0o077), "chmod"
@@ -141,7 +136,6 @@ exec setpriv --reuid %d --regid %[1]d --clear-groups "$@"`, uid), "sh"}, m.progr
 // TestUsers lets one user work without root and /dev/fuse. Another user of the machine cannot read
 // the key, and gets nothing.
 func TestUsers(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		const member, stranger = 5002, 5003
 		m := newMachine(t, c, shared)
@@ -170,7 +164,6 @@ func TestUsers(t *testing.T) {
 }
 
 func TestNoMountCommand(t *testing.T) {
-	skipEveryday(t)
 	forClients(t, func(t *testing.T, c client) {
 		newMachine(t, c, shared).run(t, "mount", "--join", "-", "X:").wantRefusal(t, "lcfs get", "lcfs put", "SMB gateway")
 	}, portable, windows)

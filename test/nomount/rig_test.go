@@ -93,13 +93,6 @@ func forMembers(t *testing.T, test func(*testing.T, *machine)) {
 	forClients(t, func(t *testing.T, c client) { test(t, newMachine(t, c, shared).join(t)) })
 }
 
-// skipEveryday keeps a test out of the everyday run.
-func skipEveryday(t *testing.T) {
-	if os.Getenv("LCFS_TEST_CLIENTS") == "" {
-		t.Skip("runs with LCFS_TEST_CLIENTS=linux,portable")
-	}
-}
-
 // A machine has a client, a home directory with its keys, and a directory in the volume.
 type machine struct {
 	client
