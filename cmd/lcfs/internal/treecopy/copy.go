@@ -140,7 +140,7 @@ func (c *Copier) copyDirContent(ctx context.Context, from sourceFile, dst *Dir, 
 		return err
 	}
 	defer src.Close()
-	lends := top && dst.lendsGroup(from.Gid)
+	lends := dst.lendsGroup(from.Gid)
 	if top {
 		removeInheritedACLs(procFDPath(dst.f))
 	}
