@@ -44,7 +44,7 @@ func TestLinks(t *testing.T) {
 	for name := range files {
 		if isPage(name) {
 			for _, target := range findBrokenLinks(files, name) {
-				t.Errorf("%s links to %s, which is not there", name, target)
+				t.Errorf("%s links to %s, which is not there, or not in the package", name, target)
 			}
 		}
 	}
@@ -55,10 +55,11 @@ func TestFindBrokenLinks(t *testing.T) {
 		"# Top\n[a](#top) [a\nb](../b.md#lcfs-set---json) ![a](../b.md) [a](https://example.org/a)": 0,
 		"[a](../b.md#a-mounts-end) [a](../b.md#a-mounts-end-1)":                                     0,
 		"`a[1](b)`\n```go\nf[T](x)\n```\n":                                                          0,
+		"![a](b.svg) [a](../test/b.txt)":                                                            1,
 		"[a](b.md) ![a](a.png) [a](#top)":                                                           3,
 		"[a](../b.md#comment) [a](../b.md#a-mounts-end-2)":                                          2,
 	} {
-		files := tree{"docs/a.md": text,
+		files := tree{"docs/a.md": text, "docs/b.svg": "", "test/b.txt": "",
 			"b.md": "## `lcfs set --json`\n```sh\n# comment\n```\n## A mount's end\n### A mount's end\n"}
 		if got := findBrokenLinks(files, "docs/a.md"); len(got) != want {
 			t.Errorf("%q: found %q, want %d", text, got, want)
@@ -81,7 +82,11 @@ func findBrokenLinks(files tree, page string) (targets []string) {
 		if file == "" {
 			file = path.Base(page)
 		}
-		if text, ok := files[path.Join(path.Dir(page), file)]; !ok || anchor != "" && !listAnchors(text)[anchor] {
+		target := path.Join(path.Dir(page), file)
+		text, exists := files[target]
+		isPackaged := isPage(target) || within(target, "docs")
+		hasAnchor := anchor == "" || listAnchors(text)[anchor]
+		if !exists || !isPackaged || !hasAnchor {
 			targets = append(targets, link[1])
 		}
 	}
