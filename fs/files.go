@@ -9,9 +9,7 @@ import (
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
-	"lcfs/pkg/wire"
 )
 
 // These types are the arguments and results of the methods of Files.
@@ -30,15 +28,16 @@ type (
 // Files works on inode numbers. Most programs want [Root], which works on paths.
 type Files struct {
 	*operations
-	rows *metadata.DB
-	open *openInodes
+	rows  *metadata.DB
+	open  *openInodes
+	guard *lockGuard
 }
 
 type operations = ops.Volume
 
 // Files returns the volume's file operations as Go methods, for a program that uses or serves the
 // files without Mount.
-func (v *Volume) Files() *Files { return &Files{v.ops, v.db, &v.opened} }
+func (v *Volume) Files() *Files { return &Files{v.ops, v.db, &v.opened, &v.lockGuard} }
 
 // noID is the number -1 of chown(2). The kernel refuses to remove a file with such an owner.
 const noID = math.MaxUint32
@@ -55,6 +54,10 @@ func (f Files) Create(ctx context.Context, parent lcfs.Ino, name string, mode, r
 	if err := checkCaller(who); err != nil {
 		return Attr{}, err
 	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return Attr{}, err
+	}
 	return f.operations.Create(ctx, parent, name, mode, rdev, who)
 }
 
@@ -65,7 +68,7 @@ const permissions = 0o7777
 // Release. Kinds Exist, Quota.
 func (f Files) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (Attr, File, error) {
-	return f.createAndOpen(mode, who, func(mode uint32) (Attr, File, error) {
+	return f.createAndOpen(ctx, mode, who, func(ctx context.Context, mode uint32) (Attr, File, error) {
 		return f.operations.CreateFile(ctx, parent, name, mode, who, appends)
 	})
 }
@@ -73,20 +76,24 @@ func (f Files) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mod
 // Tmpfile is like CreateFile, for a file without a name. Link may give it a name later.
 func (f Files) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (Attr, File,
 	error) {
-	return f.createAndOpen(mode, who, func(mode uint32) (Attr, File, error) {
+	return f.createAndOpen(ctx, mode, who, func(ctx context.Context, mode uint32) (Attr, File, error) {
 		return f.operations.Tmpfile(ctx, parent, mode, who, appends)
 	})
 }
 
-func (f Files) createAndOpen(mode uint32, who Caller,
-	create func(mode uint32) (Attr, File, error)) (Attr, File, error) {
+func (f Files) createAndOpen(ctx context.Context, mode uint32, who Caller,
+	create func(ctx context.Context, mode uint32) (Attr, File, error)) (Attr, File, error) {
 	if mode&^(meta.TypeFile|permissions) != 0 {
 		return Attr{}, File{}, lcfs.Errorf("create", lcfs.Invalid, "the mode %#o is not that of a regular file", mode)
 	}
 	if err := checkCaller(who); err != nil {
 		return Attr{}, File{}, err
 	}
-	a, file, err := create(mode | meta.TypeFile)
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return Attr{}, File{}, err
+	}
+	a, file, err := create(ctx, mode|meta.TypeFile)
 	if err == nil {
 		f.open.add(openInode{ino: file.Ino}, file.FID)
 	}
@@ -99,6 +106,10 @@ func (f Files) Symlink(ctx context.Context, parent lcfs.Ino, name, target string
 		return Attr{}, lcfs.Errorf("symlink", lcfs.Invalid, "the target is empty or has a zero byte")
 	}
 	if err := checkCaller(who); err != nil {
+		return Attr{}, err
+	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
 		return Attr{}, err
 	}
 	return f.operations.Symlink(ctx, parent, name, target, who)
@@ -120,6 +131,10 @@ func (f Files) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (Attr, error
 			*id = nil
 		}
 	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return Attr{}, err
+	}
 	return f.operations.SetAttr(ctx, ino, c)
 }
 
@@ -127,6 +142,10 @@ func (f Files) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (Attr, error
 // setxattr(2). Kinds Exist, NoAttr, TooLarge; NoSpace if the inode has too many attributes;
 // Unsupported or Invalid for a bad name.
 func (f Files) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return err
+	}
 	return f.operations.SetXattr(ctx, ino, name, bytes.Clone(value), flags) // the cache keeps the slice
 }
 
@@ -136,35 +155,4 @@ func (f Files) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) er
 		return lcfs.Errorf("list", lcfs.Invalid, "the cursor is nil")
 	}
 	return f.operations.Next(ctx, dir, w)
-}
-
-// Lock acquires an fcntl(2) or flock(2) lock, which holds across all mounts. When Lock returns, the
-// writes of earlier holders are visible. Kinds Locked, Deadlock, NoLocks, Interrupted.
-func (f Files) Lock(ctx context.Context, l locks.Lock, wait bool) error {
-	if err := checkLock(l); err != nil {
-		return err
-	}
-	return f.operations.Lock(ctx, l, wait)
-}
-
-// Unlock releases locks. The next holder sees the data that was written under them.
-func (f Files) Unlock(ctx context.Context, l locks.Lock) error {
-	if err := checkLock(l); err != nil {
-		return err
-	}
-	return f.operations.Unlock(ctx, l)
-}
-
-// TestLock returns a lock that conflicts with l, or nil.
-func (f Files) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
-	if err := checkLock(l); err != nil {
-		return nil, err
-	}
-	return f.operations.TestLock(ctx, l)
-}
-
-// checkLock refuses a lock that the masters would not read.
-func checkLock(l locks.Lock) error {
-	_, err := wire.NewLock(l).Of(lcfs.SessionID{})
-	return err
 }

@@ -127,6 +127,10 @@ func (f Files) Write(ctx context.Context, file File, off int64, p []byte) error 
 	if err := f.checkWrite(ctx, file, off); err != nil {
 		return err
 	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return err
+	}
 	return f.operations.Write(ctx, file, off, p)
 }
 
@@ -134,6 +138,10 @@ func (f Files) Write(ctx context.Context, file File, off int64, p []byte) error 
 // written. Kind Quota if not one byte fits.
 func (f Files) WriteSome(ctx context.Context, file File, off int64, p []byte) (int, error) {
 	if err := f.checkWrite(ctx, file, off); err != nil {
+		return 0, err
+	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
 		return 0, err
 	}
 	return f.operations.WriteSome(ctx, file, off, p)
@@ -154,6 +162,10 @@ func (f Files) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.R
 	if _, err := f.regularFileFID(ctx, "allocate", ino); err != nil {
 		return err
 	}
+	ctx, err := f.guard.admitChange(ctx)
+	if err != nil {
+		return err
+	}
 	return f.operations.Allocate(ctx, ino, mode, r)
 }
 
@@ -171,6 +183,10 @@ func (f Files) Copy(ctx context.Context, from Source, off int64, to File, at, n 
 	case from.FID == lcfs.FID{}:
 		err = lcfs.Errorf("copy", lcfs.Invalid, "the source has no FID")
 	}
+	if err != nil {
+		return 0, err
+	}
+	ctx, err = f.guard.admitChange(ctx)
 	if err != nil {
 		return 0, err
 	}

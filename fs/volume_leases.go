@@ -103,7 +103,7 @@ func (v *Volume) Ended(err error, renew func()) {
 		renew()
 		return
 	}
-	v.ops.LoseLocks() // first, so that no write comes between the two
+	ops.DoubtLocks(v.ops) // first, so that no write comes between the two
 	v.data.LoseDirty(err)
 	v.rooms.Reset()
 	v.db.Reset(err, renew)

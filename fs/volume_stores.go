@@ -1,18 +1,26 @@
 package fs
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 )
+
+// releasePause lies between two checks whether programs have released their lost locks.
+const releasePause = 100 * time.Millisecond
 
 // pageCache is the kernel, which holds the stores through mappings.
 type pageCache interface {
 	ListMappable() []lcfs.Ino
 	WriteBack(context.Context) error
+	GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end func())) (endAll func())
 }
 
 // guardStoresOfSession implements session.Config.Ending.
@@ -28,7 +36,8 @@ func (v *Volume) guardStoresOfSession() (collect func()) {
 
 // guardStores keeps the pending stores through mappings from replacing the changes that other
 // mounts have made after since. collect has the kernel write its pages back in the background, and
-// then ends the guard. If the volume closes first, the guard stays.
+// then ends the guard. The mappings of programs with a lost lock keep theirs until all lost locks
+// are released. If the volume closes first, the guard stays.
 func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 	inos := slices.DeleteFunc(kernel.ListMappable(), func(ino lcfs.Ino) bool {
 		return metadata.EndsWithSession(v.db, ino)
@@ -45,10 +54,36 @@ func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 		go func() {
 			defer v.calls.running.Done()
 			_ = v.cfg.Fault.At("stores.collect")
-			if kernel.WriteBack(v.calls.open) == nil {
-				end()
+			if v.collectStores(kernel, since, end) == nil {
 				record.Drop()
 			}
 		}()
 	}
+}
+
+// collectStores does the work of collect in guardStores. end ends the guard of all files.
+func (v *Volume) collectStores(kernel pageCache, since int64, end func()) error {
+	ctx := v.calls.open
+	if _, err := ops.AwaitLockVerdict(ctx, v.ops); err != nil {
+		return err
+	}
+	endStopped := kernel.GuardStoppedMappings(since, func(ino lcfs.Ino) func() {
+		return v.data.GuardStores([]lcfs.Ino{ino}, since)
+	})
+	hasLostLocks := ops.HasLostLocks(v.ops)
+	err := kernel.WriteBack(ctx)
+	if err != nil {
+		return err
+	}
+	end()
+	if hasLostLocks {
+		for err == nil && ops.HasLostLocks(v.ops) {
+			err = wait.Sleep(ctx, releasePause)
+		}
+		err = cmp.Or(err, kernel.WriteBack(ctx))
+	}
+	if err == nil {
+		endStopped()
+	}
+	return err
 }

@@ -58,6 +58,8 @@ type cleanPages []lcfs.Ino
 func (p cleanPages) ListMappable() []lcfs.Ino      { return p }
 func (cleanPages) WriteBack(context.Context) error { return nil }
 
+func (cleanPages) GuardStoppedMappings(int64, func(lcfs.Ino) func()) func() { return func() {} }
+
 // TestStoresOutliveSession ends the session of a mount that is cut off, while an fsync of its pages
 // is under way, and further pages are dirty.
 func TestStoresOutliveSession(t *testing.T) {

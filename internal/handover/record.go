@@ -37,7 +37,7 @@ const (
 	History  Kind = 26 // filedata: the versions of a File with pages from a mapping; 0.4 ignores it
 	Guard    Kind = 27 // fs: the kernel may have dirty pages from an ended session; 0.4 ignores it
 	LostLock Kind = 28 // ops: like Lock, for the locks of ended sessions; 0.4 ignores it
-	Unlocked Kind = 29 // ops: the versions of a file with such locks; 0.4 ignores it
+	Unlocked Kind = 29 // ops: the versions of a file with such locks; only 0.5 writes it
 )
 
 // The words of a slot's head.

@@ -1,6 +1,8 @@
 package status
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"lcfs/pkg/tally"
@@ -27,11 +29,37 @@ type Mount struct {
 	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
 	Takeover *Takeover `json:"takeover,omitempty"`
 	Traffic  *Traffic  `json:"traffic,omitempty"` // nil: the leader is of 0.3 or older
+	// Stopped has the first programs that have lost a lock, and get EIO.
+	Stopped []Program `json:"stopped_programs,omitempty"`
 	Build
 	Certificate
 
 	Began int64 `json:"-"` // start of the session, in Unix nanoseconds
 	Tally Tally `json:"-"`
+}
+
+// Program is a process on the machine of a mount. The masters do not learn its name, which may be
+// that of a file.
+type Program struct {
+	PID     uint32 `json:"pid"`     // 0: the mount cannot see the process
+	Started uint64 `json:"started"` // in clock ticks since the machine started; 0: unknown
+	Command string `json:"-"`       // only that machine can fill it in
+}
+
+// DescribePrograms names programs, as in "process 12 (sqlite3), process 34".
+func DescribePrograms(all []Program) string {
+	var names []string
+	for _, p := range all {
+		switch {
+		case p.PID == 0:
+			names = append(names, "a process that the mount cannot see")
+		case p.Command == "":
+			names = append(names, fmt.Sprintf("process %d", p.PID))
+		default:
+			names = append(names, fmt.Sprintf("process %d (%s)", p.PID, p.Command))
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // Suspended is the state of the mounts of a suspended volume.

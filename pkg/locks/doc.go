@@ -15,6 +15,14 @@
 // A new leader knows all locks only when every session has reported its own. So the leader's Table
 // begins Closed: it records locks, and requests wait.
 //
+// # Ended sessions
+//
+// A session may end although no other owner wants its locks, as when a laptop sleeps. The leader's
+// Table remembers these locks (ended.go), and the mount's next session regains them. The Table
+// forgets a session's locks on a file when another owner gets a lock in their way, or tests for
+// one. It grants no lease on such a file, because it would not see the locks under the lease. Only
+// memory has the locks, and only within limits: a forgotten lock is lost, which is always safe.
+//
 // # Leases
 //
 // A database takes and releases several locks in each transaction. If only one session has locks on

@@ -24,12 +24,14 @@ type lease struct {
 // leaseOwner owns the lock that stands for a lease: a write lock on the whole file.
 const leaseOwner = math.MaxUint64
 
-// Lease gives a session the lease on a file, unless another session has locks there or a request
-// waits. The table forgets which locks the session has on the file, until Return.
+// Lease gives a session the lease on a file, unless another session has locks there or may regain
+// some, or a request waits. The table forgets which locks the session has on the file, until
+// Return.
 func (t *Table) Lease(sid lcfs.SessionID, id File) (granted bool) {
 	f := t.findOrAddFile(id)
 	defer t.dropFileIfUnused(id)
-	if t.Closed || f.lease != nil || len(f.waits) > 0 || t.held[sid] >= MaxHeld {
+	isContested := f.lease != nil || len(f.waits) > 0 || t.ended.findFile(id) != nil
+	if t.Closed || isContested || t.held[sid] >= MaxHeld {
 		return false
 	}
 	for o := range f.held {

@@ -74,7 +74,8 @@ type Table struct {
 	waits  map[lcfs.SessionID]*waiting
 	// For each session and file, the number of owners with locks plus waiting requests. With
 	// thousands of sessions, an operation of one session must not scan all files.
-	in map[lcfs.SessionID]map[File]int
+	in    map[lcfs.SessionID]map[File]int
+	ended endedLocks
 }
 
 // New makes an empty table.
@@ -120,6 +121,7 @@ func (t *Table) Ask(r Request) []Answer {
 	var others []Answer
 	decides := !t.Closed && f.lease == nil
 	if r.Test && f.lease == nil {
+		t.ended.forgetConflicts(r.Lock)
 		return []Answer{{r.SID, r.Number, 0}}
 	}
 	if r.Flock && decides && f.held[r.Owner] != nil {
@@ -136,7 +138,8 @@ func (t *Table) Ask(r Request) []Answer {
 		return answer(lcfs.NoLocks)
 	case decides && f.index.findConflict(&r.Lock) == nil:
 		downgrades := f.isDowngrade(&r.Lock)
-		if t.Put(r.Lock); downgrades {
+		t.Put(r.Lock)
+		if downgrades {
 			return append(answer(0), t.grantWaiting(id)...)
 		}
 		return answer(0)
@@ -153,6 +156,7 @@ func (t *Table) Ask(r Request) []Answer {
 
 // Put records a lock that its owner holds already, without checking for conflicts.
 func (t *Table) Put(l Lock) {
+	t.ended.forgetConflicts(l)
 	id, f := l.File(), t.findOrAddFile(l.File())
 	m := f.held[l.Owner]
 	if m == nil {

@@ -33,3 +33,6 @@ func NewLockLease(f locks.File, held []locks.Lock) *LockLease {
 func (l *LockLease) File() locks.File {
 	return locks.File{Ino: lcfs.Ino(l.GetIno()), Flock: l.GetFlock()}
 }
+
+// MaxStoppedPrograms limits KeepAlive.Stopped.
+const MaxStoppedPrograms = 256

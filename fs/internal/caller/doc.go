@@ -17,6 +17,8 @@
 //	                                    WorkingNode
 //	shells and tar, known by name       CommandOf        an old "latest"; an incremental tar may
 //	                                                     miss changes
+//	a lock is lost                      InspectLineage,  EIO if its user has lost a lock in that
+//	                                    FindHolders      project; the status may lack its pid
 //	Go's SIGURG                         IsOnlyPreempted  a request that waits long may get EINTR
 //	another mount moves a directory     MayBeRenaming,   the program may get ESTALE
 //	                                    WorkingNode

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -83,7 +84,10 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	}
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
-	f.mu.Lock()
+	if err := f.lockForChange(ctx); err != nil {
+		d.mem.add(who, -counted)
+		return err
+	}
 	defer f.mu.Unlock()
 	f.recordWriteForTakeover(fid, mtime, rules)
 	f.party = who
@@ -92,6 +96,21 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	f.flushIfSequential(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.Limit()/2 {
 		d.requestFlushAll()
+	}
+	return nil
+}
+
+// lockForChange takes mu, unless the program of ctx has lost a lock. LoseDirty takes mu, too. So
+// the change either belongs to the session in which the program had its locks, or fails here.
+func (f *file) lockForChange(ctx context.Context) error {
+	fence := losses.FenceOf(ctx)
+	f.mu.Lock()
+	for fence.IsClosed() {
+		f.mu.Unlock()
+		if err := fence.Reopen(); err != nil {
+			return err
+		}
+		f.mu.Lock()
 	}
 	return nil
 }

@@ -303,6 +303,12 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 	if err != nil {
 		return err
 	}
+	f := d.pinFile(ino, true)
+	defer d.unpin(f)
+	if err := f.lockForChange(ctx); err != nil {
+		d.mem.add(who, -counted)
+		return err
+	}
 	b := d.pool.Get(len(p))
 	copy(b, p)
 	d.mem.add(who, int64(cap(b))-counted)
@@ -319,6 +325,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 			done <- err
 		},
 	})
+	f.mu.Unlock()
 	ctx.Done() // as in awaitJobs
 	d.writer.Attend()
 	select {

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/tally"
@@ -126,6 +127,8 @@ type call struct {
 	uninterruptible bool   // the previous process may have made the change, so no interrupt ends the request
 
 	party shares.Party // set by the handlers whose operations need a share
+	fence losses.Fence // see admitRequest
+	gate  lockGate     // of the fence
 
 	cost     int64  // the bytes of memory that the request keeps if it waits
 	oldPages []byte // the part of request.out that earlier answers have filled, without the first page
@@ -147,13 +150,15 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value has only the request's note and its party.
+// Value has only the request's note, its party and its fence.
 func (c *call) Value(key any) any {
 	switch key.(type) {
 	case handover.NoteKey:
 		return c.note
 	case shares.Key:
 		return &c.party
+	case losses.FenceKey:
+		return &c.fence
 	}
 	return nil
 }

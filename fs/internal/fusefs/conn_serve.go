@@ -248,6 +248,7 @@ func (c *conn) beginCall(r *request) {
 	h := argsOf[fuse.InHeader](r)
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
 	r.readAt, r.kind, r.brief, r.writesBack = time.Now(), tally.None, false, r.isWriteBack()
+	r.eager = r.mayWaitForLock()
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
 		r.note = &r.ownNote

@@ -51,6 +51,14 @@
 // mount may not inspect in /proc, and handles of files that were locked before. The reason for the
 // latter is that /proc does not show a descriptor which comes and goes between two checks.
 //
+// # Lost locks
+//
+// While a lock is lost (see package ops), each request that opens, reads, changes, syncs or locks
+// gets EIO if it is about the locked file, or if its program or an ancestor has that file open
+// (lock_lost.go). The mount looks into /proc only then. If /proc hides the program, the request
+// fails if its user has lost a lock in the request's project. Closes, unlocks, lookups and the
+// write-back of pages never fail, so a stopped program can end.
+//
 // # Memory mappings
 //
 // Only the kernel knows the bytes that programs store through shared mappings, until it writes them
@@ -59,6 +67,9 @@
 // write them back in time: by a sync through the mount point if there still is one, and otherwise
 // by a notification that drops the pages. That notification waits for each page that a request
 // keeps locked, so an ending mount fails its other requests if one stalls (conn_ending.go).
+//
+// A granted lock drops the kernel's pages of a file that another mount has changed. An unlock writes
+// nothing back, because that would empty the cache of SQLite.
 //
 // A program gets SIGBUS behind the end of the file as the kernel knows it. So the kernel must have
 // every size that stat shows, also while another program's write is under way

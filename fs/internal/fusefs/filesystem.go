@@ -104,15 +104,20 @@ var operations = [...]operation{
 }
 
 const (
-	opLookup     = 1
-	opGetattr    = 3
-	opMkdir      = 9
-	opRename     = 12
-	opRead       = 15
-	opWrite      = 16
-	opRelease    = 18
-	opReleaseDir = 29
-	opRename2    = 45
+	opLookup        = 1
+	opGetattr       = 3
+	opMkdir         = 9
+	opRename        = 12
+	opRead          = 15
+	opWrite         = 16
+	opRelease       = 18
+	opFsync         = 20
+	opReleaseDir    = 29
+	opFsyncDir      = 30
+	opSetlk         = 32
+	opSetlkw        = 33
+	opRename2       = 45
+	opCopyFileRange = 47
 )
 
 // Requests that are not operations.
@@ -147,12 +152,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	r.noteChangeCounts()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
-	var err error
-	if do := fs.handlerFor(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.IsNode(r.ino()) {
-		err = fs.runDurably(r, op, do)
-	} else {
-		err = do(fs, r)
-	}
+	err := fs.runOperation(r, op)
 	if err == nil {
 		fs.places.noteAnswer(r)
 	}
@@ -165,6 +165,18 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 		fs.log.Info("request", "op", op, "ino", h.NodeId, "status", fmt.Sprint(status))
 	}
 	return status
+}
+
+// runOperation runs the handler of the operation op, unless its program has lost a lock.
+func (fs *filesystem) runOperation(r *request, op string) error {
+	if err := fs.admitRequest(r); err != nil {
+		return err
+	}
+	do := fs.handlerFor(r.opcode, r.ino())
+	if fs.dirSync && !snapshotfs.IsNode(r.ino()) {
+		return fs.runDurably(r, op, do)
+	}
+	return do(fs, r)
 }
 
 // addToTally adds a request to the tally: the bytes read or written, or a failure with EIO.

@@ -53,6 +53,8 @@ type openFile struct {
 	syncs  bool         // each write must be durable when it returns
 	party  shares.Party // of the program that opened the file; it pays for locks and dirty bytes
 	record handover.Record
+
+	atClose func() // see callAtClose; may be nil
 }
 
 func newHandles(dev string, shared *handover.Memory) *handles {
@@ -129,6 +131,26 @@ func (h *handles) removeFile(fh uint64) (f openFile, found bool) {
 	h.pool.Add(f.party, -1)
 	h.countMappable(f, -1)
 	return f, true
+}
+
+// callAtClose has do called when a file's handle is closed, or at once if the handle is gone.
+func (h *handles) callAtClose(fh uint64, do func()) {
+	h.mu.Lock()
+	f, isOpen := h.files[fh]
+	if isOpen {
+		earlier := f.atClose
+		f.atClose = func() {
+			if earlier != nil {
+				earlier()
+			}
+			do()
+		}
+		h.files[fh] = f
+	}
+	h.mu.Unlock()
+	if !isOpen {
+		do()
+	}
 }
 
 // noteLock records that a program asks for a lock through a handle. It returns the handle, and the

@@ -121,6 +121,20 @@ func (h *handles) refreshPages(r *request, a *ops.Attr) {
 	}
 }
 
+// refreshLockedPages is like refreshPages, for an answer to a lock, which has no attributes. It
+// shows the previous holder's writes to mappings and to splice, which do not ask for them.
+func (h *handles) refreshLockedPages(r *request, a *ops.Attr) {
+	_, before, isOld := h.checkPages(a.Ino, fileVersion{a.Read, a.Size})
+	switch {
+	case !isOld:
+	case a.Size >= before.size:
+		h.refreshPages(r, a)
+	default: // only the next answer with attributes can lower the size
+		r.Done()
+		r.conn.invalidate(a.Ino, 0)
+	}
+}
+
 // noteSetACL records that a program sets a file's access control list. The list changes the mode,
 // which the kernel learns only from a later answer.
 func (h *handles) noteSetACL(ino lcfs.Ino) {

@@ -4,7 +4,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -17,6 +16,8 @@ type fileLocks struct {
 	vol     *ops.Volume
 	handles *handles
 	owners  *lockOwners
+
+	bystanders bystanders
 }
 
 func newFileLocks(vol *ops.Volume, h *handles) *fileLocks {
@@ -74,17 +75,21 @@ func (f *fileLocks) setlk(r *request) error {
 	return f.takeLock(r, l, false)
 }
 
+// mayWaitForLock reports whether a request takes a lock, and waits for other owners.
+func (r *request) mayWaitForLock() bool {
+	return r.opcode == opSetlkw && argsOf[fuse.LkIn](r).Lk.Typ != unix.F_UNLCK
+}
+
 func (f *fileLocks) setlkw(r *request) error {
-	if argsOf[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) sends its unlock as a blocking request, too
+	if !r.mayWaitForLock() { // flock(2) sends its unlock as a blocking request, too
 		r.kind = tally.Lock
 		return f.setlk(r)
 	}
-	r.eager = true
 	defer func() {
-		if r.hasWaited() { // the next request gets a new call anyway
+		if r.hasWaited() {
 			r.conn.tally.Add(tally.Lock, 0) // the wait may have been for another owner
 		} else {
-			r.eager, r.kind = false, tally.Lock
+			r.kind = tally.Lock
 		}
 	}()
 	return f.takeLock(r, r.requestedLock(), true)
@@ -101,13 +106,17 @@ func (f *fileLocks) takeLock(r *request, l locks.Lock, wait bool) error {
 	if conflict && !wait {
 		r.awaitCloses()
 	}
-	err := f.vol.Lock(r.call, l, wait)
-	if err == nil && r.hasWaited() {
+	a, err := ops.LockAndStat(r.call, f.vol, l, wait)
+	if err != nil {
+		return err
+	}
+	if r.hasWaited() {
 		// Another thread may have closed a descriptor meanwhile, which has removed the owner. The
 		// lock stands, so the program must get no error.
 		_ = f.owners.noteRequest(r.call, fh, l, r.thread)
 	}
-	return err
+	f.handles.refreshLockedPages(r, &a)
+	return nil
 }
 
 // prepareRequest sets the request's party, and releases the locks that have ended and that matter
@@ -122,24 +131,4 @@ func (f *fileLocks) prepareRequest(r *request, l locks.Lock) (conflict bool) {
 			return found
 		}
 	}
-}
-
-// checkLostLocks calls ops.CheckLostLock for each owner that has asked for locks through a handle,
-// and ops.CheckLostDatabases if the handle is open for reading and writing, like all of SQLite's.
-func (f *fileLocks) checkLostLocks(r *request, fh, off, length uint64, waits bool) error {
-	for _, o := range f.owners.listOwners(fh) {
-		l := locks.Lock{Ino: o.ino, Owner: locks.Owner{ID: o.id},
-			Range: lcfs.Range{Off: int64(min(off, lcfs.MaxFileSize)), Len: int64(min(length, lcfs.MaxFileSize))}}
-		if err := ops.CheckLostLock(r.call, f.vol, l, waits); err != nil {
-			return err
-		}
-	}
-	h := f.handles.get(fh)
-	if !h.maps {
-		return nil
-	}
-	return ops.CheckLostDatabases(r.call, f.vol, h.party, func(pid uint32) bool {
-		// Programs outside this process's pid namespace have no number, and count as one.
-		return pid == r.thread || pid != 0 && r.thread != 0 && caller.IsThreadOf(r.thread, pid)
-	})
 }

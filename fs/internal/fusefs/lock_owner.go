@@ -66,12 +66,6 @@ func newLockOwners(h *handles, dropLocks func(context.Context, lcfs.Ino, uint64)
 		of: map[uint64]map[uint64]*lockOwner{}, watched: map[lcfs.Ino]map[uint64]watchedOwner{}}
 }
 
-func (t *lockOwners) listOwners(fh uint64) []*lockOwner {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Collect(maps.Values(t.of[fh]))
-}
-
 // takeTurn waits for the owner's turn, and returns false if ctx ends first. The caller calls
 // releaseTurn.
 func (o *lockOwner) takeTurn(ctx context.Context) bool {
@@ -264,17 +258,29 @@ func (t *lockOwners) checkAll(ctx context.Context) {
 	}
 	defer t.checking.Store(false)
 	t.rounds++
-	var list []*lockOwner
+	for _, o := range t.listWatched() {
+		if every := 1 + uint64(t.descriptors.Held(o.party))/checksEach; (t.rounds+o.fh+o.id)%every == 0 {
+			t.removeIfClosed(ctx, o)
+		}
+	}
+}
+
+// releaseClosedOwners checks the watched owners of some files at once.
+func (t *lockOwners) releaseClosedOwners(ctx context.Context, which func(lcfs.Ino) bool) {
+	for _, o := range t.listWatched() {
+		if which(o.ino) {
+			t.removeIfClosed(ctx, o)
+		}
+	}
+}
+
+func (t *lockOwners) listWatched() (list []*lockOwner) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, of := range t.watched {
 		for _, w := range of {
 			list = append(list, w.lockOwner)
 		}
 	}
-	t.mu.Unlock()
-	for _, o := range list {
-		if every := 1 + uint64(t.descriptors.Held(o.party))/checksEach; (t.rounds+o.fh+o.id)%every == 0 {
-			t.removeIfClosed(ctx, o)
-		}
-	}
+	return list
 }

@@ -97,9 +97,6 @@ func (fs *filesystem) setattr(r *request) error {
 		s := int64(size)
 		c.Size = &s
 		fh, _ := in.GetFh()
-		if err := fs.files.locks.checkLostLocks(r, fh, size, 1, true); err != nil {
-			return err
-		}
 		fs.files.handles.resizes.begin(r, r.ino(), fh)
 	}
 	c.Atime = timeToSet(in, fuse.FATTR_ATIME, fuse.FATTR_ATIME_NOW, in.Atime, in.Atimensec)

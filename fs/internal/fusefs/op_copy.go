@@ -28,9 +28,6 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 	in := argsOf[fuse.CopyFileRangeIn](r)
 	to := f.handles.get(in.FhOut)
 	r.party = to.party
-	if err := f.locks.checkLostLocks(r, in.FhOut, in.OffOut, in.Len, true); err != nil {
-		return err
-	}
 	if err := f.dropPrivileges(r, to.Ino, !f.keepsSetID(r, to.Ino), true); err != nil {
 		return err
 	}

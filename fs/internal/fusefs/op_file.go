@@ -155,11 +155,6 @@ func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	if err := f.dropPrivileges(r, r.ino(), in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0, direct); err != nil {
 		return 0, err
 	}
-	if !mapped && !file.Append && ops.HasLostLocks(f.vol) { // an append overwrites nothing
-		if err := f.locks.checkLostLocks(r, in.Fh, in.Offset, uint64(in.Size), false); err != nil {
-			return 0, err
-		}
-	}
 	p := r.in[unsafe.Sizeof(*in):][:in.Size]
 	n := len(p)
 	write := func() (err error) {
@@ -240,10 +235,14 @@ func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 	if !found { // the previous process has released it
 		return nil
 	}
+	if h.atClose != nil {
+		h.atClose()
+	}
 	f.handles.resizes.release(ino, fh)
 	err := f.locks.owners.removeAll(r.call, fh)
 	f.vol.Mapped(r.call, ino)
-	if h.record.Drop(); h.reads {
+	h.record.Drop()
+	if h.reads {
 		ops.ReleaseReader(f.vol, ino)
 	} else {
 		f.vol.Release(ino)
@@ -271,9 +270,6 @@ func (r *request) noteWriteBack(h openFile) {
 
 func (f *files) fallocate(r *request) error {
 	in := argsOf[fuse.FallocateIn](r)
-	if err := f.locks.checkLostLocks(r, in.Fh, in.Offset, in.Length, true); err != nil {
-		return err
-	}
 	if err := f.dropPrivileges(r, r.ino(), !f.keepsSetID(r, r.ino()), true); err != nil {
 		return err
 	}

@@ -26,5 +26,7 @@
 // loss. If more than 65,536 closed inodes have such a loss, the Log forgets arbitrary ones; Sync
 // still counts them.
 //
+// A Fence keeps a call from making a change after its program has lost a lock; see package ops.
+//
 // The lock of a Log is taken after all other locks.
 package losses

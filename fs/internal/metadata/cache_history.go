@@ -50,6 +50,14 @@ func EndsWithSession(v *DB, ino lcfs.Ino) bool {
 	return n != nil && (n.told == 0 || n.Rec.Nlink == 0)
 }
 
+// IsUnconfirmed reports whether the masters have yet to confirm the creation of a cached inode.
+func IsUnconfirmed(v *DB, ino lcfs.Ino) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n := v.nodes[ino]
+	return n != nil && n.told == 0
+}
+
 // keepVersion keeps the version of a command's file until the answer. Its node may have later
 // changes by then.
 func (b *batch) keepVersion(rec *meta.Inode, sums seal.Sums) {

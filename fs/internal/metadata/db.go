@@ -280,20 +280,26 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
-// waitUntilRunnable waits while leases cannot be trusted or too many changes are in flight. mu is
-// held, but not while waiting.
+// waitUntilRunnable waits while leases cannot be trusted or too many changes are in flight. It
+// refuses the change of a program that has lost a lock. mu is held, but not while waiting.
 func (v *DB) waitUntilRunnable(ctx context.Context, tx *Tx) error {
-	for v.mustWait(tx) {
-		// a removed machine may never hear that its session has ended, and so keeps its leases
-		if err := v.master.Refusal(); err != nil {
-			return err
+	for {
+		var err error
+		switch {
+		case tx.writes && losses.FenceOf(ctx).IsClosed():
+			err = v.runUnlocked(losses.FenceOf(ctx).Reopen)
+		case !v.mustWait(tx):
+			return nil
+		default:
+			// a removed machine may never hear that its session has ended, and so keeps its leases
+			if err = v.master.Refusal(); err == nil {
+				err = v.runUnlocked(func() error { return sleepOrInterrupt(ctx, turnPause) })
+			}
 		}
-		err := v.runUnlocked(func() error { return sleepOrInterrupt(ctx, turnPause) })
 		if err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 func (v *DB) mustWait(tx *Tx) bool {

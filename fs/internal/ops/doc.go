@@ -15,7 +15,6 @@
 //
 // The masters decide about locks. If programs often lock a file that no other mount locks,
 // heldLocks gets a lease and decides locally (lock_lease.go). Package locks has the rules.
-// lock_lost.go keeps a program whose lock has ended from overwriting another mount's change.
 //
 // The kernel checks permissions (default_permissions) and locks the directories and files that an
 // operation changes. So this package checks only facts of the volume: whether an inode exists,
@@ -35,4 +34,24 @@
 //
 // mtime and ctime follow POSIX. atime changes only when a program sets it, as with the mount option
 // noatime.
+//
+// # Lost locks
+//
+// A lock comes back, or its program stops (lock_lost.go). When a session ends, its locks become
+// doubtful, and the next hello asks for them. The welcome is the verdict: it gives back the locks
+// that no other owner has wanted. The rest are lost until their owners release them. A lock may
+// stand for any file, so the callers of this package refuse the calls of such a program altogether.
+// They first wait for the verdict, and give each call a losses.Fence. Packages metadata and
+// filedata check the fence under the lock that covers a change, so a call that waits through the
+// end of the session is admitted again.
+//
+//	failure                                     result
+//	the welcome gets lost                       the next hello asks again
+//	another master leads, or one of 0.5         the locks are lost
+//	the masters have gone back                  the locks are lost
+//	the locked file's creation was pending      its locks are lost
+//	the process ends before the verdict         the locks are lost
+//	a program unlocks before the verdict        the leader gets the unlock after the hello
+//	the session ends again                      lost locks stay lost
+//	a process of 0.5 has lost the locks         see lock_lost_inherit.go
 package ops

@@ -326,7 +326,7 @@ func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 // LoseOpenChanges records a loss of each open file that programs have changed, after the masters
 // have gone back. It returns the number of these files.
 func LoseOpenChanges(v *Volume) int {
-	v.lost.noteRollback()
+	RegainLocks(v, nil) // the files have changed under the locks
 	return v.losses.LoseOpenChanges(lcfs.WithRemedy(errors.New("the masters have gone back while the file was open"),
 		"write it again"))
 }

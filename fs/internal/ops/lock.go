@@ -33,10 +33,10 @@ type LockLeaser interface {
 type heldLocks struct {
 	master Locker
 	files  *openFiles
-	lost   lostLocks
 
 	mu    sync.Mutex // guards the fields below; not held during a request to the masters
 	table lockTable
+	lost  *lostLocks
 	// unanswered requests; the answer to an interrupted request may come late, or never
 	asked map[holding][]*lockRequest
 	waits *shares.Pool // has the unanswered requests that may wait
@@ -57,29 +57,41 @@ type lockRequest struct {
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*lockRequest{},
-		lost:  lostLocks{table: newLockTable(), files: map[lcfs.Ino]*unlockedFile{}, databases: map[holding]bool{}},
-		waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
+		lost: newLostLocks(), waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
 		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }
 
 // Lock acquires an fcntl(2) or flock(2) lock, which holds across all mounts. When Lock returns, the
 // writes of earlier holders are visible. Kinds Locked, Deadlock, Interrupted, and NoLocks if the
-// party of ctx has its share of locks or of waiting requests. Kind IO as in CheckLostLock, if a
-// write lock covers a lost one; the owner must still unlock then.
+// party of ctx has its share of locks or of waiting requests.
 //
 // If wait is false and a program of this mount holds a conflicting lock, Lock fails without asking
 // the masters. A program that has closed a file holds no lock on it, but the masters may not know
 // that yet. Lock waits until they do, even if wait is false.
 func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
+	_, err := h.lockAndStat(ctx, l, wait)
+	return err
+}
+
+// LockAndStat is like Volume.Lock, and returns the attributes that the previous holder has left.
+func LockAndStat(ctx context.Context, v *Volume, l locks.Lock, wait bool) (Attr, error) {
+	return v.lockAndStat(ctx, l, wait)
+}
+
+func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (Attr, error) {
 	dropping := h.pendingDrops(l.Ino)
 	if !wait && len(dropping) == 0 && h.hasLocalConflict(l) {
-		return lcfs.E("lock", lcfs.Locked, nil)
+		return Attr{}, lcfs.E("lock", lcfs.Locked, nil)
 	}
-	err := h.lockAndRefresh(ctx, l, wait)
-	if wait || len(dropping) == 0 || lcfs.KindOf(err) != lcfs.Locked || !awaitAllClosed(ctx, dropping) {
-		return err
+	err := h.requestLock(ctx, l, wait)
+	mayBeFreeSoon := !wait && len(dropping) > 0 && lcfs.KindOf(err) == lcfs.Locked
+	if mayBeFreeSoon && awaitAllClosed(ctx, dropping) {
+		err = h.requestLock(ctx, l, false)
 	}
-	return h.lockAndRefresh(ctx, l, false)
+	if err != nil {
+		return Attr{}, err
+	}
+	return h.files.inodes.GetAttr(ctx, l.Ino)
 }
 
 // hasLocalConflict reports whether another program of this mount holds a lock that conflicts with
@@ -102,27 +114,6 @@ func awaitAllClosed(ctx context.Context, dropping []<-chan struct{}) bool {
 		}
 	}
 	return true
-}
-
-func (h *heldLocks) lockAndRefresh(ctx context.Context, l locks.Lock, wait bool) error {
-	// SQLite locks no data, but asks for a stronger lock before it writes pages that may be stale.
-	isChecked := l.Write && !l.Flock
-	if isChecked {
-		if err := h.checkLostLock(ctx, l, false); err != nil {
-			return err
-		}
-	}
-	err := h.requestLock(ctx, l, wait)
-	if err == nil { // read the attributes again: they show the changes of the lock's previous holder
-		_, err = h.files.inodes.GetAttr(ctx, l.Ino)
-	}
-	if err == nil && isChecked { // the file may have changed during the request
-		err = h.checkLostLock(ctx, l, false)
-	}
-	if err == nil && (isChecked || l.Flock) { // flock(2) drops the owner's earlier lock anyway
-		h.lost.release(l)
-	}
-	return err
 }
 
 // requestLock decides a request locally under a lease, or sends it to the masters.
@@ -201,7 +192,8 @@ func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 		return lcfs.E("unlock", lcfs.NoLocks, nil)
 	}
 	h.lost.release(l)
-	if h.table.Unlock(l); leased {
+	h.table.Unlock(l)
+	if leased {
 		return err
 	}
 	return cmp.Or(err, h.unlockAtMasters(ctx, l))
@@ -258,8 +250,13 @@ func (h *heldLocks) removeInterrupted(l locks.Lock) (found bool) {
 // DropLocks releases all locks that an owner has on a file.
 func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) error {
 	defer h.beginDrop(ino)()
-	for _, flock := range []bool{false, true} {
-		l := locks.Lock{Ino: ino, Flock: flock, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Len: locks.End}}
+	ofFcntl := locks.Lock{Ino: ino, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Len: locks.End}}
+	ofFlock := ofFcntl
+	ofFlock.Flock = true
+	h.mu.Lock()
+	wasDoubtful := [...]bool{h.lost.release(ofFcntl), h.lost.release(ofFlock)} // before anything waits
+	h.mu.Unlock()
+	for i, l := range [...]locks.Lock{ofFcntl, ofFlock} {
 		if h.removeInterrupted(l) {
 			now, cancel := context.WithCancel(ctx)
 			cancel() // a program that was killed must not wait for masters that are away
@@ -268,10 +265,9 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 			h.mu.Unlock()
 		}
 		h.mu.Lock()
-		h.lost.release(l)
-		has := h.table.Has(l)
+		has := h.table.Has(l) || h.lost.table.Has(l)
 		h.mu.Unlock()
-		if has {
+		if has || wasDoubtful[i] {
 			if err := h.Unlock(ctx, l); err != nil {
 				return err
 			}

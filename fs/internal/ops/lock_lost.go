@@ -2,178 +2,202 @@ package ops
 
 import (
 	"context"
-	"errors"
-	"sync"
 	"sync/atomic"
+	"time"
 
-	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/losses"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/shares"
-	"lcfs/internal/handover"
+	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
 
-// The locks of a session end with it, but no call tells their programs. So the mount remembers
-// them until the programs release them. If another mount changes such a file, they get errors, and
-// do not overwrite that change. The mount's own changes never count. A lock covers only its own
-// bytes, unless it is one of SQLite (lock_lost_sqlite.go).
+// verdictPause lies between two checks whether the mount knows which of its locks hold.
+const verdictPause = 10 * time.Millisecond
 
-var errLockLost = lcfs.WithRemedy(
-	errors.New("the program's lock ended with the mount's session, and another program has used the file"),
-	"unlock or reopen the file, and read it again")
-
-// lostLocks has the locks that programs only believe to hold.
+// lostLocks has the locks that programs only believe to hold; see "Lost locks" in doc.go.
+// heldLocks.mu guards the fields that are not atomic.
 type lostLocks struct {
-	count atomic.Int64 // of files
+	table    lockTable
+	doubtful map[holding]bool         // the next welcome says whether these come back
+	former   map[lcfs.Ino]*formerLoss // see retakeFormerLosses
 
-	mu        sync.Mutex // guards the fields below; taken under heldLocks.mu and the DB's lock
-	table     lockTable
-	files     map[lcfs.Ino]*unlockedFile
-	databases map[holding]bool // the holdings with a lock of SQLite
+	isInUse atomic.Bool   // the table has locks, or a verdict is missing
+	ends    atomic.Uint64 // sessions that have ended with locks
 }
 
-// unlockedFile is a file with lost locks.
-type unlockedFile struct {
-	since   map[uint64]int64 // by owner: no other mount had its locks before this time
-	latest  filedata.Version
-	changed int64 // ctime of the last version in which another mount may have changed the content
-	record  handover.Record
+func newLostLocks() *lostLocks {
+	return &lostLocks{table: newLockTable(), doubtful: map[holding]bool{}, former: map[lcfs.Ino]*formerLoss{}}
 }
 
-// findOrAddFile returns the entry of a file. mu is held.
-func (lost *lostLocks) findOrAddFile(ino lcfs.Ino) *unlockedFile {
-	if lost.files[ino] == nil {
-		lost.files[ino] = &unlockedFile{since: map[uint64]int64{}}
-		lost.count.Add(1)
+func (lost *lostLocks) awaitsVerdict() bool { return len(lost.doubtful)+len(lost.former) > 0 }
+
+func (lost *lostLocks) updateUse() {
+	lost.isInUse.Store(len(lost.table.charges) > 0 || lost.awaitsVerdict())
+}
+
+// release forgets the lost locks in the range of l. It reports whether the leader may be giving
+// them back right now, and so must hear of the release.
+func (lost *lostLocks) release(l locks.Lock) (wasDoubtful bool) {
+	if !lost.table.Has(l) {
+		return false
 	}
-	return lost.files[ino]
+	if lost.table.MayUnlock(l) {
+		lost.table.Unlock(l)
+		lost.updateUse()
+	}
+	return lost.doubtful[fileAndOwnerOf(&l)]
 }
 
-// LoseLocks gives all locks up, as the masters have done at the end of the session. Call it while
-// the DB still has the session's records.
+// LoseLocks gives all locks up, as the masters have done at the end of the session. Their programs
+// get errors until they release them.
 func (h *heldLocks) LoseLocks() {
 	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.moveToLost()
+}
+
+// moveToLost does the work of LoseLocks. mu is held.
+func (h *heldLocks) moveToLost() {
 	held := h.table.Held()
 	for _, l := range held {
-		h.lost.add(l, h.table.findPayer(&l, shares.Party{}), h.files.db.Now()+min(0, h.master.Trust()).Nanoseconds())
+		h.lost.table.Put(l, h.table.findPayer(&l, shares.Party{}))
 	}
-	h.lost.recordFiles()
+	h.lost.updateUse()
+	if len(held) > 0 {
+		h.lost.ends.Add(1) // a call that reads the new count finds the lost locks
+	}
 	h.table.clear()
 	for _, use := range h.uses {
 		use.leased = false
 	}
+}
+
+// DoubtLocks is like LoseLocks, but programs wait until RegainLocks tells which locks come back.
+// Call it while the DB still has the records of the ended session.
+func DoubtLocks(v *Volume) {
+	h := v.heldLocks
+	h.mu.Lock()
+	var doubtful []holding
+	for key := range h.table.charges {
+		if _, isLost := h.lost.table.charges[key]; !isLost {
+			h.lost.doubtful[key] = true
+			doubtful = append(doubtful, key)
+		}
+	}
+	h.moveToLost()
 	h.mu.Unlock()
-	for _, l := range held {
-		h.files.db.ReportVersion(l.Ino) // a later chmod or rename then counts as no change
+	for _, key := range doubtful {
+		// The file's creation ends with the session, and another mount may lock its own file of that
+		// name.
+		if metadata.IsUnconfirmed(v.db, key.Ino) {
+			h.mu.Lock()
+			delete(h.lost.doubtful, key)
+			h.mu.Unlock()
+		}
 	}
 }
 
-func (lost *lostLocks) add(l locks.Lock, who shares.Party, since int64) {
-	lost.mu.Lock()
-	defer lost.mu.Unlock()
-	f := lost.findOrAddFile(l.Ino)
-	if !lost.hasLockIn(l, lcfs.Range{Len: locks.End}) {
-		f.since[l.ID] = since
+// ListDoubtfulLocks returns the locks for which the next hello asks.
+func ListDoubtfulLocks(v *Volume) (list []locks.Lock) {
+	h := v.heldLocks
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.lost.table.Held() {
+		if h.lost.doubtful[fileAndOwnerOf(&l)] {
+			list = append(list, l)
+		}
 	}
-	lost.table.Put(l, who)
-	lost.updateDatabases(l)
+	return list
 }
 
-// hasLockIn reports whether the owner of l has a lost lock of any kind in r. mu is held.
-func (lost *lostLocks) hasLockIn(l locks.Lock, r lcfs.Range) bool {
-	return lost.table.Has(locks.Lock{Ino: l.Ino, Owner: l.Owner, Range: r}) ||
-		lost.table.Has(locks.Lock{Ino: l.Ino, Owner: l.Owner, Range: r, Flock: true})
-}
-
-// withFile calls do with mu held, if a file has lost locks.
-func (lost *lostLocks) withFile(ino lcfs.Ino, do func(*unlockedFile)) {
-	if lost.count.Load() == 0 {
-		return
+// RegainLocks takes the doubtful locks on these files back. The other ones stay lost.
+func RegainLocks(v *Volume, files []locks.File) {
+	h := v.heldLocks
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, file := range files {
+		for _, l := range h.lost.table.HeldOn(file) {
+			if h.lost.doubtful[fileAndOwnerOf(&l)] {
+				h.table.Put(l, h.lost.table.findPayer(&l, shares.Party{}))
+				h.lost.table.Unlock(l)
+			}
+		}
 	}
-	lost.mu.Lock()
-	defer lost.mu.Unlock()
-	if f := lost.files[ino]; f != nil {
-		do(f)
-	}
+	clear(h.lost.doubtful)
+	h.lost.updateUse()
 }
 
-// release forgets the lost locks in the range of l.
-func (lost *lostLocks) release(l locks.Lock) {
-	lost.withFile(l.Ino, func(f *unlockedFile) {
-		if !lost.table.MayUnlock(l) {
-			return
-		}
-		if lost.table.Unlock(l); !lost.hasLockIn(l, lcfs.Range{Len: locks.End}) {
-			delete(f.since, l.ID)
-		}
-		lost.updateDatabases(l)
-		if len(f.since) == 0 {
-			f.record.Drop()
-			delete(lost.files, l.Ino)
-			lost.count.Add(-1)
-		}
-	})
-}
+// InitFence prepares the fence of a call. gate must use AwaitLockVerdict.
+func InitFence(v *Volume, f *losses.Fence, gate losses.Gate) { f.Init(&v.lost.ends, gate) }
 
-// noteVersion is like filedata.Data.NoteVersion.
-func (lost *lostLocks) noteVersion(ino lcfs.Ino, v filedata.Version, own bool) {
-	lost.withFile(ino, func(f *unlockedFile) {
-		if v.V <= f.latest.V {
-			return
+// AwaitLockVerdict waits until the mount knows which of its locks hold. An offline mount with locks
+// does not. ends is for losses.Fence.Arm, if the caller then finds that its program has lost none.
+func AwaitLockVerdict(ctx context.Context, v *Volume) (ends uint64, err error) {
+	for {
+		ends = v.lost.ends.Load()
+		if v.knowsItsLocks() {
+			return ends, nil
 		}
-		if !own && v.MayHaveOtherContent(f.latest) {
-			f.changed = max(f.changed, v.Ctime)
+		if err := v.master.Refusal(); err != nil {
+			return 0, err
 		}
-		f.latest = v
-		lost.recordFile(ino, f)
-	})
-}
-
-// noteRollback lets earlier versions count as changes, too, after the masters have gone back.
-func (lost *lostLocks) noteRollback() {
-	lost.mu.Lock()
-	defer lost.mu.Unlock()
-	for ino, f := range lost.files {
-		f.latest.V = min(f.latest.V, 1)
-		for owner := range f.since {
-			f.since[owner] = 0
+		if v.running.Err() != nil {
+			return 0, lcfs.Errorf("check locks", lcfs.Fenced, "the volume is closed")
 		}
-		lost.recordFile(ino, f)
+		if err := wait.Sleep(ctx, verdictPause); err != nil {
+			return 0, lcfs.E("wait for master", lcfs.Interrupted, err)
+		}
 	}
 }
 
-// findLoss reports whether the owner of l has lost a lock of any kind in its range, and whether the
-// file has changed since.
-func (lost *lostLocks) findLoss(l locks.Lock) (isLost, isChanged bool) {
-	lost.withFile(l.Ino, func(f *unlockedFile) {
-		isLost = lost.hasLockIn(l, l.Range)
-		isChanged = isLost && f.changed > f.since[l.ID]
-	})
-	return isLost, isChanged
+// HasEndedSince reports whether a result of AwaitLockVerdict is outdated.
+func HasEndedSince(v *Volume, ends uint64) bool { return v.lost.ends.Load() != ends }
+
+func (h *heldLocks) knowsItsLocks() bool {
+	if h.table.pool.Used() > 0 && h.master.Trust() <= 0 {
+		return false
+	}
+	if !h.lost.isInUse.Load() {
+		return true
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.lost.awaitsVerdict()
 }
 
 // HasLostLocks reports whether any program believes to hold a lock that has ended.
-func HasLostLocks(v *Volume) bool { return v.lost.count.Load() > 0 }
+func HasLostLocks(v *Volume) bool { return v.lost.isInUse.Load() }
 
-// CheckLostLock must succeed before the owner of l changes the bytes in its range. Kind IO if
-// it has lost a lock on them, and another mount has changed the file since. If waits is true,
-// a mount that is offline first learns whether its session has ended.
-func CheckLostLock(ctx context.Context, v *Volume, l locks.Lock, waits bool) error {
-	if err := v.checkLostLock(ctx, l, waits); err != nil {
-		return err
-	}
-	return v.regainDatabase(ctx, fileAndOwnerOf(&l))
+// HasLostLock is like HasLostLocks, for one file.
+func HasLostLock(v *Volume, ino lcfs.Ino) bool {
+	h := v.heldLocks
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.lost.table.Any(ino)
 }
 
-func (h *heldLocks) checkLostLock(ctx context.Context, l locks.Lock, waits bool) error {
-	if isLost, _ := h.lost.findLoss(l); !isLost && (!waits || h.master.Trust() > 0) {
-		return nil
+// MayHaveLostLock is like HasLostLocks, for the programs of one party. An unknown user may be any
+// user of the project.
+func MayHaveLostLock(v *Volume, who shares.Party) bool {
+	pool := v.lost.table.pool
+	if who.User == 0 {
+		return pool.HeldInProject(who.Project) > 0
 	}
-	if _, err := h.files.inodes.GetAttr(ctx, l.Ino); err != nil { // reads the newest version
-		return err
+	return pool.Held(who) > 0 || pool.Held(shares.Party{Project: who.Project}) > 0
+}
+
+// ListLostLocks returns the locks that have ended, and about which the leader has decided.
+func ListLostLocks(v *Volume) []locks.Lock {
+	h := v.heldLocks
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var list []locks.Lock
+	for _, l := range h.lost.table.Held() {
+		if !h.lost.doubtful[fileAndOwnerOf(&l)] && h.lost.former[l.Ino] == nil {
+			list = append(list, l)
+		}
 	}
-	if _, isChanged := h.lost.findLoss(l); isChanged {
-		return &lcfs.Error{Op: "write", Kind: lcfs.IO, Ino: l.Ino, Err: errLockLost}
-	}
-	return nil
+	return list
 }

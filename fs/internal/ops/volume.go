@@ -19,6 +19,7 @@ import (
 type Master interface {
 	StatFS(context.Context) (*wire.StatFSReply, error)
 	StatProject(context.Context, lcfs.ProjectID) (*wire.StatFSReply, error)
+	Refusal() error
 	Locker
 }
 
@@ -57,9 +58,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragme
 	files := &openFiles{inodes: in, db: n, data: d, losses: lost, space: space, rules: newRuleFinder(n)}
 	held := newHeldLocks(m, files)
 	n.WatchVersions(func(v metadata.Version, own bool) {
-		version := filedata.Version{V: v.V, Mtime: v.Mtime, Ctime: v.Ctime, Layout: v.Layout}
-		d.NoteVersion(v.Ino, version, own)
-		held.lost.noteVersion(v.Ino, version, own)
+		d.NoteVersion(v.Ino, filedata.Version{V: v.V, Mtime: v.Mtime, Ctime: v.Ctime, Layout: v.Layout}, own)
 	})
 	joiner := &defragmenter{db: n, data: d, finder: files.rules, fragmented: fragmented,
 		compact: make(chan *wire.Compact, 1), log: log}
@@ -84,6 +83,7 @@ func (v *Volume) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { v.defragmentLoop(ctx) })
+	loops.Go(func() { v.retakeFormerLosses(ctx) })
 	loops.Go(func() { v.rules.loadMissingRules(ctx, v.data) })
 	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()

@@ -99,6 +99,8 @@ type mount struct {
 // master answers what operations ask of the session themselves.
 type master struct{ ops.Locker }
 
+func (master) Refusal() error { return nil }
+
 func (m master) StatProject(ctx context.Context, _ lcfs.ProjectID) (*wire.StatFSReply, error) {
 	return m.StatFS(ctx)
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -94,4 +95,30 @@ func (cs *calls) ReturnLocks(file locks.File, held []locks.Lock) {
 
 func newLockRequest(what wire.SetLock_What, l locks.Lock, number uint64) *wire.Up {
 	return &wire.Up{Body: &wire.Up_SetLock{SetLock: &wire.SetLock{What: what, Lock: wire.NewLock(l), Number: number}}}
+}
+
+// addDoubtfulLocks makes a hello ask for the locks of the previous session.
+func (s *Session) addDoubtfulLocks(hello *wire.Hello) {
+	if s.cfg.DoubtfulLocks == nil {
+		return
+	}
+	for _, l := range s.cfg.DoubtfulLocks() {
+		hello.DoubtfulLocks = append(hello.DoubtfulLocks, wire.NewLock(l))
+	}
+	if len(hello.DoubtfulLocks) > 0 {
+		hello.EndedSid = slices.Clone(s.previous[:])
+	}
+}
+
+// noteRegainedLocks tells the mount which of these locks the leader has granted. A leader of 0.5
+// grants none.
+func (s *Session) noteRegainedLocks(w *wire.Welcome) {
+	if s.cfg.Regained == nil {
+		return
+	}
+	var files []locks.File
+	for _, l := range w.Regained {
+		files = append(files, l.File())
+	}
+	s.cfg.Regained(files)
 }

@@ -88,6 +88,10 @@ type Config struct {
 	// RecallLocks is called when another mount needs the lease on a file's locks. It must return
 	// soon, and may name a lease that this mount does not have. LeaseLocks requires it.
 	RecallLocks func(locks.File)
+	// DoubtfulLocks lists the locks of the ended session for which a hello asks. Regained gets the
+	// files on which they hold again, at each welcome and before any answer. Both or none may be nil.
+	DoubtfulLocks func() []locks.Lock
+	Regained      func([]locks.File)
 	// RecallRoom is called when others need this mount's room in a project. It must return soon.
 	RecallRoom func(lcfs.ProjectID)
 	// WentBack is called when the masters have begun another incarnation, before any answer or
@@ -142,6 +146,7 @@ type Session struct {
 	// since the last welcome, a leader may have accepted the session and its welcome got lost. Only
 	// run uses it.
 	maybeWelcomed bool
+	previous      lcfs.SessionID     // the session that has ended last. Only run uses it.
 	servers       *wire.KnownServers // the list as last given to Events.Servers. Only run uses it.
 	claim         struct {           // for the present session. Only run uses it.
 		of            lcfs.SessionID
@@ -164,11 +169,12 @@ type Session struct {
 		at      int64
 		changes uint32
 	}
-	trip      atomic.Int64  // see RoundTrip
-	scarce    atomic.Bool   // see IsRoomScarce
-	grants    atomic.Uint64 // see Grants
-	lostPages atomic.Int64  // the time of the last call of LostPages
-	lostFiles int64         // the time of the last call of ReportLostFiles
+	trip      atomic.Int64    // see RoundTrip
+	scarce    atomic.Bool     // see IsRoomScarce
+	grants    atomic.Uint64   // see Grants
+	lostPages atomic.Int64    // the time of the last call of LostPages
+	lostFiles int64           // the time of the last call of ReportLostFiles
+	stopped   []*wire.Program // see ReportStoppedPrograms
 
 	incarnation atomic.Uint32 // of the last log position, in any session; 0: unknown
 

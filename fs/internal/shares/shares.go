@@ -118,6 +118,13 @@ func (p *Pool) Held(who Party) int64 {
 	return p.parties[who]
 }
 
+// HeldInProject returns how much all parties of a project hold.
+func (p *Pool) HeldInProject(id lcfs.ProjectID) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.projects[id]
+}
+
 // Used returns how much all parties hold together.
 func (p *Pool) Used() int64 {
 	p.mu.Lock()

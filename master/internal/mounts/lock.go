@@ -1,6 +1,7 @@
 package mounts
 
 import (
+	"slices"
 	"time"
 
 	"lcfs/master/internal/sessions"
@@ -160,6 +161,38 @@ func parseLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	return held, nil
 }
 
+// claimedLocks are the locks in a hello.
+type claimedLocks struct {
+	held     []locks.Lock
+	ended    lcfs.SessionID
+	doubtful []locks.Lock // that the session ended has held
+}
+
+func parseClaimedLocks(sid lcfs.SessionID, h *wire.Hello) (c claimedLocks, err error) {
+	all, err := parseLocks(sid, slices.Concat(h.Locks, h.DoubtfulLocks))
+	if err != nil {
+		return c, err
+	}
+	copy(c.ended[:], h.EndedSid)
+	c.held, c.doubtful = all[:len(h.Locks)], all[len(h.Locks):]
+	return c, nil
+}
+
+// replaceLocks gives the session the locks of its hello. It returns the files on which the session
+// has regained the doubtful ones. The caller holds all.mu.
+func (t *mountStream) replaceLocks(c claimedLocks) (files []*wire.LockLease) {
+	regained := t.all.locks.Regain(c.ended, c.doubtful)
+	t.all.sendLockAnswers(t.all.locks.Replace(t.sid, slices.Concat(c.held, regained)))
+	isListed := map[locks.File]bool{}
+	for _, l := range regained {
+		if !isListed[l.File()] {
+			isListed[l.File()] = true
+			files = append(files, wire.NewLockLease(l.File(), nil))
+		}
+	}
+	return files
+}
+
 // openLockTableIfSettled opens the lock table once all sessions have reported their locks. Until
 // then it tells the session table when requests wait. The caller holds all.mu.
 func (all *Mounts) openLockTableIfSettled() {
@@ -190,9 +223,10 @@ func (all *Mounts) sendLockAnswers(list []locks.Answer) {
 	}
 }
 
-// releaseLocks releases the locks of a session that has ended in the log.
+// releaseLocks releases the locks of a session that has ended in the log, and that must not regain
+// them.
 func (all *Mounts) releaseLocks(sid lcfs.SessionID) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.sendLockAnswers(all.locks.Replace(sid, nil))
+	all.sendLockAnswers(all.locks.Release(sid))
 }

@@ -224,10 +224,11 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 }
 
 // ForgetSession releases everything that a session held. The session must have ended in the log.
+// Its mount may regain the locks.
 func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	all.mu.Lock()
 	all.opens.Replace(sid, nil)
-	all.sendLockAnswers(all.locks.Replace(sid, nil))
+	all.sendLockAnswers(all.locks.End(sid))
 	t := all.byID[sid]
 	delete(all.byID, sid)
 	delete(all.tallies.of, sid)

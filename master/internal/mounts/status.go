@@ -27,7 +27,8 @@ func (all *Mounts) describeSession(row *state.Session) status.Mount {
 	defer all.mu.Unlock()
 	now, sid := time.Now(), row.SID
 	m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
-	if m.Leases, m.Recalled = all.table.Leases(sid); all.resumed != nil {
+	m.Leases, m.Recalled = all.table.Leases(sid)
+	if all.resumed != nil {
 		m.State, m.Recalled = status.Suspended, 0 // no mount waits for the leases that Suspend has recalled
 	}
 	m.Takeover, m.Version = all.takeovers[sid], all.versions[sid]
@@ -39,6 +40,9 @@ func (all *Mounts) describeSession(row *state.Session) status.Mount {
 		told := t.told.Load()
 		m.Forgeable, m.Unsettled = !t.bindsKeys, told.GetPending()
 		m.Oldest = (time.Duration(told.GetOldest()) * time.Millisecond).Seconds()
+		for _, p := range told.GetStopped() {
+			m.Stopped = append(m.Stopped, status.Program{PID: p.Pid, Started: p.Started})
+		}
 	}
 	return m
 }

@@ -9,7 +9,6 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/locks"
 	"lcfs/pkg/wire"
 )
 
@@ -47,7 +46,8 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	ring, refused := t.checkKeyring(w)
 	if refused != nil && known {
 		all.End(t.sid, removedKey)
-		if known = false; all.isOutForGood(ring, t.memberKey) && !all.listSharedMachines()[t.client] {
+		known = false
+		if all.isOutForGood(ring, t.memberKey) && !all.listSharedMachines()[t.client] {
 			all.cfg.ShutOut(t.client)
 		}
 	}
@@ -59,7 +59,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	if refused != nil {
 		return w, nil, refused
 	}
-	held, err := parseLocks(t.sid, h.Locks)
+	held, err := parseClaimedLocks(t.sid, h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -114,8 +114,9 @@ func wasServedBefore(h *wire.Hello) bool {
 
 // registerStream makes t the stream of its session, with the leases and open inodes in h and the
 // locks in held. claim is the number of the volume lease that the mount claims. registerStream
-// records in the welcome whether the claim holds and whether the read leases have ended.
-func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
+// records in the welcome whether the claim holds, whether the read leases have ended, and which
+// locks have come back.
+func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held claimedLocks, w *wire.Welcome) error {
 	const op = "open session"
 	if err := t.admitKeylessSession(); err != nil { // the session may be of an earlier term
 		return err
@@ -127,7 +128,8 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 	all.updateSessions(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
-		if late, suspended = gone || table.Overdue(time.Now(), t.sid), all.resumed != nil; late || suspended {
+		late, suspended = gone || table.Overdue(time.Now(), t.sid), all.resumed != nil
+		if late || suspended {
 			return
 		}
 		if before := all.byID[t.sid]; before != nil {
@@ -144,7 +146,7 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 			all.sendLeaseActions(table.RecallAll(time.Now(), t.sid))
 		}
 		all.opens.Replace(t.sid, open)
-		all.sendLockAnswers(all.locks.Replace(t.sid, held))
+		w.Regained = t.replaceLocks(held)
 	})
 	if suspended {
 		return lcfs.Errorf(op, lcfs.Unavailable, "the operator has just suspended the volume")
@@ -162,6 +164,7 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held []locks.L
 	known := false
 	all.view(func(v *state.View) { _, known = v.Session(t.sid) })
 	if !known { // the session was ended during the hello
+		all.releaseLocks(t.sid) // other owners may have had them before the hello claimed them
 		all.ForgetSession(t.sid)
 		return lcfs.Errorf(op, lcfs.Fenced, "the session has just ended")
 	}
@@ -209,5 +212,6 @@ func (t *mountStream) endDeadSession(sid []byte) {
 	}
 	if known && old.Client == t.client && old.SID != t.sid {
 		t.all.End(old.SID, "its process has died")
+		t.all.releaseLocks(old.SID)
 	}
 }

@@ -2,6 +2,7 @@ package mounts
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"lcfs/master/internal/sessions"
@@ -32,6 +33,7 @@ func (t *mountStream) handleKeepAlive(id uint64, k *wire.KeepAlive) {
 	k.Unreached = t.reportUnreached(k.Unreached)
 	t.recordTakeover(k.Takeover, k.Now)
 	k.Takeover = nil
+	k.Stopped = slices.Clone(k.Stopped[:min(len(k.Stopped), wire.MaxStoppedPrograms)])
 	t.recordLosses(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())

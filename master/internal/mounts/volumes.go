@@ -196,9 +196,11 @@ func (vs *Volumes) End(sid lcfs.SessionID, why string) {
 	}
 }
 
-// ForgetSession is Mounts.ForgetSession for a session of any volume.
+// ForgetSession is Mounts.ForgetSession for a session of any volume, after the masters have gone
+// back. Files have changed under the session's locks, so its mount regains none.
 func (vs *Volumes) ForgetSession(s *state.Session) {
 	if all := vs.find(s.Volume()); all != nil {
+		all.releaseLocks(s.SID)
 		all.ForgetSession(s.SID)
 	}
 }

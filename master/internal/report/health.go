@@ -44,8 +44,9 @@ type diagnosis struct {
 func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
 		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
-		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(),
-		d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom)
+		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(),
+		d.checkCoding(), d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection(),
+		d.firstRoom)
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -350,6 +351,21 @@ func (d *diagnosis) checkCertificates() (out []status.Reason) {
 			Remedy: "run 'lcfs authority replace' again if it has ended: it goes on"})
 	}
 	return out
+}
+
+// checkLostLocks names the programs of the first mount that has lost locks. Like checkCrashes, it
+// gives only a hint.
+func (d *diagnosis) checkLostLocks() []status.Reason {
+	harmed := filter(d.Mounts, func(m status.Mount) bool { return len(m.Stopped) > 0 })
+	if len(harmed) == 0 {
+		return nil
+	}
+	what := fmt.Sprintf("programs in %s have lost a lock, and get EIO: %s", harmed[0].Place(),
+		status.DescribePrograms(harmed[0].Stopped))
+	if len(harmed) > 1 {
+		what += fmt.Sprintf("; %d mounts have such programs", len(harmed))
+	}
+	return []status.Reason{{Health: status.Healthy, What: what, Remedy: "restart these programs"}}
 }
 
 // checkCrashes names the mount whose process has crashed most often lately. The finding is only a

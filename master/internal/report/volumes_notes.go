@@ -27,7 +27,7 @@ func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 	own := diagnosis{Cluster: &status.Cluster{Mounts: d.mounts}}
 	for _, found := range [][]status.Reason{d.checkSuspension(),
 		d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
-		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes()} {
+		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes(), own.checkLostLocks()} {
 		if len(found) > 0 {
 			notes = append(notes, newNote(d.Name, found[0]))
 		}

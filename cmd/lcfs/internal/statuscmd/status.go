@@ -179,8 +179,8 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 	return t.Flush()
 }
 
-// describeMount names a mount's volume, its leases, its pending changes, its last takeover, and
-// whether it needs an update.
+// describeMount names a mount's volume, its leases, its pending changes, its last takeover, its
+// stopped programs, and whether it needs an update.
 func describeMount(s *status.Mount) string {
 	var parts []string
 	if s.Volume != "" {
@@ -203,6 +203,9 @@ func describeMount(s *status.Mount) string {
 		if t.Count > 1 {
 			parts = append(parts, fmt.Sprintf("%d takeovers in all", t.Count))
 		}
+	}
+	if len(s.Stopped) > 0 {
+		parts = append(parts, "a lock is lost: restart "+status.DescribePrograms(s.Stopped))
 	}
 	if s.Forgeable {
 		parts = append(parts, "lcfs 0.2 or older: update it, as removed members can forge what it reads and writes")

@@ -3,7 +3,9 @@
 package statuscmd
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,6 +31,28 @@ func (s *statusReport) addLocalFacts(ctx context.Context) {
 	mounts := s.findLocalMounts(ctx)
 	s.LostFound, s.LostFoundAbove = findSalvagedDirs(ctx, mounts)
 	s.addInstallation(describeInstallation(mounts))
+	s.nameStoppedPrograms()
+}
+
+// nameStoppedPrograms adds the commands of the stopped programs that run on this machine.
+func (s *statusReport) nameStoppedPrograms() {
+	for _, m := range s.Mounts {
+		for i, p := range m.Stopped {
+			m.Stopped[i].Command = findCommand(p)
+		}
+	}
+}
+
+// findCommand returns the name of a program, or "" if no process here has its pid and its start.
+func findCommand(p status.Program) string {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID))
+	open, closed := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
+	const startField = 22 - 3 // of proc_pid_stat(5), counted from behind the name
+	fields := bytes.Fields(stat[closed+1:])
+	if len(fields) <= startField || string(fields[startField]) != fmt.Sprint(p.Started) {
+		return ""
+	}
+	return string(stat[open+1 : closed])
 }
 
 func (s *statusReport) findLocalMounts(ctx context.Context) (all []localMount) {
