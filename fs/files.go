@@ -28,16 +28,16 @@ type (
 // Files works on inode numbers. Most programs want [Root], which works on paths.
 type Files struct {
 	*operations
-	rows  *metadata.DB
-	open  *openInodes
-	guard *lockGuard
+	rows *metadata.DB
+	open *openInodes
+	gate *changeGate
 }
 
 type operations = ops.Volume
 
 // Files returns the volume's file operations as Go methods, for a program that uses or serves the
 // files without Mount.
-func (v *Volume) Files() *Files { return &Files{v.ops, v.db, &v.opened, &v.lockGuard} }
+func (v *Volume) Files() *Files { return &Files{v.ops, v.db, &v.opened, &v.changeGate} }
 
 // noID is the number -1 of chown(2). The kernel refuses to remove a file with such an owner.
 const noID = math.MaxUint32
@@ -54,7 +54,7 @@ func (f Files) Create(ctx context.Context, parent lcfs.Ino, name string, mode, r
 	if err := checkCaller(who); err != nil {
 		return Attr{}, err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return Attr{}, err
 	}
@@ -89,7 +89,7 @@ func (f Files) createAndOpen(ctx context.Context, mode uint32, who Caller,
 	if err := checkCaller(who); err != nil {
 		return Attr{}, File{}, err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return Attr{}, File{}, err
 	}
@@ -108,7 +108,7 @@ func (f Files) Symlink(ctx context.Context, parent lcfs.Ino, name, target string
 	if err := checkCaller(who); err != nil {
 		return Attr{}, err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return Attr{}, err
 	}
@@ -131,7 +131,7 @@ func (f Files) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (Attr, error
 			*id = nil
 		}
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return Attr{}, err
 	}
@@ -142,7 +142,7 @@ func (f Files) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (Attr, error
 // setxattr(2). Kinds Exist, NoAttr, TooLarge; NoSpace if the inode has too many attributes;
 // Unsupported or Invalid for a bad name.
 func (f Files) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}

@@ -21,8 +21,8 @@ func (f Files) Lock(ctx context.Context, l locks.Lock, wait bool) error {
 	if err := checkLock(l); err != nil {
 		return err
 	}
-	f.guard.hasLocked.Store(true)
-	ctx, err := f.guard.admitChange(ctx)
+	f.gate.hasLocked.Store(true)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,9 +54,9 @@ func checkLock(l locks.Lock) error {
 var errLockLost = lcfs.Errorf("change", lcfs.IO, "this program's lock has ended while the masters did not hear from it").
 	WithRemedy("run the program again")
 
-// lockGuard stops the changes that this program makes through Files and Root while it has lost a
+// changeGate stops the changes that this program makes through Files and Root while it has lost a
 // lock.
-type lockGuard struct {
+type changeGate struct {
 	ops *ops.Volume
 	// The program has called Files.Lock. Otherwise a lost lock is that of a program behind the kernel.
 	hasLocked atomic.Bool
@@ -70,7 +70,7 @@ type fencedCall struct {
 }
 
 // admitChange returns the context for a change, or why the program must make none.
-func (g *lockGuard) admitChange(ctx context.Context) (context.Context, error) {
+func (g *changeGate) admitChange(ctx context.Context) (context.Context, error) {
 	if !g.hasLocked.Load() {
 		return ctx, nil
 	}
@@ -106,7 +106,7 @@ func (c *fencedCall) Admit() error {
 // Link gives an inode another name. After a crash, the name either does not exist or has at least
 // the data written before Link. Kinds Exist, NotPermitted (directories), CrossDomain.
 func (f Files) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (Attr, error) {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return Attr{}, err
 	}
@@ -115,7 +115,7 @@ func (f Files) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (Att
 
 // Unlink removes the name of any inode except a directory. Kinds NotFound, IsDir.
 func (f Files) Unlink(ctx context.Context, parent lcfs.Ino, name string) error {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (f Files) Unlink(ctx context.Context, parent lcfs.Ino, name string) error {
 
 // Rmdir removes an empty directory. Kinds NotFound, NotDir, NotEmpty.
 func (f Files) Rmdir(ctx context.Context, parent lcfs.Ino, name string) error {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (f Files) Rmdir(ctx context.Context, parent lcfs.Ino, name string) error {
 // TooManyLinks.
 func (f Files) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string,
 	flags uint32) error {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (f Files) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs.I
 // SetACL sets an access control list, or removes it if value is nil. With dropGroup, an access
 // list clears the set-group-ID bit. Kinds Invalid, TooLarge.
 func (f Files) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []byte, dropGroup bool) error {
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}

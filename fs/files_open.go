@@ -127,7 +127,7 @@ func (f Files) Write(ctx context.Context, file File, off int64, p []byte) error 
 	if err := f.checkWrite(ctx, file, off); err != nil {
 		return err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (f Files) WriteSome(ctx context.Context, file File, off int64, p []byte) (i
 	if err := f.checkWrite(ctx, file, off); err != nil {
 		return 0, err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -162,7 +162,7 @@ func (f Files) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.R
 	if _, err := f.regularFileFID(ctx, "allocate", ino); err != nil {
 		return err
 	}
-	ctx, err := f.guard.admitChange(ctx)
+	ctx, err := f.gate.admitChange(ctx)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (f Files) Copy(ctx context.Context, from Source, off int64, to File, at, n 
 	if err != nil {
 		return 0, err
 	}
-	ctx, err = f.guard.admitChange(ctx)
+	ctx, err = f.gate.admitChange(ctx)
 	if err != nil {
 		return 0, err
 	}

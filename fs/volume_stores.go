@@ -1,13 +1,13 @@
 package fs
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -20,7 +20,7 @@ const releasePause = 100 * time.Millisecond
 type pageCache interface {
 	ListMappable() []lcfs.Ino
 	WriteBack(context.Context) error
-	GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end func())) (endAll func())
+	GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end func())) map[shares.Party][]func()
 }
 
 // guardStoresOfSession implements session.Config.Ending.
@@ -36,8 +36,8 @@ func (v *Volume) guardStoresOfSession() (collect func()) {
 
 // guardStores keeps the pending stores through mappings from replacing the changes that other
 // mounts have made after since. collect has the kernel write its pages back in the background, and
-// then ends the guard. The mappings of programs with a lost lock keep theirs until all lost locks
-// are released. If the volume closes first, the guard stays.
+// then ends the guard. The mappings of programs with a lost lock keep theirs until their party has
+// released its lost locks. If the volume closes first, the guard stays.
 func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 	inos := slices.DeleteFunc(kernel.ListMappable(), func(ino lcfs.Ino) bool {
 		return metadata.EndsWithSession(v.db, ino)
@@ -64,26 +64,44 @@ func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 // collectStores does the work of collect in guardStores. end ends the guard of all files.
 func (v *Volume) collectStores(kernel pageCache, since int64, end func()) error {
 	ctx := v.calls.open
-	if _, err := ops.AwaitLockVerdict(ctx, v.ops); err != nil {
-		return err
+	for {
+		if _, err := ops.AwaitLockVerdict(ctx, v.ops); err == nil {
+			break
+		}
+		if err := wait.Sleep(ctx, releasePause); err != nil { // the masters may accept the mount again
+			return err
+		}
 	}
-	endStopped := kernel.GuardStoppedMappings(since, func(ino lcfs.Ino) func() {
+	stopped := kernel.GuardStoppedMappings(since, func(ino lcfs.Ino) func() {
 		return v.data.GuardStores([]lcfs.Ino{ino}, since)
 	})
-	hasLostLocks := ops.HasLostLocks(v.ops)
-	err := kernel.WriteBack(ctx)
-	if err != nil {
+	if err := endGuards(ctx, kernel, end); err != nil {
 		return err
 	}
-	end()
-	if hasLostLocks {
-		for err == nil && ops.HasLostLocks(v.ops) {
-			err = wait.Sleep(ctx, releasePause)
+	for len(stopped) > 0 {
+		if err := wait.Sleep(ctx, releasePause); err != nil {
+			return err
 		}
-		err = cmp.Or(err, kernel.WriteBack(ctx))
+		for who, guards := range stopped {
+			if ops.MayHaveLostLock(v.ops, who) {
+				continue
+			}
+			if err := endGuards(ctx, kernel, guards...); err != nil {
+				return err
+			}
+			delete(stopped, who)
+		}
 	}
-	if err == nil {
-		endStopped()
+	return nil
+}
+
+// endGuards has the kernel write back the stores that some guards cover, and ends these guards.
+func endGuards(ctx context.Context, kernel pageCache, guards ...func()) error {
+	if err := kernel.WriteBack(ctx); err != nil {
+		return err
 	}
-	return err
+	for _, end := range guards {
+		end()
+	}
+	return nil
 }

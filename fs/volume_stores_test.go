@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/test/harness/memnet"
@@ -58,7 +59,9 @@ type cleanPages []lcfs.Ino
 func (p cleanPages) ListMappable() []lcfs.Ino      { return p }
 func (cleanPages) WriteBack(context.Context) error { return nil }
 
-func (cleanPages) GuardStoppedMappings(int64, func(lcfs.Ino) func()) func() { return func() {} }
+func (cleanPages) GuardStoppedMappings(int64, func(lcfs.Ino) func()) map[shares.Party][]func() {
+	return nil
+}
 
 // TestStoresOutliveSession ends the session of a mount that is cut off, while an fsync of its pages
 // is under way, and further pages are dirty.

@@ -25,9 +25,12 @@ type lockGate struct {
 	request *request
 }
 
-// bystanders remembers for up to a second the threads that /proc has shown to be without a lost
-// lock. A slot has the thread in 32 bits, the second in 16, and the count of ended sessions in 16.
+// bystanders remembers for up to a second the threads in whose lineage /proc has shown no lost
+// lock. A slot has the thread in 32 bits, the second in 16, the count of ended sessions in 15, and
+// isHiddenBit.
 type bystanders [256]atomic.Uint64
+
+const isHiddenBit = 1 // /proc hides the descriptors of the thread
 
 // admitRequest fails if a request's program relies on a lost lock. Otherwise the request gets a
 // fence, which asks again if the mount loses locks before the change.
@@ -89,7 +92,7 @@ func (g *lockGate) Admit() error {
 		}
 		// the lock's owner may just have closed the file
 		r.awaitCloses()
-		f.owners.releaseClosedOwners(r.call, func(ino lcfs.Ino) bool { return ops.HasLostLock(f.vol, ino) })
+		f.owners.releaseClosedOwners(r.call, func(ino lcfs.Ino) bool { return ops.IsUnderLostLock(f.vol, ino) })
 	}
 }
 
@@ -99,26 +102,26 @@ func (f *fileLocks) reliesOnLostLock(r *request, ends uint64) bool {
 	if !ops.HasLostLocks(f.vol) {
 		return false
 	}
-	isLost := func(ino lcfs.Ino) bool { return ops.HasLostLock(f.vol, ino) }
+	isLost := func(ino lcfs.Ino) bool { return ops.IsUnderLostLock(f.vol, ino) }
 	if isLost(r.ino()) || isLost(r.targetIno()) {
 		return true
 	}
 	slot := &f.bystanders[r.thread%uint32(len(f.bystanders))]
-	key := uint64(r.thread)<<32 | uint64(uint16(r.readAt.Unix()))<<16 | uint64(uint16(ends))
-	if r.thread != 0 && slot.Load() == key {
+	key, known := uint64(r.thread)<<32|uint64(uint16(r.readAt.Unix()))<<16|uint64(uint16(ends<<1)), slot.Load()
+	if known&^isHiddenBit != key {
+		r.Done() // the search may be long
+		lineage := caller.InspectLineage(r.thread, caller.Files{Dev: f.handles.dev, Contains: isLost})
+		if lineage.HasOpen || f.hasLostLockOf(lineage.Hidden) {
+			return true
+		}
+		known = key | flagIf(isHiddenBit, lineage.IsHidden)
+		slot.Store(known)
+	}
+	if known&isHiddenBit == 0 {
 		return false
 	}
-	r.Done() // the search may be long
-	lineage := caller.InspectLineage(r.thread, caller.Files{Dev: f.handles.dev, Contains: isLost})
-	switch {
-	case lineage.HasOpen || f.hasLostLockOf(lineage.Hidden):
-		return true
-	case lineage.IsHidden:
-		project := ops.FindProject(r.call, f.vol, r.targetIno())
-		return ops.MayHaveLostLock(f.vol, shares.Party{Project: project, User: f.handles.senders.findUser(r)})
-	}
-	slot.Store(key)
-	return false
+	project := ops.FindProject(r.call, f.vol, r.targetIno())
+	return ops.MayHaveLostLock(f.vol, shares.Party{Project: project, User: f.handles.senders.findUser(r)})
 }
 
 // hasLostLockOf reports whether one of these processes has taken a lock that is lost.
@@ -155,25 +158,21 @@ func (s *Server) ListStoppedPrograms(lost []locks.Lock) []caller.Program {
 
 // GuardStoppedMappings calls guard for each handle through which a program may have a writable
 // mapping under a lock that it has lost at the time lostAt. No request names the program that
-// stores into a page, so the handle's party decides. Each guard ends with its handle, or with
-// endAll.
-func (s *Server) GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end func())) (endAll func()) {
+// stores into a page, so the handle's party decides. Each guard ends with its handle, or when the
+// caller calls its function in the result.
+func (s *Server) GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end func())) map[shares.Party][]func() {
 	h := s.fs.files.handles
 	h.mu.RLock()
 	files := maps.Clone(h.files)
 	h.mu.RUnlock()
-	var ends []func()
+	guards := map[shares.Party][]func(){}
 	for fh, f := range files {
 		isOldMapping := f.maps && ops.OpenTime(f.File) <= lostAt
 		if isOldMapping && ops.MayHaveLostLock(s.fs.vol, f.party) {
 			end := sync.OnceFunc(guard(f.Ino))
-			ends = append(ends, end)
+			guards[f.party] = append(guards[f.party], end)
 			h.callAtClose(fh, end)
 		}
 	}
-	return func() {
-		for _, end := range ends {
-			end()
-		}
-	}
+	return guards
 }

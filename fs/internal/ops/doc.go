@@ -47,7 +47,8 @@
 //
 //	failure                                     result
 //	the welcome gets lost                       the next hello asks again
-//	another master leads, or one of 0.5         the locks are lost
+//	a new term has begun, or 0.5 leads          the locks are lost
+//	a request waits behind a lost lock          it fails, if the lock is one of this mount
 //	the masters have gone back                  the locks are lost
 //	the locked file's creation was pending      its locks are lost
 //	the process ends before the verdict         the locks are lost

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -83,6 +84,7 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 	if !wait && len(dropping) == 0 && h.hasLocalConflict(l) {
 		return Attr{}, lcfs.E("lock", lcfs.Locked, nil)
 	}
+	isFirst := !h.hasAnyLock(l)
 	err := h.requestLock(ctx, l, wait)
 	mayBeFreeSoon := !wait && len(dropping) > 0 && lcfs.KindOf(err) == lcfs.Locked
 	if mayBeFreeSoon && awaitAllClosed(ctx, dropping) {
@@ -91,7 +93,33 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 	if err != nil {
 		return Attr{}, err
 	}
+	// The request may have waited through the end of the session, behind a lock that is lost now.
+	// Its program must not begin work of which only a part would fail.
+	if fence := losses.FenceOf(ctx); fence.IsClosed() {
+		if err := fence.Reopen(); err != nil {
+			if isFirst { // otherwise the owner's earlier locks would go, too
+				h.mu.Lock()
+				defer h.mu.Unlock()
+				h.giveBack(ctx, l)
+			}
+			return Attr{}, err
+		}
+	}
 	return h.files.inodes.GetAttr(ctx, l.Ino)
+}
+
+// hasAnyLock reports whether the owner of l holds a lock of that kind on the file.
+func (h *heldLocks) hasAnyLock(l locks.Lock) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.table.Count(l) > 0
+}
+
+// giveBack releases a lock of which no program knows. mu is held, but not while waiting.
+func (h *heldLocks) giveBack(ctx context.Context, l locks.Lock) {
+	h.table.Unlock(l)
+	h.returnLease(l.File())
+	_ = h.unlockAtMasters(ctx, l) // the release takes effect even after an error
 }
 
 // hasLocalConflict reports whether another program of this mount holds a lock that conflicts with

@@ -170,8 +170,8 @@ func (h *heldLocks) knowsItsLocks() bool {
 // HasLostLocks reports whether any program believes to hold a lock that has ended.
 func HasLostLocks(v *Volume) bool { return v.lost.isInUse.Load() }
 
-// HasLostLock is like HasLostLocks, for one file.
-func HasLostLock(v *Volume, ino lcfs.Ino) bool {
+// IsUnderLostLock is like HasLostLocks, for one file.
+func IsUnderLostLock(v *Volume, ino lcfs.Ino) bool {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -105,11 +105,9 @@ func (h *heldLocks) retakeLocks(ctx context.Context, ino lcfs.Ino, f *formerLoss
 	for _, l := range taken {
 		if isDecided && isRegained {
 			h.lost.release(l)
-			continue
+		} else {
+			h.giveBack(ctx, l)
 		}
-		h.table.Unlock(l)
-		h.returnLease(l.File())
-		_ = h.unlockAtMasters(ctx, l) // the release takes effect even after an error
 	}
 	return isDecided
 }

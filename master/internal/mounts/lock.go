@@ -165,7 +165,7 @@ func parseLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 type claimedLocks struct {
 	held     []locks.Lock
 	ended    lcfs.SessionID
-	doubtful []locks.Lock // that the session ended has held
+	doubtful []locks.Lock // the locks of that earlier session
 }
 
 func parseClaimedLocks(sid lcfs.SessionID, h *wire.Hello) (c claimedLocks, err error) {

@@ -59,7 +59,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	if refused != nil {
 		return w, nil, refused
 	}
-	held, err := parseClaimedLocks(t.sid, h)
+	claimed, err := parseClaimedLocks(t.sid, h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,7 +74,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 		}
 	}
 	t.readOnly = t.readOnly || !t.mayWrite()
-	if err = t.registerStream(h, claim, held, w); err != nil {
+	if err = t.registerStream(h, claim, claimed, w); err != nil {
 		return nil, nil, err
 	}
 	k, err := t.checkKeyring(w) // evictRemovedMembers finds this mount from now on, but may have run just before
@@ -113,10 +113,10 @@ func wasServedBefore(h *wire.Hello) bool {
 }
 
 // registerStream makes t the stream of its session, with the leases and open inodes in h and the
-// locks in held. claim is the number of the volume lease that the mount claims. registerStream
+// locks in claimed. claim is the number of the volume lease that the mount claims. registerStream
 // records in the welcome whether the claim holds, whether the read leases have ended, and which
 // locks have come back.
-func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held claimedLocks, w *wire.Welcome) error {
+func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claimedLocks, w *wire.Welcome) error {
 	const op = "open session"
 	if err := t.admitKeylessSession(); err != nil { // the session may be of an earlier term
 		return err
@@ -146,7 +146,7 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, held claimedLo
 			all.sendLeaseActions(table.RecallAll(time.Now(), t.sid))
 		}
 		all.opens.Replace(t.sid, open)
-		w.Regained = t.replaceLocks(held)
+		w.Regained = t.replaceLocks(claimed)
 	})
 	if suspended {
 		return lcfs.Errorf(op, lcfs.Unavailable, "the operator has just suspended the volume")
@@ -205,13 +205,17 @@ func (t *mountStream) beginSession(h *wire.Hello) error {
 // endDeadSession ends a session whose process has died, as reported by another mount of the same
 // machine.
 func (t *mountStream) endDeadSession(sid []byte) {
+	if len(sid) != len(t.sid) || lcfs.SessionID(sid) == t.sid {
+		return
+	}
 	var old state.Session
 	var known bool
-	if len(sid) == len(t.sid) {
-		t.all.view(func(v *state.View) { old, known = v.Session(lcfs.SessionID(sid)) })
-	}
-	if known && old.Client == t.client && old.SID != t.sid {
+	t.all.view(func(v *state.View) { old, known = v.Session(lcfs.SessionID(sid)) })
+	if known && old.Client == t.client {
 		t.all.End(old.SID, "its process has died")
-		t.all.releaseLocks(old.SID)
+	}
+	t.all.view(func(v *state.View) { _, known = v.Session(lcfs.SessionID(sid)) })
+	if !known { // no mount will ask for its locks again
+		t.all.releaseLocks(lcfs.SessionID(sid))
 	}
 }
