@@ -16,6 +16,12 @@ import (
 // releasePause lies between two checks whether programs have released their lost locks.
 const releasePause = 100 * time.Millisecond
 
+// The words of a handover.Guard.
+const (
+	guardSince       = iota
+	guardOnlyStopped // only the mappings of stopped programs still need it; 0.5 ignores this
+)
+
 // pageCache is the kernel, which holds the stores through mappings.
 type pageCache interface {
 	ListMappable() []lcfs.Ino
@@ -48,36 +54,71 @@ func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 		v.db.ReportVersion(ino) // a later chmod or rename then counts as no change
 	}
 	return func() {
-		if !v.calls.admit() {
-			return
-		}
-		go func() {
-			defer v.calls.running.Done()
+		v.endGuardInBackground(record, func(ctx context.Context) error {
 			_ = v.cfg.Fault.At("stores.collect")
-			if v.collectStores(kernel, since, end) == nil {
-				record.Drop()
+			if err := v.awaitLockVerdict(ctx); err != nil {
+				return err
 			}
-		}()
+			stopped := v.guardStoppedStores(kernel, since)
+			if err := endGuards(ctx, kernel, end); err != nil {
+				return err
+			}
+			record.Set(guardOnlyStopped, 1)
+			return v.endGuardsAtRelease(ctx, kernel, stopped)
+		})
 	}
 }
 
-// collectStores does the work of collect in guardStores. end ends the guard of all files.
-func (v *Volume) collectStores(kernel pageCache, since int64, end func()) error {
-	ctx := v.calls.open
+// inheritGuard is like guardStores, for a guard of the previous process.
+func (v *Volume) inheritGuard(kernel pageCache, record handover.Record) (collect func()) {
+	since := int64(record.Word(guardSince))
+	if record.Word(guardOnlyStopped) == 0 {
+		defer record.Drop()
+		return v.guardStores(kernel, since)
+	}
+	stopped := v.guardStoppedStores(kernel, since)
+	return func() {
+		v.endGuardInBackground(record, func(ctx context.Context) error {
+			return v.endGuardsAtRelease(ctx, kernel, stopped)
+		})
+	}
+}
+
+// endGuardInBackground drops the record of a guard once end has succeeded.
+func (v *Volume) endGuardInBackground(record handover.Record, end func(context.Context) error) {
+	if !v.calls.admit() {
+		return
+	}
+	go func() {
+		defer v.calls.running.Done()
+		if end(v.calls.open) == nil {
+			record.Drop()
+		}
+	}()
+}
+
+// awaitLockVerdict waits also while the masters refuse the mount, as they may accept it again.
+func (v *Volume) awaitLockVerdict(ctx context.Context) error {
 	for {
 		if _, err := ops.AwaitLockVerdict(ctx, v.ops); err == nil {
-			break
+			return nil
 		}
-		if err := wait.Sleep(ctx, releasePause); err != nil { // the masters may accept the mount again
+		if err := wait.Sleep(ctx, releasePause); err != nil {
 			return err
 		}
 	}
-	stopped := kernel.GuardStoppedMappings(since, func(ino lcfs.Ino) func() {
+}
+
+// guardStoppedStores guards the mappings of the parties with lost locks, and returns the functions
+// that end these guards.
+func (v *Volume) guardStoppedStores(kernel pageCache, since int64) map[shares.Party][]func() {
+	return kernel.GuardStoppedMappings(since, func(ino lcfs.Ino) func() {
 		return v.data.GuardStores([]lcfs.Ino{ino}, since)
 	})
-	if err := endGuards(ctx, kernel, end); err != nil {
-		return err
-	}
+}
+
+// endGuardsAtRelease ends the guards of each party when that party has released its lost locks.
+func (v *Volume) endGuardsAtRelease(ctx context.Context, kernel pageCache, stopped map[shares.Party][]func()) error {
 	for len(stopped) > 0 {
 		if err := wait.Sleep(ctx, releasePause); err != nil {
 			return err

@@ -50,7 +50,7 @@
 //	a new term has begun, or 0.5 leads          the locks are lost
 //	a request waits behind a lost lock          it fails, if the lock is one of this mount
 //	the masters have gone back                  the locks are lost
-//	the locked file's creation was pending      its locks are lost
+//	a file's creation is pending                a lock waits for the masters' answer
 //	the process ends before the verdict         the locks are lost
 //	a program unlocks before the verdict        the leader gets the unlock after the hello
 //	the session ends again                      lost locks stay lost

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/losses"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -84,6 +85,9 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 	if !wait && len(dropping) == 0 && h.hasLocalConflict(l) {
 		return Attr{}, lcfs.E("lock", lcfs.Locked, nil)
 	}
+	if err := h.awaitCreation(ctx, l.Ino); err != nil {
+		return Attr{}, err
+	}
 	isFirst := !h.hasAnyLock(l)
 	err := h.requestLock(ctx, l, wait)
 	mayBeFreeSoon := !wait && len(dropping) > 0 && lcfs.KindOf(err) == lcfs.Locked
@@ -106,6 +110,19 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 		}
 	}
 	return h.files.inodes.GetAttr(ctx, l.Ino)
+}
+
+// awaitCreation waits until the masters have a new file. A pending creation would end with the
+// session. Another mount could then lock its own file of that name, while this lock comes back.
+func (h *heldLocks) awaitCreation(ctx context.Context, ino lcfs.Ino) error {
+	db := h.files.db
+	if !metadata.IsUnconfirmed(db, ino) {
+		return nil
+	}
+	if err := db.Flush(ctx); lcfs.KindOf(err) == lcfs.Interrupted {
+		return err
+	}
+	return h.files.checkExists(ctx, ino) // the masters may have refused this change, or another one
 }
 
 // hasAnyLock reports whether the owner of l holds a lock of that kind on the file.

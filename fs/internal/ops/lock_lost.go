@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -75,28 +74,16 @@ func (h *heldLocks) moveToLost() {
 }
 
 // DoubtLocks is like LoseLocks, but programs wait until RegainLocks tells which locks come back.
-// Call it while the DB still has the records of the ended session.
 func DoubtLocks(v *Volume) {
 	h := v.heldLocks
 	h.mu.Lock()
-	var doubtful []holding
+	defer h.mu.Unlock()
 	for key := range h.table.charges {
 		if _, isLost := h.lost.table.charges[key]; !isLost {
 			h.lost.doubtful[key] = true
-			doubtful = append(doubtful, key)
 		}
 	}
 	h.moveToLost()
-	h.mu.Unlock()
-	for _, key := range doubtful {
-		// The file's creation ends with the session, and another mount may lock its own file of that
-		// name.
-		if metadata.IsUnconfirmed(v.db, key.Ino) {
-			h.mu.Lock()
-			delete(h.lost.doubtful, key)
-			h.mu.Unlock()
-		}
-	}
 }
 
 // ListDoubtfulLocks returns the locks for which the next hello asks.
