@@ -146,3 +146,11 @@ func endGuards(ctx context.Context, kernel pageCache, guards ...func()) error {
 	}
 	return nil
 }
+
+// outdatePages implements filedata.Config.Overtaken. The kernel may have got the other mount's
+// version before the lost stores, and then no later version would replace their pages.
+func (v *Volume) outdatePages(ino lcfs.Ino) {
+	if kernel := v.kernel.Load(); kernel != nil {
+		kernel.OutdatePages(ino)
+	}
+}

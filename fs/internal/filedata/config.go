@@ -45,6 +45,9 @@ type Config struct {
 	// LostPages is called, like Keep, when stores through a mapping are lost for lack of room;
 	// nil = none.
 	LostPages func()
+	// Overtaken is called when a file has lost bytes to a change of another mount, before any call
+	// reports that. It must not block; nil = none.
+	Overtaken func(lcfs.Ino)
 	Losses    *losses.Log  // records failed writes; nil = a private log
 	Log       *slog.Logger // nil = none
 	Now       func() time.Time

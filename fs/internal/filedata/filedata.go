@@ -78,6 +78,9 @@ func New(cfg Config) *Data {
 	if cfg.LostPages == nil {
 		cfg.LostPages = func() {}
 	}
+	if cfg.Overtaken == nil {
+		cfg.Overtaken = func(lcfs.Ino) {}
+	}
 	if cfg.Line == nil {
 		cfg.Line = func() client.Line { return client.Line{} }
 	}

@@ -258,7 +258,11 @@ func (f *file) finishJob(j *job, err error) {
 	}
 	f.mu.Lock()
 	j.outlives = err != nil && f.mayTryInNextSession(j)
-	if j.waits = f.mayWaitForRoom(j, err); err != nil && !j.waits && !j.outlives {
+	j.waits = f.mayWaitForRoom(j, err)
+	if err != nil && !j.waits && !j.outlives {
+		if j.overtaken.Load() {
+			f.d.cfg.Overtaken(f.ino)
+		}
 		f.dropAsLost(err)
 		f.d.cfg.Log.Error("the servers have not taken a write, so it is undone", "ino", f.ino, "err", err)
 	}

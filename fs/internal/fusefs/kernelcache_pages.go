@@ -211,6 +211,17 @@ func (h *handles) dropRefusedPages(conn *conn, ino lcfs.Ino) {
 	}
 }
 
+// OutdatePages makes the next open, lock or answer with attributes drop the kernel's pages of a
+// file. It does not block.
+func (s *Server) OutdatePages(ino lcfs.Ino) {
+	h := s.fs.files.handles
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.caches[ino]; c != nil {
+		c.state, c.reported.read = unknown, unknown
+	}
+}
+
 // writeBypassingCache runs a write that does not go through the kernel's pages of a file, and makes
 // the kernel drop the pages from off on. Linux 6.1 would keep them. Linux 6.12 drops them after the
 // answer, but other programs may learn the new size before that.
