@@ -191,6 +191,7 @@ func TestFileEndsWithItsSession(t *testing.T) {
 		r.must(volume.Open(r.T, r.cfg).Files().Lock(bg, lock, true)) // waits for the end of the silent session
 		memnet.Links(r.T).EndCuts()
 		time.Sleep(time.Minute)
+		r.must(r.v.Files().Unlock(bg, lock)) // the server itself takes no lock
 		for _, f := range []*sftp.File{written, idle} {
 			_, err = f.Write([]byte("second"))
 			r.must(err)

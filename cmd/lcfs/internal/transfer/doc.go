@@ -13,7 +13,7 @@
 // A later copy into the same directory removes the drafts of a killed process. It knows them by a
 // lock that has ended. A get locks each draft. A put locks one byte of the volume's root directory,
 // and the names of its drafts have that byte's number. So any machine can tell a dead put from a
-// slow one.
+// slow one. A put that has lost its lock releases it, so that it can remove its drafts.
 //
 // # Names
 //

@@ -74,6 +74,25 @@ func (t *volumeTarget) hasEnded(run int64) (bool, error) {
 	return err == nil && holder == nil, err
 }
 
+// changeDraft runs a change, also after the run has lost its lock. The volume refuses all changes
+// until the unlock, so the run could not remove its drafts. The next sync ends the copy.
+func (t *volumeTarget) changeDraft(change func() error) error {
+	err := change()
+	if err == nil || lcfs.KindOf(err) != lcfs.IO {
+		return err
+	}
+	if ended, _ := t.hasEnded(t.run); !ended {
+		return err
+	}
+	_ = t.volume.Files().Unlock(t.ctx, t.lockOfRun(t.run)) // otherwise the change fails again
+	return change()
+}
+
+// Remove removes a draft.
+func (t *volumeTarget) Remove(path string) error {
+	return t.changeDraft(func() error { return t.Root.Remove(path) })
+}
+
 func (t *volumeTarget) checkName(name string) error {
 	if name == t.snapshots {
 		return errors.New("the volume shows its snapshots under this name")
@@ -130,7 +149,11 @@ func (t *volumeTarget) createDraft(d draft, perm iofs.FileMode) (draftFile, erro
 	if perm = t.choosePerm(perm, 0o666); d.replacesFile() {
 		perm = 0
 	}
-	h, err := t.OpenFile(d.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	var h *fs.Handle
+	err := t.changeDraft(func() (err error) {
+		h, err = t.OpenFile(d.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
