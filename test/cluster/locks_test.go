@@ -23,6 +23,10 @@ func TestLocks(t *testing.T) {
 	t.Run("flock", func(t *testing.T) { wholeFiles(t, c) })
 	t.Run("deadlock", func(t *testing.T) { checkDeadlockDetection(t, c) })
 	t.Run("sqlite", func(t *testing.T) { shareDatabase(t, c) })
+	t.Run("mapping", func(t *testing.T) {
+		d := makeSharedDir(t, c, "mapping")
+		countInTurns(t, d, startCounters(t, d), "6")
+	})
 	t.Run("restart of the master", func(t *testing.T) {
 		a, b := openInBothMounts(t, c, "kept")
 		must(t, flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
@@ -181,5 +185,13 @@ func shareDatabase(t *testing.T, c *Cluster) {
 	if out, err := sql(1, "SELECT n FROM t; PRAGMA integrity_check;"); out != fmt.Sprintf("%d\nok", 2*each) ||
 		err != nil {
 		t.Errorf("counted to %q, %v; want %d", out, err, 2*each)
+	}
+}
+
+func repeatIfInterrupted(call func() error) error {
+	for {
+		if err := call(); err != unix.EINTR {
+			return err
+		}
 	}
 }

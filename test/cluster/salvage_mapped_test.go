@@ -38,7 +38,7 @@ func testStoresOutliveLock(t *testing.T, killsWorker bool) {
 		must(t, errors.Join(err, f.Sync()))
 		return f
 	}
-	lock(0)
+	lost := lock(0)
 	mine := write(0, "before")
 	page, err := unix.Mmap(int(mine.Fd()), 0, 6, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
@@ -57,7 +57,11 @@ func testStoresOutliveLock(t *testing.T, killsWorker bool) {
 	if join(); killsWorker {
 		c.Victim(t, "stores.collect")
 	}
-	lock(0) // waits for the next session
+	if err := flockFile(lost, unix.LOCK_EX); !errors.Is(err, unix.EIO) { // waits for the next session
+		t.Errorf("the lost lock: %v, want EIO", err)
+	}
+	must(t, lost.Close())
+	lock(0)
 
 	if err := unix.Msync(page, unix.MS_SYNC); !errors.Is(err, unix.EIO) {
 		t.Errorf("msync: %v, want EIO", err)

@@ -62,7 +62,9 @@ func TestSessionEnds(t *testing.T) {
 	if err := <-appended; err != nil && !errors.Is(err, unix.EIO) {
 		t.Errorf("the append that the masters had applied: %v, want success or EIO", err)
 	}
-	must(t, unix.Close(fds[0]))
+	if err := unix.Close(fds[0]); !errors.Is(err, unix.EIO) { // the fsync has failed for the lost lock
+		t.Errorf("the close of the file with the lost write: %v, want EIO", err)
+	}
 	m.kill() // the next worker must still know of the loss that no program has heard of
 	if err := unix.Fsync(fds[1]); !errors.Is(err, unix.EIO) {
 		t.Errorf("the fsync after another takeover: %v, want EIO", err)
