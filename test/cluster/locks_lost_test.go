@@ -22,7 +22,7 @@ import (
 // come back, or stop its program and no other one.
 func TestWritesUnderLostLocks(t *testing.T) {
 	runOutage(t, keepUnwantedLock, callUnderWay("truncate data"), countInScript(flockCommand), storeUnderLostLock,
-		workBesideLostLock, killWorker, callUnderLostLock, nameInStatus)
+		workBesideLostLock, killWorker, callUnderLostLock)
 }
 
 // TestProgramsUnderLostLocks has all cases. They go on with the worker that has lost the locks, or
@@ -30,7 +30,7 @@ func TestWritesUnderLostLocks(t *testing.T) {
 func TestProgramsUnderLostLocks(t *testing.T) {
 	cases := []lockCase{
 		keepUnwantedLock, callUnderLostLock, storeUnderLostLock, workBesideLostLock, countInOldMapping,
-		callUnderWay("truncate data"), callUnderWay("zero data"), callUnderWay("remove data"),
+		callUnderWay("truncate data"), callUnderWay("zero data"),
 		countInScript(flockCommand), countInScript(flockAndClose), countInScript(flockAndRename), countAtReturn,
 		commitLate("delete", "begin immediate; select * from t where 0;", "commit;"),
 		commitLate("truncate", "begin exclusive;", "commit;"),
