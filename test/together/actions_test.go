@@ -27,6 +27,7 @@ var actions = []action{
 	{"replace a worker", 2, false, inAnyVolume((*rig).replaceWorker)},
 	{"mount again", 1, false, inAnyVolume((*rig).mountAgain)},
 	{"use up a share of locks", 1, false, inAnyVolume((*rig).useUpLocks)},
+	{"count beside a sleeping laptop", 3, true, inAnyVolume((*rig).countBesideSleeper)},
 	{"run a Go program", 2, false, inAnyVolume((*rig).runGoProgram)},
 	{"get all files", 2, false, inAnyVolume((*rig).getAllFiles)},
 	{"kill a put", 4, true, inAnyVolume((*rig).killPut)},

@@ -24,6 +24,13 @@ const callsVariable = "LCFS_TEST_CALLS"
 const hangsAfter = 3 * time.Minute
 
 func TestMain(m *testing.M) {
+	if method := os.Getenv(counterVariable); method != "" {
+		if err := runCounter(os.Args[1], method); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	if os.Getenv(callsVariable) != "" {
 		server := rpc.NewServer()
 		if err := server.Register(&Calls{}); err != nil {

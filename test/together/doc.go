@@ -25,9 +25,10 @@
 // are in volume_test.go, servers_test.go, machine_test.go and restore_test.go. Only an action of
 // offsite_test.go loses more, right after an offsite copy.
 //
-// In a soak, an invited laptop has a further mount for two actions (unsent_test.go). Its stores
-// through mappings wait on full disks, and it ends while it is cut off. Only these actions may put
-// files into lost+found; they check each of them, and remove it.
+// In a soak, an invited laptop has a further mount for three actions. Its stores through mappings
+// wait on full disks, it ends while it is cut off (unsent_test.go), and it sleeps with locks
+// (locks_test.go). Only these actions may put files into lost+found, and they remove it. The first
+// two check each file there.
 //
 // The test checks four things:
 //
@@ -47,4 +48,10 @@
 // together takes them all, and starts a new cluster for each seed. A failure prints the seed and
 // the actions so far. The seed decides the actions, but not what the programs do meanwhile, so a
 // failing seed may need several runs. LCFS_TEST_ACTIONS=REGEXP chooses actions by their names.
+//
+// TestCounting has a cluster of its own (locks_test.go). Processes in three mounts count under
+// flock, fcntl and SQLite (counter_test.go), while mounts sleep and are taken over, and leaders die.
+// No two steps may be told that they have stored the same number (counts_test.go). In each nap some
+// locks are lost, and others may come back; the test counts both. scripts/soak counting runs it for
+// longer.
 package together
