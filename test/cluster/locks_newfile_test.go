@@ -59,8 +59,8 @@ func TestNewMappingBesideLostLock(t *testing.T) {
 	}
 }
 
-// lingerWithLostLock starts a program in the first mount, which loses a lock and stays until the test
-// ends.
+// lingerWithLostLock starts a program in the first mount, which loses a lock and stays until the
+// test ends.
 func lingerWithLostLock(t *testing.T, c *Cluster) {
 	program := exec.Command("flock", filepath.Join(c.Mounts[0], "lock"), "sh", "-c", "echo; exec cat")
 	in, inErr := program.StdinPipe()

@@ -155,7 +155,7 @@ func (s *stepper) end() {
 	}
 }
 
-// check takes a last step in each mount, when the other counters have ended. It returns the figures.
+// check takes a last step in each mount, and returns the figures. The other counters have ended.
 func (all counts) check(mounts []string) (figures []string) {
 	for _, c := range all {
 		for _, mount := range mounts {
@@ -225,8 +225,8 @@ func (n nap) endWanted() {
 	}
 }
 
-// endSpared ends the other steps. It returns the number of locks that have come back, and the errors
-// of the steps that had no write to lose.
+// endSpared ends the other steps. It returns the number of locks that have come back, and the
+// errors of the steps that had no write to lose.
 func (n nap) endSpared() (regained int, failed error) {
 	for _, s := range n.spared {
 		hasWritten := s.next > phaseWrite

@@ -50,8 +50,8 @@
 // failing seed may need several runs. LCFS_TEST_ACTIONS=REGEXP chooses actions by their names.
 //
 // TestCounting has a cluster of its own (locks_test.go). Processes in three mounts count under
-// flock, fcntl and SQLite (counter_test.go), while mounts sleep and are taken over, and leaders die.
-// No two steps may be told that they have stored the same number (counts_test.go). In each nap some
-// locks are lost, and others may come back; the test counts both. scripts/soak counting runs it for
-// longer.
+// flock, fcntl and SQLite (counter_test.go), while mounts sleep and are taken over, and leaders
+// die. No two steps may be told that they have stored the same number (counts_test.go). In each nap
+// some locks are lost, and others may come back; the test counts both. scripts/soak counting runs
+// it for longer.
 package together
