@@ -58,7 +58,7 @@ var errLockLost = lcfs.Errorf("change", lcfs.IO, "this program's lock has ended 
 // lock.
 type changeGate struct {
 	ops *ops.Volume
-	// The program has called Files.Lock. Otherwise a lost lock is that of a program behind the kernel.
+	// The program has called Files.Lock. Otherwise a lost lock is that of another program.
 	hasLocked atomic.Bool
 }
 

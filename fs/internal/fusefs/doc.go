@@ -68,8 +68,8 @@
 // by a notification that drops the pages. That notification waits for each page that a request
 // keeps locked, so an ending mount fails its other requests if one stalls (conn_ending.go).
 //
-// A granted lock drops the kernel's pages of a file that another mount has changed. An unlock writes
-// nothing back, because that would empty the cache of SQLite.
+// A granted lock drops the kernel's pages of a file that another mount has changed. An unlock
+// writes nothing back, because that would empty the cache of SQLite.
 //
 // A program gets SIGBUS behind the end of the file as the kernel knows it. So the kernel must have
 // every size that stat shows, also while another program's write is under way

@@ -15,8 +15,8 @@ type Fence struct {
 
 // Gate admits a call.
 type Gate interface {
-	// Admit waits until the mount knows which of its locks hold, and fails if the call's program has
-	// lost one. Otherwise it calls Fence.Arm.
+	// Admit waits until the mount knows which of its locks hold, and fails if the call's program
+	// has lost one. Otherwise it calls Fence.Arm.
 	Admit() error
 }
 

@@ -89,7 +89,8 @@ type Config struct {
 	// soon, and may name a lease that this mount does not have. LeaseLocks requires it.
 	RecallLocks func(locks.File)
 	// DoubtfulLocks lists the locks of the ended session for which a hello asks. Regained gets the
-	// files on which they hold again, at each welcome and before any answer. Both or none may be nil.
+	// files on which they hold again, at each welcome and before any answer. Both or none may be
+	// nil.
 	DoubtfulLocks func() []locks.Lock
 	Regained      func([]locks.File)
 	// RecallRoom is called when others need this mount's room in a project. It must return soon.

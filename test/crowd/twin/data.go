@@ -23,7 +23,7 @@ func (t *twin) write() {
 	}
 	off, b := t.chooseOffset(slot), t.chooseBytes(t.chooseSize())
 	if flags, _ := unix.FcntlInt(uintptr(t.local.fds[slot]), unix.F_GETFL, 0); off == -1 && flags&unix.O_APPEND != 0 {
-		t.statIfChangedElsewhere(descriptorTarget(slot)) // see "The size" in docs/reference/semantics.md
+		t.statIfChangedElsewhere(descriptorTarget(slot)) // see "Several mounts" in docs/reference/semantics.md
 	}
 	t.compareResults(fmt.Sprintf("write fd%d, %d bytes at %d", slot, len(b), off), func(s *side) (any, error) {
 		return unix.Pwritev2(s.fds[slot], [][]byte{b}, off, 0)
@@ -120,7 +120,7 @@ func (t *twin) copyRange() {
 	if !ok {
 		return
 	}
-	t.statIfChangedElsewhere(descriptorTarget(from)) // see "The size" in docs/reference/semantics.md
+	t.statIfChangedElsewhere(descriptorTarget(from)) // see "Several mounts" in docs/reference/semantics.md
 	fromOff, toOff, size := pickOne(t, 0, t.chooseSize()), t.chooseSize(), int(1+t.chooseSize())
 	what := fmt.Sprintf("copy_file_range fd%d at %d to fd%d at %d, %d bytes", from, fromOff, to, toOff, size)
 	t.compareResults(what, func(s *side) (any, error) {

@@ -114,7 +114,7 @@ func (t *twin) releaseRemoved() {
 }
 
 // refreshPermissions gives the kernel the present mode and owner of a target and of its directory,
-// before a call of an ordinary user; see "Permission checks" in docs/reference/semantics.md. It
+// before a call of an ordinary user; see "Several mounts" in docs/reference/semantics.md. It
 // returns the target.
 func (t *twin) refreshPermissions(x target) target {
 	if t.user != 0 {
