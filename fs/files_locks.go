@@ -152,3 +152,21 @@ func (f Files) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []by
 	}
 	return f.operations.SetACL(ctx, ino, name, value, dropGroup)
 }
+
+// DropPrivileges removes a file's set-ID bits and capabilities, as the kernel does before a write.
+func (f Files) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool, err error) {
+	ctx, err = f.gate.admitChange(ctx)
+	if err != nil {
+		return false, err
+	}
+	return f.operations.DropPrivileges(ctx, ino)
+}
+
+// DropCapability is like DropPrivileges, but leaves the set-ID bits.
+func (f Files) DropCapability(ctx context.Context, ino lcfs.Ino) error {
+	ctx, err := f.gate.admitChange(ctx)
+	if err != nil {
+		return err
+	}
+	return f.operations.DropCapability(ctx, ino)
+}
