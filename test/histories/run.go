@@ -98,7 +98,9 @@ func (p *Plan) survivingMount(number int) int {
 	return (p.Victim + 1 + number%(p.Mounts-1)) % p.Mounts
 }
 
-// noteLostLocks notes that the victim's programs may have lost their locks.
+// noteLostLocks notes that the victim's programs may have lost their locks. The locks may also come
+// back. The model lets the victim's calls fail either way; TestSimLocks in package sim knows which
+// calls must fail.
 func (h *History) noteLostLocks(p *Plan, clients []*client) {
 	h.struck = h.now()
 	if gone := p.Strike(); gone {

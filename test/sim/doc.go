@@ -51,6 +51,10 @@
 // In edits_test.go, one machine changes, compacts and reseals the files of another. The masters
 // must have edits for exactly the changes, as long as there is a snapshot.
 //
+// In locks_test.go, programs change files under locks, while one holder after another is cut off.
+// No change of a holder may take effect once the next holder has got the lock, and no call that
+// begins then may succeed. A lock that nobody wanted must come back, unless a master has restarted.
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim

@@ -54,6 +54,8 @@ var elsewhere = map[string][2]string{
 	"a linked file gets its name before its bytes":        {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"later changes overtake a promised name":              {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"a mount keeps its leases when its session ends":      {"fs/internal/ops", "TestLeasesEndWithTheirSession"},
+	// A write must wait for memory while the session ends.
+	"locks: written bytes pass the fence": {"fs", "TestChangesUnderWayFail"},
 	// The simulation has no mappings.
 	"a takeover forgets the versions of a file whose stores wait": {"fs/internal/ops", "TestWaitingStoresKeepHistory"},
 	// The sleeping session ends when it comes back, so programs see nothing wrong.

@@ -25,7 +25,7 @@ func buildPlantOverlay(t *testing.T) (overlay string) {
 	must(t, err)
 	dir := t.TempDir()
 	replace, sources := map[string]string{}, map[string]string{}
-	for _, p := range slices.Concat(plants, rules, shardPlants, treePlants, editPlants, projectPlants) {
+	for _, p := range slices.Concat(plants, rules, shardPlants, treePlants, editPlants, lockPlants, projectPlants) {
 		path := filepath.Join(root, p.file)
 		if sources[path] == "" {
 			b, err := os.ReadFile(path)
@@ -79,7 +79,7 @@ func TestPlants(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	first := int(harness.Seed(t)) - 1
-	all := slices.Concat(plants, rules, shardPlants, treePlants, editPlants, projectPlants)
+	all := slices.Concat(plants, rules, shardPlants, treePlants, editPlants, lockPlants, projectPlants)
 	for i := range min(count, len(all)) {
 		which := (first*count + i) % len(all)
 		p, test := all[which], "TestSim"
@@ -89,6 +89,8 @@ func TestPlants(t *testing.T) {
 			test = "TestSimTrees"
 		} else if slices.Contains(editPlants, p) {
 			test = "TestSimEdits"
+		} else if slices.Contains(lockPlants, p) {
+			test = "TestSimLocks"
 		} else if which >= len(plants)+len(rules) {
 			test = "TestSimCoded"
 		} else if which >= len(plants) {

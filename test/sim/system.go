@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -190,8 +191,14 @@ func (p plain) WriteAt(b []byte, off int64) (int, error) {
 	return len(b), p.m.callAndDropCache(func() error { return p.m.files.Write(p.m.ctx, p.open, off, b) })
 }
 
-func (p plain) Sync() error  { return p.m.toErrno(p.file.Sync()) }
-func (p plain) Close() error { return p.m.toErrno(p.file.Close()) }
+func (p plain) Sync() error { return p.m.toErrno(p.file.Sync()) }
+
+// Close drops the owner's locks, as the kernel does. A call may have got one although it failed,
+// and the loss of that lock would stop the mount's programs for ever.
+func (p plain) Close() error {
+	dropped := p.m.files.DropLocks(p.m.ctx, p.open.Ino, p.owner)
+	return p.m.toErrno(cmp.Or(p.file.Close(), dropped))
+}
 
 func (p plain) Truncate(size int64) error {
 	return p.m.callAndDropCache(func() error { return p.truncate(size) })
